@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// systemClockReaders lists the source files of servers that use the system's wall clock, each with the reason.
+// systemClockReaders lists the source files of servers that use the system's wall clock, each with
+// the reason.
 func systemClockReaders() map[string]string {
 	const offline = "ctl restore runs without a server"
 	return map[string]string{
@@ -25,9 +26,9 @@ func systemClockReaders() map[string]string {
 	}
 }
 
-// TestServersReadTheWallClockThroughTheirOptions finds time.Now where its monotonic reading is dropped. Such a time
-// bypasses --clock-offset, and a pause that is measured with it lasts a day after the clock was a day ahead. The test
-// does not follow variables.
+// TestServersReadTheWallClockThroughTheirOptions finds time.Now where its monotonic reading is
+// dropped. Such a time bypasses --clock-offset, and a pause that is measured with it lasts a day
+// after the clock was a day ahead. The test does not follow variables.
 func TestServersReadTheWallClockThroughTheirOptions(t *testing.T) {
 	wall := regexp.MustCompile(`time\.Now\(\)(\.Add\([^()]*\))?\.(Unix|UTC|Format|Round|Truncate)|time\.(Since|Until)\((time\.Unix|\w+\.Round)`)
 	servers := []string{"ursula/core/...", "ursula/control/...", "ursula/edge/...", "ursula/infra/...", "ursula/cmd/ursula/server"}
@@ -46,7 +47,8 @@ func TestServersReadTheWallClockThroughTheirOptions(t *testing.T) {
 	}
 }
 
-// The import rules cannot see a go statement, and package wake needs packages time and backoff for durations.
+// The import rules cannot see a go statement, and package wake needs packages time and backoff for
+// durations.
 func TestSubscriptionRulesHaveNoClockOrGoroutine(t *testing.T) {
 	durations := regexp.MustCompile(`^(Duration|Millisecond|Second|Minute|Hour|Schedule|Jitter)$`)
 	for _, file := range sourceTree(t) {

@@ -20,7 +20,8 @@ import (
 // deletionOwner is the only package that decides to delete from an object store.
 const deletionOwner = "ursula/core/cold/deletion"
 
-// deletersBelowTheOwner lists the other functions that may use an object store's Delete, with the reasons.
+// deletersBelowTheOwner lists the other functions that may use an object store's Delete, with the
+// reasons.
 func deletersBelowTheOwner() map[string]string {
 	return map[string]string{
 		"(ursula/core/objstore.Scratch).Remove":                    "it can name only a random key under check/",
@@ -41,8 +42,8 @@ func knownDeletes() map[string]bool {
 	}
 }
 
-// deletesObjects reports whether a method has the name and parameters of objstore.Store.Delete, and belongs to a type that also
-// puts objects, or to any interface: a store may be behind that.
+// deletesObjects reports whether a method has the name and parameters of objstore.Store.Delete, and
+// belongs to a type that also puts objects, or to any interface: a store may be behind that.
 func deletesObjects(method *types.Func) bool {
 	if deletes, ok := knownDeletes()[method.FullName()]; ok {
 		return deletes
@@ -65,7 +66,8 @@ func deleteSelectors(node ast.Node) (found []*ast.SelectorExpr) {
 	return found
 }
 
-// forwards returns the callees to which a store's Delete method passes its key. There are none if it may change the key.
+// forwards returns the callees to which a store's Delete method passes its key. There are none if
+// it may change the key.
 func forwards(info *types.Info, decl *ast.FuncDecl) (callees []ast.Expr) {
 	method := info.Defs[decl.Name].(*types.Func)
 	if !deletesObjects(method) {
@@ -97,7 +99,8 @@ func forwards(info *types.Info, decl *ast.FuncDecl) (callees []ast.Expr) {
 	return callees
 }
 
-// typeChecker checks packages from their sources, and reads their imports from the compiler's export data.
+// typeChecker checks packages from their sources, and reads their imports from the compiler's
+// export data.
 type typeChecker struct {
 	set     *token.FileSet
 	imports types.Importer
@@ -132,7 +135,8 @@ func (c *typeChecker) parse(t *testing.T, path string, source any) *ast.File {
 	return file
 }
 
-// deletions describes the uses of an object store's Delete in a package, by enclosing function. It omits those that forward.
+// deletions describes the uses of an object store's Delete in a package, by enclosing function. It
+// omits those that forward.
 func (c *typeChecker) deletions(t *testing.T, pkg string, files ...*ast.File) map[string][]string {
 	t.Helper()
 	info := &types.Info{Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}}

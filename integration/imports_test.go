@@ -170,13 +170,14 @@ func matchesAny(patterns []string, pkg string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, pkg) })
 }
 
-// Below integration, only simulation and the packages below it run the product in their own process.
+// Below integration, only simulation and the packages below it run the product in their own
+// process.
 const simulation = "ursula/integration/sim"
 
 // breach returns the reason why pkg must not import imported, "" if it may.
 func breach(pkg, imported string) string {
-	// Any package of the product may have assertions, name feature versions and report newer formats, and any but the state
-	// machine may have delay and failure points, and be paced.
+	// Any package of the product may have assertions, name feature versions and report newer
+	// formats, and any but the state machine may have delay and failure points, and be paced.
 	if product := !matches("ursula/integration/...", pkg); product && (imported == "ursula/core/base/formats" || imported == "ursula/core/base/feature" ||
 		imported == "ursula/core/base/invariants" || (imported == "ursula/core/base/buggify" || imported == "ursula/core/base/pacer") && !matches("ursula/core/stream/...", pkg)) {
 		return ""

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestReasonsOfA503ReachClients finds a reason that is added to store.ErrUnavailable by formatting, where only the log gets it.
+// TestReasonsOfA503ReachClients finds a reason that is added to store.ErrUnavailable by formatting,
+// where only the log gets it.
 func TestReasonsOfA503ReachClients(t *testing.T) {
 	formatted := regexp.MustCompile(`Errorf\("%w:? [a-zA-Z][^\n]*",\s+store\.ErrUnavailable\b`)
 	for _, file := range sourceTree(t) {

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A stale line would move a renamed test back into `make test`, and a mistyped package would fail only in `make test-rest`.
+// A stale line would move a renamed test back into `make test`, and a mistyped package would fail
+// only in `make test-rest`.
 func TestTheListOfSlowTestsIsCurrent(t *testing.T) {
 	exists := make(map[string]bool)
 	for _, file := range sourceTree(t) {

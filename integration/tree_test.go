@@ -26,7 +26,8 @@ type sourceFile struct {
 	imports []string
 }
 
-// sourceTree returns every Go file of the module, whatever its build constraints. Tests share the syntax trees.
+// sourceTree returns every Go file of the module, whatever its build constraints. Tests share the
+// syntax trees.
 func sourceTree(t *testing.T) []sourceFile {
 	t.Helper()
 	files, err := parseTree()

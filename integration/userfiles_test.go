@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// rawReaders lists the source files that read a file without core/base/textfile, each with the reason.
+// rawReaders lists the source files that read a file without core/base/textfile, each with the
+// reason.
 func rawReaders() map[string]string {
 	return map[string]string{
 		"cmd/ursula/accesspolicy/files.go":   "the parsers decode, because a key file may be binary",

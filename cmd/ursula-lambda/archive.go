@@ -19,10 +19,12 @@ import (
 	"ursula/infra/otel/tracing"
 )
 
-// cacheBytes is the size of the block cache. Later reads of a stream find its location there, and the data that was read ahead.
+// cacheBytes is the size of the block cache. Later reads of a stream find its location there, and
+// the data that was read ahead.
 const cacheBytes = 12 << 20
 
-// openArchive opens the store. It reads the store's identity in the background, or with the first request if that fails.
+// openArchive opens the store. It reads the store's identity in the background, or with the first
+// request if that fails.
 func openArchive(ctx context.Context, c config.Config, traces *tracing.Function) (*lazyArchive, error) {
 	var s objstore.Conditional
 	s, err := coldstore.OpenForReading(ctx, c.Cold.Store)

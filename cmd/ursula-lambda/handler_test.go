@@ -73,7 +73,8 @@ func testStaleReads(t *testing.T, forward string) {
 	}
 }
 
-// TestOtherServersSendWhatFits asks for the newest part of a stream, which only nodes have, with a large limit.
+// TestOtherServersSendWhatFits asks for the newest part of a stream, which only nodes have, with a
+// large limit.
 func TestOtherServersSendWhatFits(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, r.URL.Query().Get("max_bytes")+r.URL.Query().Get("offset"))
@@ -134,7 +135,8 @@ func TestLongPages(t *testing.T) {
 	}
 }
 
-// TestOtherRequestsAreSentOnce unless they are for a page by offset, whatever the length of the response.
+// TestOtherRequestsAreSentOnce unless they are for a page by offset, whatever the length of the
+// response.
 func TestOtherRequestsAreSentOnce(t *testing.T) {
 	var got []string
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,7 +1,8 @@
-// Command ursula-lambda answers reads of streams as an AWS Lambda function, from the object store that has
-// the cold objects of a cluster. It passes all other requests on to edges or nodes.
+// Command ursula-lambda answers reads of streams as an AWS Lambda function, from the object store
+// that has the cold objects of a cluster. It passes all other requests on to edges or nodes.
 //
-// Settings are the environment variables of `ursula serve`; docs/operate/lambda.md says which ones count.
+// Settings are the environment variables of `ursula serve`; docs/operate/lambda.md says which ones
+// count.
 package main
 
 import (
@@ -64,12 +65,14 @@ func open(ctx context.Context) (func(context.Context, json.RawMessage) (any, err
 	return f.pollBefore(traced(newHandler(c, f.policy.Guard, archive, archive.featureVersion, log), traces)), nil
 }
 
-// files are what the access policy depends on. Requests keep them up to date: nothing runs in the background of a function that is suspended.
+// files are what the access policy depends on. Requests keep them up to date: nothing runs in the
+// background of a function that is suspended.
 type files struct {
 	copies *remotefile.Copies
 	policy *accesspolicy.Policy
 	log    *slog.Logger
-	// alone means that no other server can answer, so the wait for the files does not shorten that for the object store.
+	// alone means that no other server can answer, so the wait for the files does not shorten that
+	// for the object store.
 	alone bool
 
 	refreshing chan struct{} // holds a value while copies are refreshed
@@ -99,7 +102,8 @@ func openFiles(ctx context.Context, c *config.Config, log *slog.Logger) (*files,
 	return f, f.copies.Explain(err)
 }
 
-// filesWait is how long a request waits for the originals of its files. It then goes on with their last copies.
+// filesWait is how long a request waits for the originals of its files. It then goes on with their
+// last copies.
 const filesWait = 2 * time.Second
 
 // poll reads files again that may have changed.
@@ -110,15 +114,17 @@ func (f *files) poll(ctx context.Context) {
 	f.policy.Poll()
 }
 
-// refreshDuring refreshes the copies until an invocation ends, so that a revocation also reaches a response that is being streamed.
-// It abandons a refresh at that point, which would otherwise be suspended and delay the next request's.
+// refreshDuring refreshes the copies until an invocation ends, so that a revocation also reaches a
+// response that is being streamed. It abandons a refresh at that point, which would otherwise be
+// suspended and delay the next request's.
 func (f *files) refreshDuring(invocation context.Context) {
 	for backoff.Sleep(invocation, time.Second) == nil {
 		within(invocation, filesWait, f.refreshing, func() { f.copies.Refresh(invocation, f.log) })
 	}
 }
 
-// within runs a job while holding the semaphore turn, and returns when the job ends or the time is up. A started job keeps running.
+// within runs a job while holding the semaphore turn, and returns when the job ends or the time is
+// up. A started job keeps running.
 func within(ctx context.Context, limit time.Duration, turn chan struct{}, job func()) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

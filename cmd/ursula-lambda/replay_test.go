@@ -78,7 +78,8 @@ func writeChat(t *testing.T, objects objstore.Conditional, turns int, forks bool
 	return name, content
 }
 
-// A node takes three waves. The chat's ancestors are in its group and table, so their lookups add none.
+// A node takes three waves. The chat's ancestors are in its group and table, so their lookups add
+// none.
 func TestTheFunctionRequestsTheObjectsOfAChatTogether(t *testing.T) {
 	for _, c := range []struct {
 		turns int

@@ -29,8 +29,9 @@ func openTraces(ctx context.Context, c config.Config, log *slog.Logger) (_ *trac
 	return tracing.OpenFunction(o, observe.Routes(), log)
 }
 
-// traced returns a handler of events that traces h, and sends the spans after each response. The runtime closes a
-// response once Lambda has all of it, and Lambda suspends the process only when it then asks for the next event.
+// traced returns a handler of events that traces h, and sends the spans after each response. The
+// runtime closes a response once Lambda has all of it, and Lambda suspends the process only when it
+// then asks for the next event.
 func traced(h *lambda.Handler, traces *tracing.Function) func(context.Context, json.RawMessage) (any, error) {
 	if traces == nil {
 		return h.Handle
@@ -52,7 +53,8 @@ func traced(h *lambda.Handler, traces *tracing.Function) func(context.Context, j
 	}
 }
 
-// flushOnClose is a response that sends the spans when it is closed. The runtime sends a reader as it is only if it has no exported fields.
+// flushOnClose is a response that sends the spans when it is closed. The runtime sends a reader as
+// it is only if it has no exported fields.
 type flushOnClose struct {
 	body   io.Reader
 	traces *tracing.Function

@@ -1,4 +1,5 @@
-// Command ursula is a server for durable streams, with tools to use, measure and configure one. This package only wires the commands.
+// Command ursula is a server for durable streams, with tools to use, measure and configure one.
+// This package only wires the commands.
 package main
 
 import (
@@ -52,7 +53,8 @@ func isDaemon(args []string) bool {
 	return err == nil && slices.Contains([]string{"ursula serve", "ursula edge", "ursula agent"}, cmd.CommandPath())
 }
 
-// serve runs a server until ctx ends. It prints a banner to standard output; everything after that is a log record.
+// serve runs a server until ctx ends. It prints a banner to standard output; everything after that
+// is a log record.
 func serve(ctx context.Context, cfg config.Config, log *slog.Logger, stdout io.Writer, stderr *daemon.Output) error {
 	stderr.ReportWith(cfg.Log.Logger)
 	sockets := activation.Files(true) // from systemd, or whoever else follows its protocol
@@ -61,8 +63,9 @@ func serve(ctx context.Context, cfg config.Config, log *slog.Logger, stdout io.W
 	})
 }
 
-// withFiles runs a server with copies of the remote files that cfg names, as soon as it has them all. A node keeps
-// them with its data, and can start while the originals are unreadable or invalid.
+// withFiles runs a server with copies of the remote files that cfg names, as soon as it has them
+// all. A node keeps them with its data, and can start while the originals are unreadable or
+// invalid.
 func withFiles(ctx context.Context, cfg config.Config, log *slog.Logger, serve func(cfg config.Config, unusable func() []string) error) (err error) {
 	dir, store := filepath.Join(cfg.Data, "files"), cfg.Cold.Store
 	if cfg.Edge() {
@@ -89,7 +92,8 @@ const (
 	filesTimeout = 10 * time.Second
 )
 
-// awaitFiles fetches the remote files, falling back on earlier copies. It retries, because a new cluster may not have written them yet.
+// awaitFiles fetches the remote files, falling back on earlier copies. It retries, because a new
+// cluster may not have written them yet.
 func awaitFiles(ctx context.Context, copies *remotefile.Copies, log *slog.Logger) error {
 	for {
 		fetching, cancel := context.WithTimeout(ctx, filesTimeout)

@@ -133,7 +133,8 @@ func advice(err error) string {
 	}[refused.Code]
 }
 
-// warnOfVariables reports unknown variables for the commands that do not load a configuration, which would report them.
+// warnOfVariables reports unknown variables for the commands that do not load a configuration,
+// which would report them.
 func warnOfVariables(root *cobra.Command, args []string) {
 	if cmd, _, err := root.Find(args); err == nil && cmd.Flags().Lookup("config") == nil {
 		printWarnings(root.ErrOrStderr(), config.UnknownVariables(os.Environ()))

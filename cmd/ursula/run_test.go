@@ -13,8 +13,8 @@ import (
 	"ursula/infra/aws/secrets/secretstest"
 )
 
-// TestServersGetCopiesOfSecrets runs servers whose token file is a secret. The copy of an edge goes with it. A node
-// also starts when the secret is gone.
+// TestServersGetCopiesOfSecrets runs servers whose token file is a secret. The copy of an edge goes
+// with it. A node also starts when the secret is gone.
 func TestServersGetCopiesOfSecrets(t *testing.T) {
 	manager := secretstest.Start(t)
 	node := config.Default()
@@ -51,7 +51,8 @@ func TestServersGetCopiesOfSecrets(t *testing.T) {
 	start(node)
 }
 
-// TestANodeRestartsWithTheLastGoodCopy gives each secret a valid value, an invalid one, and one that revokes everything.
+// TestANodeRestartsWithTheLastGoodCopy gives each secret a valid value, an invalid one, and one
+// that revokes everything.
 func TestANodeRestartsWithTheLastGoodCopy(t *testing.T) {
 	secretstest.Start(t)
 	const invalid = "a-file.toml"

@@ -12,7 +12,8 @@ import (
 	"ursula/cmd/ursula/usage"
 )
 
-// serveFunc runs a server until ctx ends, and then drains it. It returns an error if the server fails to start or stops early.
+// serveFunc runs a server until ctx ends, and then drains it. It returns an error if the server
+// fails to start or stops early.
 type serveFunc func(ctx context.Context, cfg config.Config, log *slog.Logger) error
 
 func newServeCommand(serve serveFunc) *cobra.Command {
@@ -104,7 +105,8 @@ func newConfigPrintCommand() *cobra.Command {
 	return cmd
 }
 
-// printGroupedUsage replaces cobra's alphabetical list of flags, for the commands that take a server's settings.
+// printGroupedUsage replaces cobra's alphabetical list of flags, for the commands that take a
+// server's settings.
 func printGroupedUsage(cmd *cobra.Command) error {
 	_, err := fmt.Fprintf(cmd.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s", cmd.UseLine(), cmd.Example, config.FlagUsages(cmd.Flags()))
 	return err

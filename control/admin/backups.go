@@ -15,7 +15,8 @@ type backupRequest struct {
 	Request string `json:"request"`
 }
 
-// Backups manages the backups in a node's object store. Methods may be called concurrently, and return before the work is done.
+// Backups manages the backups in a node's object store. Methods may be called concurrently, and
+// return before the work is done.
 type Backups interface {
 	Backups(ctx context.Context) ([]Backup, error)
 	CheckedBackups(ctx context.Context) ([]Backup, error)
@@ -78,12 +79,14 @@ func (c *Client) Backups(ctx context.Context) (all []Backup, err error) {
 	return all, c.call(ctx, http.MethodGet, nil, &all, "v1", "backups")
 }
 
-// CheckedBackups is like Backups, but has the node read their parts in the store. Nodes of release 0.6 and earlier do not.
+// CheckedBackups is like Backups, but has the node read their parts in the store. Nodes of release
+// 0.6 and earlier do not.
 func (c *Client) CheckedBackups(ctx context.Context) (all []Backup, err error) {
 	return all, c.callWithQuery(ctx, http.MethodGet, "check", nil, &all, "v1", "backups")
 }
 
-// CreateBackup starts a backup. request is an idempotency key: reuse it only to retry the same backup.
+// CreateBackup starts a backup. request is an idempotency key: reuse it only to retry the same
+// backup.
 func (c *Client) CreateBackup(ctx context.Context, name, request string) error {
 	return c.call(ctx, http.MethodPut, backupRequest{request}, nil, "v1", "backups", name)
 }

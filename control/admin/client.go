@@ -29,14 +29,15 @@ type Problem struct {
 
 func (p *Problem) Error() string { return p.Detail }
 
-// Denied reports whether err is a node's refusal of the caller. That can pass: a node whose admin port is closed refuses even the
-// right secret early in its start.
+// Denied reports whether err is a node's refusal of the caller. That can pass: a node whose admin
+// port is closed refuses even the right secret early in its start.
 func Denied(err error) bool {
 	p := new(Problem)
 	return errors.As(err, &p) && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden)
 }
 
-// WrongSecret reports whether err comes from a node that knows the admin secret, and has not been given it.
+// WrongSecret reports whether err comes from a node that knows the admin secret, and has not been
+// given it.
 func WrongSecret(err error) bool {
 	p := new(Problem)
 	return errors.As(err, &p) && p.Code == codeSecret
@@ -102,7 +103,8 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Add adds a joining member. Like all membership changes, it returns the version of the member list that records the change.
+// Add adds a joining member. Like all membership changes, it returns the version of the member list
+// that records the change.
 func (c *Client) Add(ctx context.Context, p membership.Peer) (list uint64, err error) {
 	return c.change(ctx, http.MethodPost, memberRequest(p))
 }
@@ -145,8 +147,9 @@ func (c *Client) change(ctx context.Context, method string, body any, path ...st
 	return max(a.MemberList, a.Roster), err // release 0.2 sends only the latter
 }
 
-// call tries the nodes in turn until one succeeds or answers with a status below 500. If an earlier node may have made
-// the change, that can be the reason for a conflict or a missing resource, so these are not reported as refusals.
+// call tries the nodes in turn until one succeeds or answers with a status below 500. If an earlier
+// node may have made the change, that can be the reason for a conflict or a missing resource, so
+// these are not reported as refusals.
 func (c *Client) call(ctx context.Context, method string, body, into any, path ...string) error {
 	return c.callWithQuery(ctx, method, "", body, into, path...)
 }
@@ -238,7 +241,8 @@ func (c *Client) send(ctx context.Context, method string, to *url.URL, body []by
 	return nil
 }
 
-// explainClosedPort rewords a refusal by the access policy. That asks for a token, which this client does not take.
+// explainClosedPort rewords a refusal by the access policy. That asks for a token, which this
+// client does not take.
 func (c *Client) explainClosedPort(detail string) string {
 	why := "the access policy closes the admin port, and URSULA_TOKEN is not sent there"
 	if c.secret != "" {
@@ -247,8 +251,9 @@ func (c *Client) explainClosedPort(detail string) string {
 	return why + "; " + errSecret.Error()
 }
 
-// isAnswer tells a node's response of status 2xx from one that a proxy has sent in its place. If into is nil, a node sends
-// 202 or 204 without a body. Otherwise it sends an array, or an object that has a member in common with into.
+// isAnswer tells a node's response of status 2xx from one that a proxy has sent in its place. If
+// into is nil, a node sends 202 or 204 without a body. Otherwise it sends an array, or an object
+// that has a member in common with into.
 func isAnswer(status int, body []byte, into any) bool {
 	if into == nil {
 		return len(body) == 0 && (status == http.StatusAccepted || status == http.StatusNoContent)
@@ -280,8 +285,9 @@ func newProblem(status int, body []byte) *Problem {
 	return p
 }
 
-// Await polls the status until the goal is reached, and calls report whenever the progress changes. It fails only with
-// the cause of ctx. The caller should set a deadline, because a goal may never be reached.
+// Await polls the status until the goal is reached, and calls report whenever the progress changes.
+// It fails only with the cause of ctx. The caller should set a deadline, because a goal may never
+// be reached.
 func (c *Client) Await(ctx context.Context, g Goal, report func(progress string)) error {
 	reported := ""
 	for {

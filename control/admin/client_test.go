@@ -38,7 +38,8 @@ func TestAnswerOfAProxyIsNoSuccess(t *testing.T) {
 	}
 }
 
-// TestWaitFollowsTheNodeThatMadeTheChange drains a node that is first in the list, and cannot store the new member list.
+// TestWaitFollowsTheNodeThatMadeTheChange drains a node that is first in the list, and cannot store
+// the new member list.
 func TestWaitFollowsTheNodeThatMadeTheChange(t *testing.T) {
 	node := func(stalled bool, status string) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -61,7 +62,8 @@ func TestWaitFollowsTheNodeThatMadeTheChange(t *testing.T) {
 	}
 }
 
-// The first node may have deleted the backup that the second one does not find, unless the request never reached it.
+// The first node may have deleted the backup that the second one does not find, unless the request
+// never reached it.
 func TestARefusalAfterAnUnknownOutcomeIsNotDefinite(t *testing.T) {
 	node := func(status int) *httptest.Server {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))

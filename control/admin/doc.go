@@ -1,4 +1,5 @@
-// Package admin implements the HTTP API that every node serves on its admin port, its client, and goals to wait for.
+// Package admin implements the HTTP API that every node serves on its admin port, its client, and
+// goals to wait for.
 //
 //	GET    /v1/cluster                         Status
 //	POST   /v1/cluster/members                 {"id": "4", "address": "host:port"}
@@ -29,12 +30,13 @@
 // Changes of backups are answered with 202, too. NewBackups serves them, also on a standalone
 // node. So does NewRepair the steps of a repair, which it answers when they are done.
 //
-// A membership change is answered with 202 and the new version of the member list, as soon as that is written. The
-// status shows the groups' progress. Routes below /v1/node concern the process that receives the request. Every other
-// request may be sent to any node, and retried. Errors are RFC 9457 problem documents.
+// A membership change is answered with 202 and the new version of the member list, as soon as that
+// is written. The status shows the groups' progress. Routes below /v1/node concern the process that
+// receives the request. Every other request may be sent to any node, and retried. Errors are RFC
+// 9457 problem documents.
 //
-// A request that changes something needs the cluster's admin secret as a bearer token. Guard refuses cross-site
-// requests, and checks every request against the access policy.
+// A request that changes something needs the cluster's admin secret as a bearer token. Guard
+// refuses cross-site requests, and checks every request against the access policy.
 //
 // The package owns the JSON forms and the table from errors to statuses. It does
 // not know how a member list or the secret is stored, or a leader found.

@@ -14,7 +14,8 @@ var ErrNoFormerStore = errors.New("not a former store of this node")
 type FormerStore struct {
 	Store    string `json:"store"`              // URL in the syntax of --cold
 	Endpoint string `json:"endpoint,omitempty"` // URL in the syntax of --s3-endpoint
-	// Copied means that the current store has this store's objects and a checkpoint of each group, so this store can be purged.
+	// Copied means that the current store has this store's objects and a checkpoint of each group,
+	// so this store can be purged.
 	Copied bool `json:"copied"`
 }
 

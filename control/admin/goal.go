@@ -7,7 +7,8 @@ import (
 	"ursula/control/placement"
 )
 
-// Goal is a condition to wait for. It reports whether a status satisfies it, and describes the progress.
+// Goal is a condition to wait for. It reports whether a status satisfies it, and describes the
+// progress.
 type Goal func(Status) (reached bool, progress string)
 
 // Knows reports whether the status is at least as new as a version of the member list.
@@ -15,7 +16,8 @@ func (s Status) Knows(list uint64) bool {
 	return max(s.MemberList, s.Roster) >= list // release 0.2 sends only the latter
 }
 
-// fromVersion defers g until the status reflects the given version of the member list. The polled node may lag behind the one that wrote it.
+// fromVersion defers g until the status reflects the given version of the member list. The polled
+// node may lag behind the one that wrote it.
 func fromVersion(list uint64, g Goal) Goal {
 	return func(s Status) (bool, string) {
 		if !s.Knows(list) {
@@ -67,7 +69,8 @@ func Left(id string, list uint64) Goal {
 	})
 }
 
-// describeWait names the joining member that a leaving one waits for, if any. A reachable voter leaves only after new members have joined.
+// describeWait names the joining member that a leaving one waits for, if any. A reachable voter
+// leaves only after new members have joined.
 func describeWait(s Status, leaving placement.MemberStatus) string {
 	for _, m := range s.Members {
 		if m.State == membership.Joining && leaving.Reachable && leaving.Votes > 0 {
@@ -77,7 +80,8 @@ func describeWait(s Status, leaving placement.MemberStatus) string {
 	return ""
 }
 
-// Replaced is reached when the new member is active, the old one has left, and all groups have their voters again.
+// Replaced is reached when the new member is active, the old one has left, and all groups have
+// their voters again.
 func Replaced(old, by string, list uint64) Goal {
 	joined, left := Joined(by, list), Left(old, list)
 	return func(s Status) (bool, string) {
@@ -85,7 +89,8 @@ func Replaced(old, by string, list uint64) Goal {
 		if reached && old != by {
 			reached, progress = left(s)
 		}
-		// A node that has left knows no groups any more. It was running, so each of its groups got another voter first.
+		// A node that has left knows no groups any more. It was running, so each of its groups got
+		// another voter first.
 		if complete, lacking := AllVoters(s); reached && !complete && (s.Node != old || old == by) {
 			return false, lacking
 		}
@@ -93,8 +98,8 @@ func Replaced(old, by string, list uint64) Goal {
 	}
 }
 
-// AllVoters is reached when every group has committed as many voters as replicas, reachable or not. Until then, the loss
-// of one more disk can stop a group.
+// AllVoters is reached when every group has committed as many voters as replicas, reachable or not.
+// Until then, the loss of one more disk can stop a group.
 func AllVoters(s Status) (bool, string) {
 	if len(s.Groups) == 0 {
 		return false, ErrNoStatus.Error()

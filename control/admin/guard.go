@@ -74,8 +74,8 @@ func refuseAccess(w http.ResponseWriter, err error) {
 	problem.WriteError(w, err, rule.Problem(err.Error()))
 }
 
-// embedded reports whether r is a cross-site request other than a navigation. The page could not read the response, but
-// the server would do the work.
+// embedded reports whether r is a cross-site request other than a navigation. The page could not
+// read the response, but the server would do the work.
 func embedded(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Mode") != "navigate"
 }

@@ -27,13 +27,16 @@ import (
 // Cluster is what the API administers. Methods may be called concurrently, and
 // work from any node.
 type Cluster interface {
-	// Status describes the cluster as this node sees it. It may poll the members to learn which have caught up.
+	// Status describes the cluster as this node sees it. It may poll the members to learn which
+	// have caught up.
 	Status() placement.Status
-	// Update replaces the member list with the result of change, and retries after a conflict. Its error wraps that of change.
+	// Update replaces the member list with the result of change, and retries after a conflict. Its
+	// error wraps that of change.
 	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error
 	// Transfer makes a voter the leader of a group, and returns once it leads.
 	Transfer(ctx context.Context, group uint32, to string) error
-	// Runs reports whether a member's process answers with the data directory id in the member list. It waits for about a second.
+	// Runs reports whether a member's process answers with the data directory id in the member
+	// list. It waits for about a second.
 	Runs(ctx context.Context, id string) bool
 }
 
@@ -44,16 +47,19 @@ type Options struct {
 	Boot    string // boot id: unique to this process
 	// Secret returns the bearer token that changes require, or "" if it is not known yet.
 	Secret func() string
-	// Stalled describes the stall of the disk that has taken the node out of service, or returns "". It may be nil.
+	// Stalled describes the stall of the disk that has taken the node out of service, or returns
+	// "". It may be nil.
 	Stalled func() string
 	// Stop starts a graceful shutdown and returns at once. It is idempotent.
 	Stop func()
-	// Digest hashes this node's replica of a group as of the first command whose index is at least from or, after timeout,
-	// in its current state. The error wraps ErrGroup if there is no such group.
+	// Digest hashes this node's replica of a group as of the first command whose index is at least
+	// from or, after timeout, in its current state. The error wraps ErrGroup if there is no such
+	// group.
 	Digest func(ctx context.Context, group uint32, from uint64, timeout time.Duration) (Digest, error)
 	// Damage returns the cluster's list of damage (see audit.List). It may be nil.
 	Damage func(ctx context.Context) ([]cold.DamageNote, error)
-	// CheckSizes has the members heal their copies of a wrong size, and returns those that remain. It may be nil.
+	// CheckSizes has the members heal their copies of a wrong size, and returns those that remain.
+	// It may be nil.
 	CheckSizes func(ctx context.Context) ([]repair.Checked, error)
 	Log        *slog.Logger // logger for server errors; nil discards
 }
@@ -171,7 +177,8 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 
 func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
 	s := h.cluster.Status()
-	// The status stops changing while the node waits to store a member list, so it may be older than the stall.
+	// The status stops changing while the node waits to store a member list, so it may be older
+	// than the stall.
 	self := slices.IndexFunc(s.Members, func(m placement.MemberStatus) bool { return m.ID == h.Node })
 	if why := h.Stalled(); why != "" && self >= 0 {
 		s.Members = slices.Clone(s.Members)
@@ -276,7 +283,8 @@ func (h *handler) transfer(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// transferable returns an error if the target would have to give up the leadership at once, or would delay appends.
+// transferable returns an error if the target would have to give up the leadership at once, or
+// would delay appends.
 func transferable(s placement.Status, group uint32, to string) error {
 	i := slices.IndexFunc(s.Groups, func(g placement.GroupStatus) bool { return g.ID == group })
 	if i < 0 {
@@ -303,7 +311,8 @@ func transferable(s placement.Status, group uint32, to string) error {
 	return nil
 }
 
-// stop stops this process. A caller can pass a boot id, so that a retried request does not stop the next process.
+// stop stops this process. A caller can pass a boot id, so that a retried request does not stop the
+// next process.
 func (h *handler) stop(w http.ResponseWriter, r *http.Request) error {
 	if boot := r.URL.Query().Get("boot"); boot != "" && boot != h.Boot {
 		return errBoot
@@ -341,7 +350,8 @@ type transferRequest struct {
 // answers 404 there, which is how programs tell the two apart.
 const StandalonePath = "/v1/node/status"
 
-// NewStandalone returns the handler of StandalonePath. Of the options it uses Node, Version and Boot.
+// NewStandalone returns the handler of StandalonePath. Of the options it uses Node, Version and
+// Boot.
 func NewStandalone(status func() placement.Status, o Options) http.Handler {
 	o.Log, o.Secret = slog.New(slog.DiscardHandler), func() string { return "" }
 	return (&handler{Options: o}).serve([]route{{"GET", StandalonePath, func(h *handler, w http.ResponseWriter, _ *http.Request) error {

@@ -13,15 +13,18 @@ import (
 	"ursula/control/placement"
 )
 
-// ErrNoStatus means that a status is empty, as that of a node that has just started. It proves nothing about any member or group.
+// ErrNoStatus means that a status is empty, as that of a node that has just started. It proves
+// nothing about any member or group.
 var ErrNoStatus = errors.New("the node does not know the members and groups yet")
 
-// Healthy is reached when every group has a leader, and every member is reachable, may lead or is draining, is a
-// caught-up voter of its assigned groups, and has all obtainable cold objects. It reports only the likely root cause:
-// unreachable members before leaderless groups, and those before lagging members.
+// Healthy is reached when every group has a leader, and every member is reachable, may lead or is
+// draining, is a caught-up voter of its assigned groups, and has all obtainable cold objects. It
+// reports only the likely root cause: unreachable members before leaderless groups, and those
+// before lagging members.
 //
-// It is about replication among the members only. Problems adds absent nodes, mismatched voters, slowness, the object store and certificates, which
-// must not keep a rollout from bringing their fix.
+// It is about replication among the members only. Problems adds absent nodes, mismatched voters,
+// slowness, the object store and certificates, which must not keep a rollout from bringing their
+// fix.
 func Healthy(s Status) (bool, string) {
 	for _, check := range []func(Status) string{unreachableMembers, leaderless, unhealthyMember, unsettled} {
 		if why := check(s); why != "" {
@@ -142,14 +145,16 @@ func mismatches(s Status) string {
 		len(groups), len(s.Groups), g.ID, g.Leader, strings.Join(g.Mismatched, ", "))
 }
 
-// Departed reports whether the node that sent the status has left the cluster. It then knows nothing newer about it.
+// Departed reports whether the node that sent the status has left the cluster. It then knows
+// nothing newer about it.
 func (s Status) Departed() bool {
 	_, member := s.Member(s.Node)
 	return !member && s.Node != "" && len(s.Members) > 0
 }
 
-// Problems lists everything that needs an operator: what Healthy finds, absent nodes, mismatched voters, and what is wrong with the
-// members' disks, speed, object stores and certificates. A status is shown as healthy only if there is none.
+// Problems lists everything that needs an operator: what Healthy finds, absent nodes, mismatched
+// voters, and what is wrong with the members' disks, speed, object stores and certificates. A
+// status is shown as healthy only if there is none.
 func Problems(s Status) []string {
 	problems := []string{}
 	for _, id := range s.Absent {
@@ -182,7 +187,8 @@ func Problems(s Status) []string {
 	return problems
 }
 
-// Absence describes a node that is wanted and is not a member. terraform/replace-machines.sh matches the text.
+// Absence describes a node that is wanted and is not a member. terraform/replace-machines.sh
+// matches the text.
 func Absence(id string) string {
 	return "node " + printable(id) + " is wanted, but is not a member: check its machine and its agent"
 }
@@ -240,12 +246,12 @@ func printable(text string) string {
 	}, text)
 }
 
-// MayRestart is Healthy, except for what the restart may cure without costing a quorum. Other members may be locked out
-// of their object store, or under disk pressure while they still store entries. The member itself may also be full or
-// behind, because its groups do not depend on it.
+// MayRestart is Healthy, except for what the restart may cure without costing a quorum. Other
+// members may be locked out of their object store, or under disk pressure while they still store
+// entries. The member itself may also be full or behind, because its groups do not depend on it.
 //
-// An absent node stands in the way only if the restart would cost a group its quorum. A cluster that is meant to have
-// fewer than three nodes cannot avoid that, and may restart.
+// An absent node stands in the way only if the restart would cost a group its quorum. A cluster
+// that is meant to have fewer than three nodes cannot avoid that, and may restart.
 func MayRestart(id string) Goal {
 	return func(s Status) (bool, string) {
 		waitingHelps := len(s.Absent) > 0 && len(s.Members)+len(s.Absent) >= placement.TolerantVoters
@@ -262,8 +268,8 @@ func MayRestart(id string) Goal {
 }
 
 // Restarted is like MayRestart, but the member itself must have reached its object store. So a
-// rollout of wrong credentials stops at the first node. It must not be full, and must have caught up unless it is
-// slow and may never do so. MayRestart then holds back the next member.
+// rollout of wrong credentials stops at the first node. It must not be full, and must have caught
+// up unless it is slow and may never do so. MayRestart then holds back the next member.
 func Restarted(id string) Goal {
 	return func(s Status) (bool, string) {
 		if m, _ := s.Member(id); m.Health.Slow != "" {
@@ -275,8 +281,8 @@ func Restarted(id string) Goal {
 	}
 }
 
-// RestartsFirst reports whether a member should restart before the others. They may have to wait for one that is full or
-// slow, and its restart may be the cure.
+// RestartsFirst reports whether a member should restart before the others. They may have to wait
+// for one that is full or slow, and its restart may be the cure.
 func (s Status) RestartsFirst(id string) bool {
 	m, _ := s.Member(id)
 	return m.Health.Full() || m.Health.Slow != ""

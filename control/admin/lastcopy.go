@@ -14,12 +14,14 @@ import (
 	"ursula/core/cold/audit"
 )
 
-// acceptLossQuery is the query parameter with which a request consents to the removal of a last good copy.
+// acceptLossQuery is the query parameter with which a request consents to the removal of a last
+// good copy.
 const acceptLossQuery = "accept_loss"
 
 func acceptsLoss(r *http.Request) bool { return r.URL.Query().Get(acceptLossQuery) == "true" }
 
-// AcceptingLoss returns a client whose requests may remove the last good copy of damaged data, if accept is true.
+// AcceptingLoss returns a client whose requests may remove the last good copy of damaged data, if
+// accept is true.
 func (c *Client) AcceptingLoss(accept bool) *Client {
 	accepting := *c
 	accepting.acceptLoss = accept
@@ -29,8 +31,9 @@ func (c *Client) AcceptingLoss(accept bool) *Client {
 // damageTimeout limits the reading of the list of damage for a change of members.
 const damageTimeout = 5 * time.Second
 
-// checkLastCopy refuses to let a member go that may have the only good copy of an object. A member that does not answer
-// can give its copies to nobody, so it may always go. So may any while a group has no leader, which the change may cure.
+// checkLastCopy refuses to let a member go that may have the only good copy of an object. A member
+// that does not answer can give its copies to nobody, so it may always go. So may any while a group
+// has no leader, which the change may cure.
 func (h *handler) checkLastCopy(r *http.Request, id string) error {
 	if h.Damage == nil || acceptsLoss(r) {
 		return nil
@@ -74,7 +77,8 @@ func (h *handler) checkLastCopy(r *http.Request, id string) error {
 	return nil
 }
 
-// wrongSizes returns a note for each copy that is missing or has a wrong size, and was not healed at once. The list may not have it yet.
+// wrongSizes returns a note for each copy that is missing or has a wrong size, and was not healed
+// at once. The list may not have it yet.
 func (h *handler) wrongSizes(ctx context.Context) (notes []cold.DamageNote) {
 	if h.CheckSizes == nil {
 		return nil

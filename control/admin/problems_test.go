@@ -56,7 +56,8 @@ func TestProblemsDoNotStopARollout(t *testing.T) {
 	}
 }
 
-// TestLockedOutMembersCanBeRestarted lets a fix of the credentials through, and wrong ones no further than one node.
+// TestLockedOutMembersCanBeRestarted lets a fix of the credentials through, and wrong ones no
+// further than one node.
 func TestLockedOutMembersCanBeRestarted(t *testing.T) {
 	s := threeInS3()
 	s.Members[1].Cold.Unseen, s.Members[1].Health.Store = 1, placement.StoreFailing

@@ -14,12 +14,14 @@ import (
 	"ursula/core/objstore"
 )
 
-// RepairMember is one node's part of a repair. Its methods concern only the groups that it leads, and its own stores.
+// RepairMember is one node's part of a repair. Its methods concern only the groups that it leads,
+// and its own stores.
 type RepairMember interface {
 	repair.Cluster
 	// Renew is one group's part of Finish.
 	Renew(ctx context.Context, group uint32) error
-	// Recheck tells the node that an object has been put back. Without a key, the node checks all known damage again.
+	// Recheck tells the node that an object has been put back. Without a key, the node checks all
+	// known damage again.
 	Recheck(ctx context.Context, key string) error
 }
 
@@ -30,7 +32,8 @@ const (
 	codeNoObject    = "no-such-object"
 )
 
-// errNoObject stands for objstore.ErrNotFound in the answer to a read. For other routes that is a failure of the store.
+// errNoObject stands for objstore.ErrNotFound in the answer to a read. For other routes that is a
+// failure of the store.
 var errNoObject = errors.New("there is nothing to read")
 
 // The requests and answers that package repair has no type for.
@@ -59,8 +62,8 @@ type (
 
 type replacements []repair.Replacement
 
-// UnmarshalJSON stops at the replacement that exceeds repair.MaxReplace, for which the leader refuses all. The rest could
-// take 30 times their size in memory.
+// UnmarshalJSON stops at the replacement that exceeds repair.MaxReplace, for which the leader
+// refuses all. The rest could take 30 times their size in memory.
 func (all *replacements) UnmarshalJSON(data []byte) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	if first, err := d.Token(); err != nil || first != nil && first != json.Delim('[') {
@@ -80,7 +83,8 @@ func (all *replacements) UnmarshalJSON(data []byte) error {
 const (
 	// maxReplaceBody allows for the expansion of bytes, names and numbers in JSON.
 	maxReplaceBody = 3 * repair.MaxReplace
-	// maxRepairUploads limits the requests with objects or replacements that a handler holds in memory. Others wait.
+	// maxRepairUploads limits the requests with objects or replacements that a handler holds in
+	// memory. Others wait.
 	maxRepairUploads = 2
 )
 
@@ -130,7 +134,8 @@ func repairRoutes(c repair.Cluster) []route {
 	}
 }
 
-// repairStep returns a route whose request is JSON of at most limit bytes. With a limit of 0 it ignores the body.
+// repairStep returns a route whose request is JSON of at most limit bytes. With a limit of 0 it
+// ignores the body.
 func repairStep[Request any](name string, limit int64, do func(context.Context, Request) (any, error)) route {
 	return route{"POST", "/v1/repair/" + name, func(_ *handler, w http.ResponseWriter, r *http.Request) error {
 		var request Request

@@ -17,8 +17,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Repair returns the cluster as a repair uses it. Its requests have no time limit but that of their context,
-// and go to the next node if one hangs.
+// Repair returns the cluster as a repair uses it. Its requests have no time limit but that of their
+// context, and go to the next node if one hangs.
 func (c *Client) Repair() repair.Cluster {
 	client := c.patient()
 	client.probes = true
@@ -48,7 +48,8 @@ func RepairMembers(dial func(ctx context.Context, member string) (net.Conn, erro
 	}
 }
 
-// repairClient implements RepairMember over HTTP. An admin port serves only the methods of repair.Cluster.
+// repairClient implements RepairMember over HTTP. An admin port serves only the methods of
+// repair.Cluster.
 type repairClient struct {
 	client *Client
 	member string // "" for admin ports

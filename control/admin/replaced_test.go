@@ -11,7 +11,8 @@ import (
 	"ursula/control/placement"
 )
 
-// A new member is active before it has groups, so that alone does not make it safe to replace the next disk.
+// A new member is active before it has groups, so that alone does not make it safe to replace the
+// next disk.
 func TestAReplacementEndsWhenAllGroupsHaveTheirVoters(t *testing.T) {
 	var s admin.Status
 	for _, id := range []string{"1", "2", "3", "4"} {
@@ -32,7 +33,8 @@ func TestAReplacementEndsWhenAllGroupsHaveTheirVoters(t *testing.T) {
 	}
 }
 
-// Release 0.2 calls the version of the member list "roster". A status from before the change has the old member as active.
+// Release 0.2 calls the version of the member list "roster". A status from before the change has
+// the old member as active.
 func TestAReplacementOnRelease02IsAwaited(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"roster":7}`) }))
 	defer server.Close()

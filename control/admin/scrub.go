@@ -20,7 +20,8 @@ type ScrubStep string
 // The steps, in their order.
 const (
 	ScrubObjects ScrubStep = "objects" // leaders rewrite and delete cold objects
-	// ScrubFiles is the step in which every node rewrites its journal and Raft snapshots, and empties its block cache.
+	// ScrubFiles is the step in which every node rewrites its journal and Raft snapshots, and
+	// empties its block cache.
 	ScrubFiles ScrubStep = "files"
 	ScrubEdges ScrubStep = "edges" // edges are told to empty their block caches
 )
@@ -32,7 +33,8 @@ type ScrubRequest struct {
 
 	// Sources are the streams whose forks ScrubFiles reports. Releases up to 0.6 ignore them.
 	Sources []string `json:"sources,omitempty"`
-	// AcceptLoss makes ScrubObjects end the holds that missing objects have caused. Releases up to 0.6 have no holds.
+	// AcceptLoss makes ScrubObjects end the holds that missing objects have caused. Releases up to
+	// 0.6 have no holds.
 	AcceptLoss bool `json:"accept_loss,omitempty"`
 }
 
@@ -84,8 +86,8 @@ type NodeScrub struct {
 	// Forks lists the forks in the node's replicas by source, once ScrubFiles is done.
 	Forks map[string][]string `json:"forks,omitempty"`
 
-	// Versions says whether its store keeps old versions of deleted objects, once ScrubFiles is done.
-	// It is nil if the store did not answer, or the node runs release 0.7 or earlier.
+	// Versions says whether its store keeps old versions of deleted objects, once ScrubFiles is
+	// done. It is nil if the store did not answer, or the node runs release 0.7 or earlier.
 	Versions *bool `json:"versions,omitempty"`
 }
 
@@ -101,7 +103,8 @@ type GroupScrub struct {
 	Shared  int      `json:"lent,omitempty"`    // references of other groups to its objects
 	Held    bool     `json:"held,omitempty"`    // deletion is paused: objects are missing
 
-	// Digests are the streams whose digest keeps trimmed bytes. It is nil if the leader runs 0.3, which does not look for them.
+	// Digests are the streams whose digest keeps trimmed bytes. It is nil if the leader runs 0.3,
+	// which does not look for them.
 	Digests *Sample `json:"digests,omitempty"`
 }
 
@@ -111,7 +114,8 @@ type Sample struct {
 	Names []string `json:"names"`
 }
 
-// Scrubber carries out steps in the whole cluster. Scrub may be called concurrently, and returns before the work is done.
+// Scrubber carries out steps in the whole cluster. Scrub may be called concurrently, and returns
+// before the work is done.
 type Scrubber interface {
 	Scrub(ctx context.Context, r ScrubRequest) (ScrubStatus, error)
 }
@@ -162,12 +166,14 @@ func (r *ScrubResult) pinned() (names []string) {
 const (
 	// leaderlessWait is how long a scrub waits for a group of which no node reports anything.
 	leaderlessWait = 30 * time.Second
-	// maxScrubRounds bounds the repetitions for objects that are shared after splits: one for each generation of groups.
+	// maxScrubRounds bounds the repetitions for objects that are shared after splits: one for each
+	// generation of groups.
 	maxScrubRounds = 16
 )
 
-// Scrub removes deleted bytes from all objects and files of the cluster, and returns when that is done. It calls
-// progress whenever the state changes. Nodes that do not answer are skipped, and named in the result.
+// Scrub removes deleted bytes from all objects and files of the cluster, and returns when that is
+// done. It calls progress whenever the state changes. Nodes that do not answer are skipped, and
+// named in the result.
 func (c *Client) Scrub(ctx context.Context, progress func(string)) (*ScrubResult, error) {
 	return c.scrub(ctx, false, progress)
 }
@@ -179,8 +185,9 @@ func (c *Client) ScrubAcceptingLoss(ctx context.Context, progress func(string)) 
 
 func (c *Client) scrub(ctx context.Context, acceptLoss bool, progress func(string)) (*ScrubResult, error) {
 	run := scrubRun{client: c, progress: progress}
-	// A group deletes a shared object only after its children have released it, which may be later in the same round. So the
-	// rounds end when nothing is shared, or when one has scrubbed the same groups as the last, with the same result.
+	// A group deletes a shared object only after its children have released it, which may be later
+	// in the same round. So the rounds end when nothing is shared, or when one has scrubbed the
+	// same groups as the last, with the same result.
 	for range maxScrubRounds {
 		before := run.result.Groups
 		if err := run.step(ctx, ScrubRequest{Step: ScrubObjects, AcceptLoss: acceptLoss}, run.objectsDone); err != nil {
@@ -207,7 +214,8 @@ type scrubRun struct {
 	result   ScrubResult
 }
 
-// step repeats a request until done returns true. Once the cluster has answered, it also retries transient errors.
+// step repeats a request until done returns true. Once the cluster has answered, it also retries
+// transient errors.
 func (r *scrubRun) step(ctx context.Context, request ScrubRequest, done func(ScrubStatus) (string, bool)) error {
 	request.Request = rand.Text()
 	for r.began = time.Now(); ; _ = backoff.Sleep(ctx, r.client.Pause) {

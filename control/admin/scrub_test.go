@@ -57,8 +57,8 @@ func TestAScrubRepeatsUntilSharedObjectsSettle(t *testing.T) {
 	}
 }
 
-// lateChild has a group that shares an object with a second one. That misses the first round. In the second round it returns the object,
-// but only after the owner has reported.
+// lateChild has a group that shares an object with a second one. That misses the first round. In
+// the second round it returns the object, but only after the owner has reported.
 type lateChild struct {
 	rounds []string
 }

@@ -27,13 +27,14 @@ type Directory interface {
 	Save(name string, content []byte) error
 }
 
-// Record is the replicated value that holds the secret. Update replaces it with the result of change, unless that is
-// nil, and retries after a conflict.
+// Record is the replicated value that holds the secret. Update replaces it with the result of
+// change, unless that is nil, and retries after a conflict.
 type Record interface {
 	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
 }
 
-// Secret is the admin secret, which authorizes changes to the cluster. Each member keeps a copy in its data directory for the operator.
+// Secret is the admin secret, which authorizes changes to the cluster. Each member keeps a copy in
+// its data directory for the operator.
 type Secret struct {
 	directory Directory
 	log       *slog.Logger
@@ -42,7 +43,8 @@ type Secret struct {
 	saved chan struct{}          // closed when the directory has the shared one
 }
 
-// OpenSecret loads the secret that an earlier process saved, so that it is available without a quorum.
+// OpenSecret loads the secret that an earlier process saved, so that it is available without a
+// quorum.
 func OpenSecret(d Directory, log *slog.Logger) (*Secret, error) {
 	s := &Secret{directory: d, log: log, saved: make(chan struct{})}
 	content, err := d.Load(secretFile)
@@ -61,7 +63,8 @@ func (s *Secret) Get() string {
 	return ""
 }
 
-// Learn fetches the cluster's secret, retrying until it succeeds or ctx ends. The first node that asks generates it.
+// Learn fetches the cluster's secret, retrying until it succeeds or ctx ends. The first node that
+// asks generates it.
 func (s *Secret) Learn(ctx context.Context, r Record) {
 	for {
 		err := s.learn(ctx, r)

@@ -13,7 +13,8 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// Digest is the hash of one replica's state. Replicas with the same applied index must have the same hash.
+// Digest is the hash of one replica's state. Replicas with the same applied index must have the
+// same hash.
 type Digest struct {
 	Node    string `json:"node"`
 	Group   uint32 `json:"group"`
@@ -62,9 +63,10 @@ func parseDigestQuery(query url.Values) (from uint64, wait time.Duration, err er
 	return from, wait, nil
 }
 
-// Digest returns a group's digest from the node at the client's only address. It is taken at the first command whose
-// index is at least from or, if none is applied within wait, from the state at that time. It has no time limit but that
-// of ctx, because the node reads the entries of all streams.
+// Digest returns a group's digest from the node at the client's only address. It is taken at the
+// first command whose index is at least from or, if none is applied within wait, from the state at
+// that time. It has no time limit but that of ctx, because the node reads the entries of all
+// streams.
 func (c *Client) Digest(ctx context.Context, group uint32, from uint64, wait time.Duration) (d Digest, err error) {
 	u := c.addresses[0].JoinPath("v1", "node", "groups", fmt.Sprint(group), "digest")
 	u.RawQuery = url.Values{"from": {fmt.Sprint(from)}, "wait": {wait.String()}}.Encode()
@@ -102,8 +104,9 @@ const (
 	firstLead, lastLead = 16, 1 << 14
 )
 
-// Verify compares a group's replicas, given one client for each node. Digests are comparable only at the same index. The first round
-// uses the current states. Later rounds ask for a future index, so that they succeed under writes too. Verify gives up when ctx ends.
+// Verify compares a group's replicas, given one client for each node. Digests are comparable only
+// at the same index. The first round uses the current states. Later rounds ask for a future index,
+// so that they succeed under writes too. Verify gives up when ctx ends.
 func Verify(ctx context.Context, group uint32, nodes []*Client) Comparison {
 	c := Comparison{Group: group, Verdict: Undecided}
 	for from, lead, wait := uint64(0), uint64(firstLead), time.Duration(0); ; wait = roundWait {
@@ -128,7 +131,8 @@ func Verify(ctx context.Context, group uint32, nodes []*Client) Comparison {
 	}
 }
 
-// round asks all nodes concurrently. If one fails, it pauses before it returns the error, to pace the retries.
+// round asks all nodes concurrently. If one fails, it pauses before it returns the error, to pace
+// the retries.
 func (c *Comparison) round(ctx context.Context, nodes []*Client, from uint64, wait time.Duration) (newest uint64, err error) {
 	c.Digests = make([]Digest, len(nodes))
 	errs := make([]error, len(nodes))

@@ -49,14 +49,16 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	return nil
 }
 
-// releaseWorks reports whether the node runs the desired binary and settings, and a rollout could go on.
+// releaseWorks reports whether the node runs the desired binary and settings, and a rollout could
+// go on.
 func (v View) releaseWorks() bool {
 	restarted, _ := admin.Restarted(v.Node)(v.Status)
 	return restarted && v.Process == Serving && !v.Rolling && v.Installed == v.release() && v.Running == v.Installed
 }
 
-// identify creates identity.json in the object store. That object names this node's data directory as the one that
-// bootstraps the cluster. If several agents race to create the object, one wins, and the others return nil.
+// identify creates identity.json in the object store. That object names this node's data directory
+// as the one that bootstraps the cluster. If several agents race to create the object, one wins,
+// and the others return nil.
 func (a *Agent) identify(ctx context.Context, v View) error {
 	if err := a.objects.write(ctx, identityKey, "", newIdentity(a.Node, v.Directory)); !isConflict(err) {
 		return err
@@ -64,8 +66,9 @@ func (a *Agent) identify(ctx context.Context, v View) error {
 	return nil
 }
 
-// newIdentity returns the ClusterIdentity (the content of identity.json) for a node's data directory. If the directory belongs
-// to no cluster yet, newIdentity computes the id of a new cluster whose only initial member is this node.
+// newIdentity returns the ClusterIdentity (the content of identity.json) for a node's data
+// directory. If the directory belongs to no cluster yet, newIdentity computes the id of a new
+// cluster whose only initial member is this node.
 func newIdentity(node string, d Directory) ClusterIdentity {
 	id := ClusterIdentity{Node: node, Disk: d.Disk, Cluster: d.Cluster}
 	if id.Cluster == "" {
@@ -74,12 +77,12 @@ func newIdentity(node string, d Directory) ClusterIdentity {
 	return id
 }
 
-// install installs the desired binary and settings, and restarts the process at once. It is for a node that is new or
-// is unable to serve. A working member is restarted by the roll method instead, which first moves the node's
-// leaderships away.
+// install installs the desired binary and settings, and restarts the process at once. It is for a
+// node that is new or is unable to serve. A working member is restarted by the roll method instead,
+// which first moves the node's leaderships away.
 //
-// install also deletes an unfinished rollout plan if the data directory belongs to no cluster yet. Such a plan can only
-// be left over from an earlier data directory.
+// install also deletes an unfinished rollout plan if the data directory belongs to no cluster yet.
+// Such a plan can only be left over from an earlier data directory.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {
@@ -119,8 +122,9 @@ func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) err
 	return err
 }
 
-// yield frees the restart lease. If that interrupts this node's restart, it first undrains the node, because the next
-// holder needs an active member to drain its own. The plan drains the node again when it resumes.
+// yield frees the restart lease. If that interrupts this node's restart, it first undrains the
+// node, because the next holder needs an active member to drain its own. The plan drains the node
+// again when it resumes.
 func (a *Agent) yield(ctx context.Context, v View) error {
 	if v.Rolling && v.Process == Serving { // the status may not show the drain yet
 		client, err := a.client()
@@ -134,8 +138,8 @@ func (a *Agent) yield(ctx context.Context, v View) error {
 	return a.setLeaseHolder(ctx, v.Lease, "")
 }
 
-// setLeaseHolder gives a node the restart lease (the sole right to restart), or frees the lease if holder is "". It
-// does nothing if the stored lease has changed since this agent last read it.
+// setLeaseHolder gives a node the restart lease (the sole right to restart), or frees the lease if
+// holder is "". It does nothing if the stored lease has changed since this agent last read it.
 func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) error {
 	err := a.objects.write(ctx, leaseKey, a.lease.version, Lease{Holder: holder, Heartbeat: seen.Heartbeat + 1})
 	if isConflict(err) {
@@ -144,7 +148,8 @@ func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) e
 	return err
 }
 
-// stepTimeout is how long one rollout step may block the agent's loop. The step is resumed in the next iteration.
+// stepTimeout is how long one rollout step may block the agent's loop. The step is resumed in the
+// next iteration.
 const stepTimeout = 2 * time.Second
 
 // roll starts or resumes this node's graceful restart, whose steps are saved as a rollout.Plan.
@@ -172,8 +177,8 @@ func (a *Agent) roll(ctx context.Context, v View) error {
 	return a.updateState(func(s *state) { s.Running = s.Installed })
 }
 
-// beginRollout prepares the restart of this node. It installs the desired binary and settings, which the next process
-// will use. It then saves a rollout plan for restarting the running process.
+// beginRollout prepares the restart of this node. It installs the desired binary and settings,
+// which the next process will use. It then saves a rollout plan for restarting the running process.
 func (a *Agent) beginRollout(v View, file *rollout.File) (rollout.Plan, error) {
 	self := a.self()
 	self.Boot = v.Status.Boot
@@ -204,7 +209,8 @@ func (a *Agent) logProgress(format string, args ...any) {
 	}
 }
 
-// process implements rollout.Nodes. It starts the node through its Service instead of a shell command.
+// process implements rollout.Nodes. It starts the node through its Service instead of a shell
+// command.
 type process struct {
 	rollout.Processes
 	service Service

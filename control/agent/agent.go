@@ -21,14 +21,15 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// Disk is the node's data directory. Claim and Bootstrap must not be called while the node's process uses the
-// directory. The other methods may be called at any time.
+// Disk is the node's data directory. Claim and Bootstrap must not be called while the node's
+// process uses the directory. The other methods may be called at any time.
 type Disk interface {
 	Describe() (Directory, error)
 	// Claim assigns an id to an empty directory. A directory that has an id keeps it.
 	Claim() error
-	// Bootstrap prepares the data directory for the new cluster that the ClusterIdentity describes, with this node as the only
-	// member. That cluster starts when the node's process is next started.
+	// Bootstrap prepares the data directory for the new cluster that the ClusterIdentity describes,
+	// with this node as the only member. That cluster starts when the node's process is next
+	// started.
 	Bootstrap(ClusterIdentity, Wanted) error
 	// Secret is the cluster's admin secret, "" while it is not known.
 	Secret() string
@@ -36,23 +37,24 @@ type Disk interface {
 
 // Files manages the binary and the settings of the node's process.
 type Files interface {
-	// Fetch downloads a binary without installing it, and checks that it runs on this machine. It does nothing if the
-	// binary is already present.
+	// Fetch downloads a binary without installing it, and checks that it runs on this machine. It
+	// does nothing if the binary is already present.
 	Fetch(ctx context.Context, p Program) error
-	// Install installs a fetched binary and the settings. If sha256 is "", the current binary stays.
+	// Install installs a fetched binary and the settings. If sha256 is "", the current binary
+	// stays.
 	Install(sha256 string, s Settings) error
-	// Renew restarts the agent itself with the installed binary, if the agent is running a different binary.
-	// After a successful restart, the call never returns.
+	// Renew restarts the agent itself with the installed binary, if the agent is running a
+	// different binary. After a successful restart, the call never returns.
 	Renew() error
 }
 
 // Certificates manages the TLS files for connections between nodes.
 type Certificates interface {
-	// Refresh renews the node's TLS files if they are due. caSecret names the shared secret that holds the cluster's
-	// CA.
+	// Refresh renews the node's TLS files if they are due. caSecret names the shared secret that
+	// holds the cluster's CA.
 	Refresh(ctx context.Context, caSecret string) error
-	// RefreshEdges renews the edge servers' certificate (see ca.Edges) if it is due. The certificate is stored in
-	// edgeSecret, and signed by the CA in caSecret.
+	// RefreshEdges renews the edge servers' certificate (see ca.Edges) if it is due. The
+	// certificate is stored in edgeSecret, and signed by the CA in caSecret.
 	RefreshEdges(ctx context.Context, caSecret, edgeSecret string) error
 	// Complete reports whether all files exist.
 	Complete() bool
@@ -90,7 +92,8 @@ type Options struct {
 	Log        *slog.Logger
 }
 
-// Agent manages the node on one machine, so that the node runs as a member of its cluster as cluster.json describes.
+// Agent manages the node on one machine, so that the node runs as a member of its cluster as
+// cluster.json describes.
 type Agent struct {
 	Options
 	objects objects
@@ -117,8 +120,8 @@ func New(o Options) (*Agent, error) {
 // Alarm reports whether an operator needs to intervene. It may be called concurrently with Run.
 func (a *Agent) Alarm() bool { return a.alarm.Load() }
 
-// Run runs the agent's loop until ctx is canceled. It may leave a step behind that waits for a disk, so the process
-// should exit afterwards.
+// Run runs the agent's loop until ctx is canceled. It may leave a step behind that waits for a
+// disk, so the process should exit afterwards.
 func (a *Agent) Run(ctx context.Context) error {
 	for {
 		pause := a.Busy
@@ -131,11 +134,13 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 }
 
-// stopTimeout is how long a step has to end once the agent is asked to stop. Every step is safe to interrupt.
+// stopTimeout is how long a step has to end once the agent is asked to stop. Every step is safe to
+// interrupt.
 const stopTimeout = 5 * time.Second
 
-// watchStep runs one step, and reports whether there was nothing to do. Nothing interrupts a step that waits for a hung
-// disk, so watchStep raises the alarm for it, and abandons it when ctx is canceled.
+// watchStep runs one step, and reports whether there was nothing to do. Nothing interrupts a step
+// that waits for a hung disk, so watchStep raises the alarm for it, and abandons it when ctx is
+// canceled.
 func (a *Agent) watchStep(ctx context.Context) (idle bool) {
 	done := make(chan bool, 1)
 	go func() {
@@ -188,11 +193,11 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 	return s, nil
 }
 
-// startIfDown starts the node's process if it is down and the node already belongs to a cluster. It does nothing during
-// a recovery.
+// startIfDown starts the node's process if it is down and the node already belongs to a cluster. It
+// does nothing during a recovery.
 //
-// The agent calls it in place of Decide when it cannot build its View. That keeps the node running while, for example,
-// the object store cannot be read.
+// The agent calls it in place of Decide when it cannot build its View. That keeps the node running
+// while, for example, the object store cannot be read.
 func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
 		return err
@@ -207,8 +212,9 @@ func (a *Agent) startIfDown(ctx context.Context) error {
 	return a.Service.Start(ctx)
 }
 
-// logDecision logs the step that the agent has decided on, unless it is the same as last time. It also raises the alarm
-// for the operator if s.Alarm is set, or if the same step has been pending for longer than AlarmAfter.
+// logDecision logs the step that the agent has decided on, unless it is the same as last time. It
+// also raises the alarm for the operator if s.Alarm is set, or if the same step has been pending
+// for longer than AlarmAfter.
 func (a *Agent) logDecision(s Step) {
 	now := time.Now()
 	decision := string(s.Do) + s.Peer + cmp.Or(s.Topic, s.Why)
@@ -237,9 +243,9 @@ const (
 	planFile  = "rollout.json"
 )
 
-// state records the binary that the agent has downloaded, the Release (binary and settings) that it has installed, and
-// the Release with which it has started the node. If the file with this state is lost, the agent installs the binary
-// and settings again, and restarts the node's process.
+// state records the binary that the agent has downloaded, the Release (binary and settings) that it
+// has installed, and the Release with which it has started the node. If the file with this state is
+// lost, the agent installs the binary and settings again, and restarts the node's process.
 type state struct {
 	Fetched   string  `json:"fetched"`
 	Installed Release `json:"installed"`
@@ -289,8 +295,9 @@ func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 	return p, err == nil && p.Next() >= 0, err
 }
 
-// observedLease is a version of the restart lease, and the time at which this agent first saw that version. The agent
-// measures the lease's age from that time, so the age does not depend on other machines' clocks.
+// observedLease is a version of the restart lease, and the time at which this agent first saw that
+// version. The agent measures the lease's age from that time, so the age does not depend on other
+// machines' clocks.
 type observedLease struct {
 	version objstore.Version
 	since   time.Time

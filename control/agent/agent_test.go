@@ -66,7 +66,8 @@ func TestAMemberStartsWithoutTheBucket(t *testing.T) {
 	}
 }
 
-// An agent that cannot read the status adds no member, restarts its node without a rollout, and sees no quorum.
+// An agent that cannot read the status adds no member, restarts its node without a rollout, and
+// sees no quorum.
 func TestTheAgentSeesANodeWhosePolicyClosesTheAdminPort(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer secret" {

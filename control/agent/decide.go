@@ -37,11 +37,13 @@ type Step struct {
 	Why   string
 	Alarm bool // an operator needs to intervene
 
-	// Topic, if set, replaces Why when the agent checks whether it is still waiting for the same thing.
+	// Topic, if set, replaces Why when the agent checks whether it is still waiting for the same
+	// thing.
 	Topic string
 }
 
-// Decide returns the next step towards the desired state. Every step is idempotent, and safe to interrupt.
+// Decide returns the next step towards the desired state. Every step is idempotent, and safe to
+// interrupt.
 func Decide(v View) Step {
 	for _, decide := range []func(View) *Step{recovering, misplaced, occupied, join, changeMembers, release, run, awaitSettled, awaitRenewal} {
 		if s := decide(v); s != nil {
@@ -59,8 +61,8 @@ func alarm(format string, args ...any) *Step {
 	return &Step{Do: Wait, Why: fmt.Sprintf(format, args...), Alarm: true}
 }
 
-// misplaced raises an alarm in two cases: cluster.json has no entry for this node, or the node's data directory belongs
-// to another cluster.
+// misplaced raises an alarm in two cases: cluster.json has no entry for this node, or the node's
+// data directory belongs to another cluster.
 func misplaced(v View) *Step {
 	_, wanted := v.Wanted.Nodes[v.Node]
 	switch d := v.Directory; {
@@ -72,12 +74,13 @@ func misplaced(v View) *Step {
 	return nil
 }
 
-// join returns the next step for a node whose data directory is not in the cluster yet, or nil if there is nothing more
-// to do or wait for.
+// join returns the next step for a node whose data directory is not in the cluster yet, or nil if
+// there is nothing more to do or wait for.
 //
-// If identity.json names this directory as the one that bootstraps the cluster, the node does so. Otherwise the node
-// waits until another agent has added it to the member list. The list may already have this node's id with a different
-// data directory. The node then waits until that old member has been replaced.
+// If identity.json names this directory as the one that bootstraps the cluster, the node does so.
+// Otherwise the node waits until another agent has added it to the member list. The list may
+// already have this node's id with a different data directory. The node then waits until that old
+// member has been replaced.
 func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":
@@ -106,8 +109,9 @@ func join(v View) *Step {
 	return nil
 }
 
-// release returns the next step towards running the desired binary and settings, or nil if there is none to take now. A
-// node that is already a member may change its binary or settings only while its agent holds the restart lease.
+// release returns the next step towards running the desired binary and settings, or nil if there is
+// none to take now. A node that is already a member may change its binary or settings only while
+// its agent holds the restart lease.
 func release(v View) *Step {
 	want := v.release()
 	current := v.Installed == want && v.Running == want
@@ -147,8 +151,9 @@ func release(v View) *Step {
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}
 }
 
-// restartsFirst returns the id of a full or slow member that keeps this node from restarting, and could restart itself,
-// or "". Holding the lease meanwhile would keep that member from getting the binary or settings that may cure it.
+// restartsFirst returns the id of a full or slow member that keeps this node from restarting, and
+// could restart itself, or "". Holding the lease meanwhile would keep that member from getting the
+// binary or settings that may cure it.
 func (v View) restartsFirst() string {
 	if may, _ := admin.MayRestart(v.Node)(v.Status); may || v.Process != Serving || v.lockedOut() {
 		return ""
@@ -164,7 +169,8 @@ func (v View) restartsFirst() string {
 	return ""
 }
 
-// lockedOut reports whether this node has been unable to use its shared object store ever since its process started.
+// lockedOut reports whether this node has been unable to use its shared object store ever since its
+// process started.
 func (v View) lockedOut() bool {
 	self, _ := v.Status.Member(v.Node)
 	return self.LockedOut()
@@ -188,7 +194,8 @@ func run(v View) *Step {
 	return nil
 }
 
-// awaitRenewal keeps the agent from going idle while it cannot use a secret, so that a lasting failure raises the alarm.
+// awaitRenewal keeps the agent from going idle while it cannot use a secret, so that a lasting
+// failure raises the alarm.
 func awaitRenewal(v View) *Step {
 	if v.Unrenewed {
 		return wait("the certificates cannot be renewed, so a new machine or edge may not start")

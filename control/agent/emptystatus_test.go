@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// justStarted is the admin port of a node with one group. Its first responses precede its reconciler's first round.
+// justStarted is the admin port of a node with one group. Its first responses precede its
+// reconciler's first round.
 func justStarted(t *testing.T, empty int64, leader string) string {
 	var asked atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

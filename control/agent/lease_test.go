@@ -13,8 +13,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// The last active member cannot be drained. If the others stayed drained after giving up the lease, it would take the
-// lease and wait for them, while they waited for the lease.
+// The last active member cannot be drained. If the others stayed drained after giving up the lease,
+// it would take the lease and wait for them, while they waited for the lease.
 func TestANodeDoesNotStayDrainedWithoutTheLease(t *testing.T) {
 	var answers, drained atomic.Bool
 	drained.Store(true)

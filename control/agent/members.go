@@ -10,11 +10,13 @@ import (
 	"ursula/control/placement"
 )
 
-// changeMembers returns the next step that adds, replaces or removes a member, or nil if none can be made now. Any
-// change requires a leader in every group. Replacements and removals happen one at a time.
+// changeMembers returns the next step that adds, replaces or removes a member, or nil if none can
+// be made now. Any change requires a leader in every group. Replacements and removals happen one at
+// a time.
 //
-// Only one agent makes these changes (see managesMembers). For a short time, two agents may both believe that they have
-// this job. That is safe, because the cluster rejects a conflicting change of the member list.
+// Only one agent makes these changes (see managesMembers). For a short time, two agents may both
+// believe that they have this job. That is safe, because the cluster rejects a conflicting change
+// of the member list.
 func changeMembers(v View) *Step {
 	if s := nextMemberStep(v); s != nil && s.Do != Wait {
 		return s
@@ -22,8 +24,9 @@ func changeMembers(v View) *Step {
 	return nil
 }
 
-// awaitSettled keeps the agent from going idle while the cluster has not reached the desired state. It returns a Wait
-// step if a membership change is blocked, the cluster is unhealthy, or a node is absent or lacks the desired binary.
+// awaitSettled keeps the agent from going idle while the cluster has not reached the desired state.
+// It returns a Wait step if a membership change is blocked, the cluster is unhealthy, or a node is
+// absent or lacks the desired binary.
 func awaitSettled(v View) *Step {
 	if s := nextMemberStep(v); s != nil {
 		return s
@@ -41,9 +44,9 @@ func awaitSettled(v View) *Step {
 	return nil
 }
 
-// nextMemberStep returns the first membership change that can be made now. If all needed changes are blocked, it
-// returns the Wait step of one of them, and prefers a step that raises an alarm. It returns nil if no change is needed,
-// or if this agent is not the one that manages the members.
+// nextMemberStep returns the first membership change that can be made now. If all needed changes
+// are blocked, it returns the Wait step of one of them, and prefers a step that raises an alarm. It
+// returns nil if no change is needed, or if this agent is not the one that manages the members.
 func nextMemberStep(v View) (waiting *Step) {
 	if v.Process != Serving || !v.managesMembers() {
 		return nil
@@ -61,8 +64,8 @@ func nextMemberStep(v View) (waiting *Step) {
 	return waiting
 }
 
-// absent returns the nodes that should be members and are not. It does not rely on the status for that, because the node
-// may run an earlier release.
+// absent returns the nodes that should be members and are not. It does not rely on the status for
+// that, because the node may run an earlier release.
 func (v View) absent() []string { return v.Status.NonMembers(v.Wanted.staying()) }
 
 // names returns the sorted ids of all nodes that are in cluster.json or in the member list.
@@ -75,7 +78,8 @@ func (v View) names() []string {
 	return slices.Compact(names)
 }
 
-// memberStep returns the membership change that a node needs, a Wait step if that change is blocked, or nil.
+// memberStep returns the membership change that a node needs, a Wait step if that change is
+// blocked, or nil.
 func (v View) memberStep(id string) *Step {
 	s := v.leaving(id)
 	if s == nil {
@@ -90,12 +94,13 @@ func (v View) memberStep(id string) *Step {
 	return s
 }
 
-// leaving returns a Remove step if the member should leave the cluster, and nil otherwise. A member should leave in two
-// cases:
+// leaving returns a Remove step if the member should leave the cluster, and nil otherwise. A member
+// should leave in two cases:
 //   - cluster.json marks it as leaving;
 //   - cluster.json does not list it, and it is unreachable.
 //
-// A reachable member that cluster.json does not list is not removed. That member's agent raises an alarm instead.
+// A reachable member that cluster.json does not list is not removed. That member's agent raises an
+// alarm instead.
 func (v View) leaving(id string) *Step {
 	node, named := v.Wanted.Nodes[id]
 	m, there := v.Status.Member(id)
@@ -110,11 +115,12 @@ func (v View) leaving(id string) *Step {
 	return nil
 }
 
-// missing returns the step that makes a node a member, if the member list lacks the data directory that the node's
-// agent reports. It returns nil if there is nothing to do.
+// missing returns the step that makes a node a member, if the member list lacks the data directory
+// that the node's agent reports. It returns nil if there is nothing to do.
 //
-// If the list does not have the node's id, the step adds the node. If the list has that id with another data directory,
-// the node has a new disk. The step then replaces the old member, but only once the old member is unreachable.
+// If the list does not have the node's id, the step adds the node. If the list has that id with
+// another data directory, the node has a new disk. The step then replaces the old member, but only
+// once the old member is unreachable.
 func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)
@@ -137,12 +143,12 @@ func (v View) missing(id string) *Step {
 	return &Step{Do: Replace, Peer: id, Why: "another data directory has come, and the member does not answer"}
 }
 
-// blocker returns the reason why a membership change must wait, or "" if it need not. Every change waits while some
-// group has no leader. A removal or replacement also waits while another member is joining or leaving. A member
-// that is needed stays until its successor has come.
+// blocker returns the reason why a membership change must wait, or "" if it need not. Every change
+// waits while some group has no leader. A removal or replacement also waits while another member is
+// joining or leaving. A member that is needed stays until its successor has come.
 //
-// An addition does not wait for other members. Several nodes can safely join at once, because placement.Moves makes
-// them voters one at a time.
+// An addition does not wait for other members. Several nodes can safely join at once, because
+// placement.Moves makes them voters one at a time.
 func (v View) blocker(s *Step) string {
 	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)
@@ -159,7 +165,8 @@ func (v View) blocker(s *Step) string {
 	return ""
 }
 
-// needed reports whether a member works, and the quorum of the others would depend on a single disk without it.
+// needed reports whether a member works, and the quorum of the others would depend on a single disk
+// without it.
 func (v View) needed(id string) bool {
 	broken := func(m placement.MemberStatus) bool { return !m.Reachable || !m.Health.Dependable() }
 	working := slices.DeleteFunc(slices.Clone(v.Status.Members), broken)

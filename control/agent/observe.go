@@ -54,8 +54,8 @@ type Directory struct {
 	HasData bool   // the directory has held streams
 }
 
-// Release identifies a combination of a binary and settings with which the node's process is started. So a change of
-// the settings alone also makes a new Release.
+// Release identifies a combination of a binary and settings with which the node's process is
+// started. So a change of the settings alone also makes a new Release.
 type Release struct {
 	Program  string `json:"program"`  // SHA-256 of the binary; "" if the agent did not install it
 	Settings string `json:"settings"` // checksum of the settings
@@ -71,9 +71,10 @@ const (
 	Serving
 )
 
-// managesMembers reports whether this agent is the one that adds, replaces and removes members. The job falls to the
-// agent of the first member in the member list that is both reachable and in the state Active or Draining. An unfit
-// member is the last choice: its disk may have stalled, and its agent with it.
+// managesMembers reports whether this agent is the one that adds, replaces and removes members. The
+// job falls to the agent of the first member in the member list that is both reachable and in the
+// state Active or Draining. An unfit member is the last choice: its disk may have stalled, and its
+// agent with it.
 func (v View) managesMembers() bool {
 	manager := ""
 	for _, m := range v.Status.Members {
@@ -88,8 +89,9 @@ func (v View) managesMembers() bool {
 	return manager == v.Node
 }
 
-// peerWithData returns the id of another node whose agent has reported that its data directory has held streams, or ""
-// if there is none. Data of a cluster that a recovery has replaced does not count.
+// peerWithData returns the id of another node whose agent has reported that its data directory has
+// held streams, or "" if there is none. Data of a cluster that a recovery has replaced does not
+// count.
 func (v View) peerWithData() string {
 	if ids := v.survivors(); len(ids) > 0 {
 		return ids[0]
@@ -100,14 +102,14 @@ func (v View) peerWithData() string {
 // foreign reports whether a machine's directory belongs to a cluster other than the current one.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// entry returns this node's entry in the member list. Each agent's report (Machine) contains the member list that its
-// node knows, and entry uses the newest of these lists. Reports from former clusters are ignored, even if their lists
-// have higher versions.
+// entry returns this node's entry in the member list. Each agent's report (Machine) contains the
+// member list that its node knows, and entry uses the newest of these lists. Reports from former
+// clusters are ignored, even if their lists have higher versions.
 //
-// Agents of earlier releases put no cluster id in their reports, so such a report could be from a former cluster. To
-// check it, entry takes the newest member list among the reports that do have the current cluster's id. The report is
-// accepted only if that list has the sender's data directory id. If there is no such list, all reports without a
-// cluster id are accepted.
+// Agents of earlier releases put no cluster id in their reports, so such a report could be from a
+// former cluster. To check it, entry takes the newest member list among the reports that do have
+// the current cluster's id. The report is accepted only if that list has the sender's data
+// directory id. If there is no such list, all reports without a cluster id are accepted.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -128,9 +130,9 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 
 // release returns the binary and settings that the node should run now.
 //
-// Normally a node switches to a new binary only after all nodes have downloaded it. Otherwise one failed download would
-// leave the cluster half upgraded. The exception is a node that has nothing installed or is in no cluster yet. It
-// switches as soon as its own download is complete.
+// Normally a node switches to a new binary only after all nodes have downloaded it. Otherwise one
+// failed download would leave the cluster half upgraded. The exception is a node that has nothing
+// installed or is in no cluster yet. It switches as soon as its own download is complete.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
@@ -140,7 +142,8 @@ func (v View) release() Release {
 	return r
 }
 
-// missingProgram returns the id of a node that has not downloaded the desired binary, or "" if all have.
+// missingProgram returns the id of a node that has not downloaded the desired binary, or "" if all
+// have.
 func (v View) missingProgram() string {
 	if v.Fetched != v.Wanted.Program.SHA256 {
 		return v.Node
@@ -153,15 +156,16 @@ func (v View) missingProgram() string {
 	return ""
 }
 
-// leaseTimeout is how long the right to restart a node (see Lease) stays valid without a renewal. leaseRenewal is how
-// often its holder renews it.
+// leaseTimeout is how long the right to restart a node (see Lease) stays valid without a renewal.
+// leaseRenewal is how often its holder renews it.
 const (
 	leaseTimeout = 5 * time.Minute
 	leaseRenewal = time.Minute
 )
 
-// observe builds the view. It also downloads the desired binary and publishes this machine's report. Neither has to
-// succeed for the node to start: a failed download is only logged, and if observe fails, its caller runs startIfDown.
+// observe builds the view. It also downloads the desired binary and publishes this machine's
+// report. Neither has to succeed for the node to start: a failed download is only logged, and if
+// observe fails, its caller runs startIfDown.
 func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	v = View{Node: a.Node, Machines: map[string]Machine{}}
 	if v.Wanted, err = a.wanted(ctx); err != nil {
@@ -198,8 +202,8 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	return v, err
 }
 
-// shareWanted tells the node which nodes are wanted, unless its data directory is new, is being replaced, or
-// is another cluster's.
+// shareWanted tells the node which nodes are wanted, unless its data directory is new, is being
+// replaced, or is another cluster's.
 func (a *Agent) shareWanted(v View) {
 	if v.Directory.Disk == "" || v.Journal.Stage != "" || v.foreign(Machine{Cluster: v.Directory.Cluster}) {
 		return
@@ -212,10 +216,12 @@ func (a *Agent) shareWanted(v View) {
 // storeTimeout limits how long storeUse waits for the object store.
 const storeTimeout = 15 * time.Second
 
-// storeUse returns what a former cluster has left in the object store: nothing, only its claim of ownership, or data.
+// storeUse returns what a former cluster has left in the object store: nothing, only its claim of
+// ownership, or data.
 //
-// If the store cannot be read, storeUse returns StoreUnused, so that a cluster can start during a store outage. A wrong
-// guess is safe: each node also checks who owns the store, and refuses another cluster's store.
+// If the store cannot be read, storeUse returns StoreUnused, so that a cluster can start during a
+// store outage. A wrong guess is safe: each node also checks who owns the store, and refuses
+// another cluster's store.
 func (a *Agent) storeUse(ctx context.Context, s Settings) StoreUse {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -268,8 +274,8 @@ func (a *Agent) fetch(ctx context.Context, p Program) {
 	}
 }
 
-// certificatePeriod is how often the agent checks whether certificates need renewal. It is long because each check
-// makes a request to read the secret that holds the CA.
+// certificatePeriod is how often the agent checks whether certificates need renewal. It is long
+// because each check makes a request to read the secret that holds the CA.
 const certificatePeriod = time.Hour
 
 // refreshCertificates renews the node's certificates when due, if the cluster uses certificates.
@@ -290,8 +296,8 @@ func (a *Agent) refreshCertificates(ctx context.Context, v *View) {
 	a.refreshEdgeCertificate(ctx, v)
 }
 
-// refreshEdgeCertificate renews the edge servers' certificate (see ca.Edges) when due, if a secret is configured for
-// it.
+// refreshEdgeCertificate renews the edge servers' certificate (see ca.Edges) when due, if a secret
+// is configured for it.
 func (a *Agent) refreshEdgeCertificate(ctx context.Context, v *View) {
 	w := v.Wanted
 	if w.Edges == "" || w.Edges == a.edges && time.Since(a.edgesRenewed) < certificatePeriod {
@@ -305,8 +311,9 @@ func (a *Agent) refreshEdgeCertificate(ctx context.Context, v *View) {
 	a.edges, a.edgesRenewed = w.Edges, time.Now()
 }
 
-// probe queries the node's admin port for the state of its process. For about a second after a start, the status is
-// empty, which proves neither a quorum nor its loss. So probe waits up to five seconds for a full one.
+// probe queries the node's admin port for the state of its process. For about a second after a
+// start, the status is empty, which proves neither a quorum nor its loss. So probe waits up to five
+// seconds for a full one.
 func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
 	// An access policy may require the secret for the status, too.
 	node := rollout.Processes{Secret: o.Disk.Secret()}
@@ -344,8 +351,9 @@ func (a *Agent) exchangeReports(ctx context.Context, v *View) error {
 	return nil
 }
 
-// publish writes this machine's report (m) to the object store, where the other agents read it. It skips the write if
-// the report is unchanged, or if the data directory has no id yet. It ignores a write conflict.
+// publish writes this machine's report (m) to the object store, where the other agents read it. It
+// skips the write if the report is unchanged, or if the data directory has no id yet. It ignores a
+// write conflict.
 func (a *Agent) publish(ctx context.Context, version objstore.Version, previous, m Machine) (Machine, error) {
 	if m.Disk == "" || reflect.DeepEqual(m, previous) {
 		return m, nil
@@ -356,9 +364,9 @@ func (a *Agent) publish(ctx context.Context, version objstore.Version, previous,
 	return m, nil
 }
 
-// machine builds this machine's report. The report includes the member list, which only a serving process can supply.
-// While the process is not serving, the list is copied from the previous report, provided that the data directory is
-// still the same.
+// machine builds this machine's report. The report includes the member list, which only a serving
+// process can supply. While the process is not serving, the list is copied from the previous
+// report, provided that the data directory is still the same.
 func (a *Agent) machine(v *View, previous Machine) Machine {
 	m := Machine{Disk: v.Directory.Disk, Cluster: v.Directory.Cluster, HasData: v.Directory.HasData, Program: a.state.Fetched, Halted: a.halted}
 	if v.Process != Serving {

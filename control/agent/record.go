@@ -11,9 +11,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// recordKey is the object key of the Record, which describes recoveries. A recovery stores the new cluster's identity
-// in this object, because it cannot update identity.json: the machines' IAM role may write under nodes/, but may
-// neither replace nor delete that file.
+// recordKey is the object key of the Record, which describes recoveries. A recovery stores the new
+// cluster's identity in this object, because it cannot update identity.json: the machines' IAM role
+// may write under nodes/, but may neither replace nor delete that file.
 const recordKey = "nodes/recovery/state.json"
 
 // maxReplaced is how many former clusters the record remembers.
@@ -21,16 +21,17 @@ const maxReplaced = 100
 
 // Record is the content of nodes/recovery/state.json: the last recovery, and the one under way.
 type Record struct {
-	// Identity describes the cluster that the last recovery created. Overrides is the cluster id that identity.json
-	// contained at that time.
+	// Identity describes the cluster that the last recovery created. Overrides is the cluster id
+	// that identity.json contained at that time.
 	//
-	// A recovery cannot rewrite identity.json. So as long as the file's cluster id equals Overrides, agents ignore the
-	// file and use Identity.
+	// A recovery cannot rewrite identity.json. So as long as the file's cluster id equals
+	// Overrides, agents ignore the file and use Identity.
 	Identity  ClusterIdentity `json:"identity,omitzero"`
 	Overrides string          `json:"overrides,omitempty"`
 	Source    string          `json:"source,omitempty"` // what the cluster was recovered from
-	// Replaced lists the ids of the clusters that recoveries have replaced, oldest first. If a node's data directory
-	// belongs to one of these clusters, its agent moves the directory's contents into a subdirectory and starts afresh.
+	// Replaced lists the ids of the clusters that recoveries have replaced, oldest first. If a
+	// node's data directory belongs to one of these clusters, its agent moves the directory's
+	// contents into a subdirectory and starts afresh.
 	Replaced []string `json:"replaced,omitempty"`
 	Pending  Attempt  `json:"pending,omitzero"`
 }
@@ -39,25 +40,26 @@ type Record struct {
 type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
-	// Store and Retired show whether the recovery has changed the object store. After such a change, the recovery
-	// cannot be undone.
+	// Store and Retired show whether the recovery has changed the object store. After such a
+	// change, the recovery cannot be undone.
 	//
-	// Store is what Builder.StoreIdentity returned before the recovery changed anything. If StoreIdentity later returns
-	// something else, the object store has a new owner.
+	// Store is what Builder.StoreIdentity returned before the recovery changed anything. If
+	// StoreIdentity later returns something else, the object store has a new owner.
 	//
-	// Retired is the location to which the old cluster's objects were moved, or "" if they were not moved.
+	// Retired is the location to which the old cluster's objects were moved, or "" if they were not
+	// moved.
 	//
 	// An attempt that repeats or takes over an earlier attempt inherits its Store and Retired.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }
 
-// identity returns the current cluster's identity. The file argument is the content of identity.json, and is normally
-// the result.
+// identity returns the current cluster's identity. The file argument is the content of
+// identity.json, and is normally the result.
 //
-// After a recovery, that file is outdated, because the machines have no permission to rewrite it. The recovery stores
-// the new identity in r.Identity instead, and the file's old cluster id in r.Overrides. As long as the file has that
-// id, the result is r.Identity.
+// After a recovery, that file is outdated, because the machines have no permission to rewrite it.
+// The recovery stores the new identity in r.Identity instead, and the file's old cluster id in
+// r.Overrides. As long as the file has that id, the result is r.Identity.
 func (r Record) identity(file ClusterIdentity) ClusterIdentity {
 	if file != (ClusterIdentity{}) && file.Cluster == r.Overrides {
 		return r.Identity
@@ -68,8 +70,9 @@ func (r Record) identity(file ClusterIdentity) ClusterIdentity {
 // replaces reports whether a recovery has replaced the cluster with this id by a new cluster.
 func (r Record) replaces(cluster string) bool { return slices.Contains(r.Replaced, cluster) }
 
-// replace records that a recovery has replaced the given clusters, by adding their ids to r.Replaced. It never adds the
-// id of the new cluster (r.Identity.Cluster). Only the newest maxReplaced ids are kept.
+// replace records that a recovery has replaced the given clusters, by adding their ids to
+// r.Replaced. It never adds the id of the new cluster (r.Identity.Cluster). Only the newest
+// maxReplaced ids are kept.
 func (r *Record) replace(clusters ...string) {
 	for _, cluster := range clusters {
 		if cluster != "" && cluster != r.Identity.Cluster && !r.replaces(cluster) {
@@ -79,8 +82,9 @@ func (r *Record) replace(clusters ...string) {
 	r.Replaced = r.Replaced[max(0, len(r.Replaced)-maxReplaced):]
 }
 
-// identity returns the current cluster's identity, and the Record that describes recoveries. The identity normally
-// comes from identity.json, but after a recovery it may come from the Record (see Record.Identity).
+// identity returns the current cluster's identity, and the Record that describes recoveries. The
+// identity normally comes from identity.json, but after a recovery it may come from the Record (see
+// Record.Identity).
 func (o objects) identity(ctx context.Context) (ClusterIdentity, Record, error) {
 	var file ClusterIdentity
 	var r Record
@@ -91,14 +95,16 @@ func (o objects) identity(ctx context.Context) (ClusterIdentity, Record, error) 
 	return r.identity(file), r, err
 }
 
-// maxConflicts is how many times updateRecord tries to write the Record before it gives up because of conflicts.
+// maxConflicts is how many times updateRecord tries to write the Record before it gives up because
+// of conflicts.
 const maxConflicts = 10
 
-// updateRecord reads the Record, lets the callback change it, and writes it back. After a conflict it starts over, so
-// the callback may run several times.
+// updateRecord reads the Record, lets the callback change it, and writes it back. After a conflict
+// it starts over, so the callback may run several times.
 //
-// The callback must cope with a Record that already contains its change. If a write succeeds but its response is lost,
-// the object store's client repeats the write. The repeated write fails with a conflict, so updateRecord starts over.
+// The callback must cope with a Record that already contains its change. If a write succeeds but
+// its response is lost, the object store's client repeats the write. The repeated write fails with
+// a conflict, so updateRecord starts over.
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record
@@ -116,7 +122,8 @@ func (o objects) updateRecord(ctx context.Context, change func(*Record) error) e
 	return fmt.Errorf("%s: %w", recordKey, objstore.ErrConflict)
 }
 
-// readTwice is a store for objects that have no checksum and are written back, which would make a damaged response permanent.
+// readTwice is a store for objects that have no checksum and are written back, which would make a
+// damaged response permanent.
 type readTwice struct{ objstore.Conditional }
 
 // Read implements objstore.Versioned.
@@ -139,15 +146,16 @@ func machineKey(node string) string { return "nodes/" + node + ".json" }
 // maxObject is the size in bytes of the largest object that is read.
 const maxObject = 1 << 20
 
-// ClusterIdentity is the content of identity.json, an object that all agents share. It records the cluster's id, and the node
-// and data directory that were chosen to bootstrap the cluster.
+// ClusterIdentity is the content of identity.json, an object that all agents share. It records the
+// cluster's id, and the node and data directory that were chosen to bootstrap the cluster.
 type ClusterIdentity struct {
 	Node    string `json:"node"`
 	Disk    string `json:"disk"`
 	Cluster string `json:"cluster"`
 }
 
-// Machine is the content of nodes/NAME.json: the report that a node's agent publishes for the other agents.
+// Machine is the content of nodes/NAME.json: the report that a node's agent publishes for the other
+// agents.
 type Machine struct {
 	Disk string `json:"disk"` // id of the data directory
 	// Cluster is the directory's cluster; agents of earlier releases omit it.
@@ -162,14 +170,15 @@ type Machine struct {
 	Members map[string]MemberEntry `json:"members,omitempty"`
 }
 
-// MemberEntry holds two things that the member list records about a member: its data directory id and its state.
+// MemberEntry holds two things that the member list records about a member: its data directory id
+// and its state.
 type MemberEntry struct {
 	Disk  string           `json:"disk,omitempty"`
 	State membership.State `json:"state"`
 }
 
-// Lease is the content of lease.json, the restart lease. Holder is the only node that may be restarted for a new binary
-// or new settings, or "" if the lease is free.
+// Lease is the content of lease.json, the restart lease. Holder is the only node that may be
+// restarted for a new binary or new settings, or "" if the lease is free.
 type Lease struct {
 	Holder    string `json:"holder"`
 	Heartbeat uint64 `json:"beat"` // incremented by every write, including renewals
@@ -178,8 +187,8 @@ type Lease struct {
 // objects reads and writes the JSON objects that the agents share.
 type objects struct{ bucket objstore.Conditional }
 
-// read decodes a JSON object into the given value, and returns the object's version. If the object does not exist, it
-// returns the version "" and no error.
+// read decodes a JSON object into the given value, and returns the object's version. If the object
+// does not exist, it returns the version "" and no error.
 func (o objects) read(ctx context.Context, key string, into any) (objstore.Version, error) {
 	text, version, err := o.bucket.Read(ctx, key, maxObject)
 	if errors.Is(err, objstore.ErrNotFound) {

@@ -20,21 +20,23 @@ import (
 type Builder interface {
 	// Check returns an error if it can tell, without changing anything, that Build would fail.
 	Check(ctx context.Context, s Settings, r Request, newDir string) error
-	// Build creates the new cluster's data directory in newDir, and returns its data directory id. oldDir is this
-	// machine's old data directory, or "" if the old data must not be used. All nodes are stopped during the call. The
-	// call can be repeated after an error.
+	// Build creates the new cluster's data directory in newDir, and returns its data directory id.
+	// oldDir is this machine's old data directory, or "" if the old data must not be used. All
+	// nodes are stopped during the call. The call can be repeated after an error.
 	//
-	// Build may move the old cluster's objects to another location in the object store. If it does, it calls onRetire
-	// with that location before it deletes any of the originals.
+	// Build may move the old cluster's objects to another location in the object store. If it does,
+	// it calls onRetire with that location before it deletes any of the originals.
 	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
-	// StoreIdentity returns a non-empty string by which the caller can detect that the object store has a new owner.
-	// The string changes when a restore takes the store over, or when a new cluster claims the store.
+	// StoreIdentity returns a non-empty string by which the caller can detect that the object store
+	// has a new owner. The string changes when a restore takes the store over, or when a new
+	// cluster claims the store.
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
 }
 
-// Recovery replaces a cluster that no longer works, typically because it has lost its quorum for good. An operator runs
-// it with `ursula agent recover`. It creates a new cluster whose first node is on this machine, and the agents of the
-// other machines then join their nodes to that cluster. DESIGN.md describes the steps.
+// Recovery replaces a cluster that no longer works, typically because it has lost its quorum for
+// good. An operator runs it with `ursula agent recover`. It creates a new cluster whose first node
+// is on this machine, and the agents of the other machines then join their nodes to that cluster.
+// DESIGN.md describes the steps.
 type Recovery struct {
 	Options // the options of this machine's agent
 	Builder Builder
@@ -45,23 +47,26 @@ type Recovery struct {
 const (
 	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout limits how long a recovery waits for an agent to stop or start its node. An idle agent reacts only
-	// at its next poll, so the recovery adds one polling interval (Options.Interval) to this timeout.
+	// agentTimeout limits how long a recovery waits for an agent to stop or start its node. An idle
+	// agent reacts only at its next poll, so the recovery adds one polling interval
+	// (Options.Interval) to this timeout.
 	agentTimeout = 3 * time.Minute
-	// gracePolls limits the wait for a node that the operator has declared lost (Request.Without), or whose data
-	// directory was copied (Request.Also). Such a node may still be running, so the recovery gives the node's agent a
-	// chance to stop it. After gracePolls polling intervals (Options.Busy), the recovery proceeds anyway.
+	// gracePolls limits the wait for a node that the operator has declared lost (Request.Without),
+	// or whose data directory was copied (Request.Also). Such a node may still be running, so the
+	// recovery gives the node's agent a chance to stop it. After gracePolls polling intervals
+	// (Options.Busy), the recovery proceeds anyway.
 	gracePolls = 6
-	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout because it must also run
-	// when the recovery's context was canceled, for example by Ctrl-C.
+	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout
+	// because it must also run when the recovery's context was canceled, for example by Ctrl-C.
 	undoTimeout = 30 * time.Second
 )
 
-// Run executes a recovery request, and waits until this node serves. It can be called again after a crash.
+// Run executes a recovery request, and waits until this node serves. It can be called again after a
+// crash.
 //
-// If building the new data directory fails, Run normally undoes the recovery: it puts the old directory back and lets
-// the old nodes start again. But if the recovery has already changed the object store, Run undoes nothing, because the
-// old nodes could not start on that store.
+// If building the new data directory fails, Run normally undoes the recovery: it puts the old
+// directory back and lets the old nodes start again. But if the recovery has already changed the
+// object store, Run undoes nothing, because the old nodes could not start on that store.
 func (r *Recovery) Run(ctx context.Context, request Request) error {
 	if err := r.exclusively(ctx, func() error { return r.replace(ctx, request) }); err != nil {
 		return err
@@ -78,10 +83,11 @@ func (r *Recovery) Run(ctx context.Context, request Request) error {
 	return nil
 }
 
-// Cancel abandons an interrupted recovery. The without argument lists the nodes that the operator declares lost.
+// Cancel abandons an interrupted recovery. The without argument lists the nodes that the operator
+// declares lost.
 //
-// A recovery that was started on another machine may still be running there. So it can be canceled from here only if
-// that machine's node is declared lost.
+// A recovery that was started on another machine may still be running there. So it can be canceled
+// from here only if that machine's node is declared lost.
 func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 	return r.exclusively(ctx, func() error {
 		j, err := r.Data.Journal()
@@ -140,8 +146,9 @@ func (r *Recovery) exclusively(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// replace performs the recovery up to the point at which the new data directory is in place. If an interrupted recovery
-// has already built the new directory, replace only does the remaining steps. Otherwise it starts from the beginning.
+// replace performs the recovery up to the point at which the new data directory is in place. If an
+// interrupted recovery has already built the new directory, replace only does the remaining steps.
+// Otherwise it starts from the beginning.
 func (r *Recovery) replace(ctx context.Context, request Request) error {
 	j, err := r.Data.Journal()
 	if err != nil {
@@ -196,7 +203,8 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 	return r.finish(ctx, j)
 }
 
-// observe returns a View in which only the fields that Request.check needs are set. It changes nothing.
+// observe returns a View in which only the fields that Request.check needs are set. It changes
+// nothing.
 func (r *Recovery) observe(ctx context.Context, request Request) (v View, err error) {
 	v = View{Node: r.Node}
 	if v.Wanted, err = r.wanted(ctx); err != nil {
@@ -226,8 +234,8 @@ func (r *Recovery) machines(ctx context.Context, w Wanted) (map[string]Machine, 
 	return all, nil
 }
 
-// prepare checks the request, asks the operator for confirmation, and records the start of the recovery in the data
-// directory.
+// prepare checks the request, asks the operator for confirmation, and records the start of the
+// recovery in the data directory.
 func (r *Recovery) prepare(ctx context.Context, v View, request Request) (j datadir.Journal, err error) {
 	if err := r.Builder.Check(ctx, v.Settings, request, r.Data.Scratch()); err != nil {
 		return j, err
@@ -276,11 +284,12 @@ func (r *Recovery) build(ctx context.Context, v View, request Request, j datadir
 	return r.Builder.Build(ctx, v.Settings, request, own, r.Data.Scratch(), retiring)
 }
 
-// awaitHalt stops this node, and then waits until the other nodes that hold data have stopped too. Each of those nodes
-// is stopped by its own agent, which confirms this in its report (Machine.Halted).
+// awaitHalt stops this node, and then waits until the other nodes that hold data have stopped too.
+// Each of those nodes is stopped by its own agent, which confirms this in its report
+// (Machine.Halted).
 //
-// A missing confirmation is an error, unless the operator has declared the node lost or supplied a copy of its data
-// directory. For those nodes, awaitHalt waits only briefly (see gracePolls).
+// A missing confirmation is an error, unless the operator has declared the node lost or supplied a
+// copy of its data directory. For those nodes, awaitHalt waits only briefly (see gracePolls).
 func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attempt string) error {
 	if err := r.Stop(ctx); err != nil {
 		return err
@@ -300,8 +309,8 @@ func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attem
 	return ctx.Err()
 }
 
-// undo cancels a recovery. It moves the old contents of the data directory back. It then clears Record.Pending in the
-// object store, which tells all agents to start their nodes again.
+// undo cancels a recovery. It moves the old contents of the data directory back. It then clears
+// Record.Pending in the object store, which tells all agents to start their nodes again.
 func (r *Recovery) undo(ctx context.Context, j datadir.Journal) error {
 	if j.Stage != "" {
 		if err := r.Data.Undo(j); err != nil {
@@ -320,8 +329,8 @@ func (r *Recovery) undo(ctx context.Context, j datadir.Journal) error {
 	return nil
 }
 
-// finish announces the new cluster to the other agents (see publish). It then moves the new contents from the scratch
-// directory into the data directory.
+// finish announces the new cluster to the other agents (see publish). It then moves the new
+// contents from the scratch directory into the data directory.
 func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	if j.Stage == datadir.Built {
 		if err := r.publish(ctx, j); err != nil {
@@ -339,12 +348,13 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	return r.Data.Finish()
 }
 
-// publish announces the new cluster to all agents. It writes the new cluster's identity to Record.Identity, which takes
-// precedence over identity.json. The same write clears Record.Pending, which ends the recovery attempt.
+// publish announces the new cluster to all agents. It writes the new cluster's identity to
+// Record.Identity, which takes precedence over identity.json. The same write clears Record.Pending,
+// which ends the recovery attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
-	// Update this machine's report to say that its new data directory holds data. Otherwise a later recovery on another
-	// machine could overlook that data (see checkSurvivors).
+	// Update this machine's report to say that its new data directory holds data. Otherwise a later
+	// recovery on another machine could overlook that data (see checkSurvivors).
 	version, err := o.read(ctx, machineKey(r.Node), new(Machine))
 	if err == nil {
 		err = o.write(ctx, machineKey(r.Node), version, Machine{Disk: j.Disk, HasData: true})
@@ -374,7 +384,8 @@ func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	})
 }
 
-// poll calls the given function repeatedly, and reports whether it returned true before the timeout.
+// poll calls the given function repeatedly, and reports whether it returned true before the
+// timeout.
 func (r *Recovery) poll(ctx context.Context, timeout time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

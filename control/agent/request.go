@@ -11,8 +11,8 @@ import (
 	"ursula/control/placement"
 )
 
-// Request describes what an operator wants to recover. The zero value asks for the cluster's latest state, as far as
-// this machine's disk and the object store still hold it.
+// Request describes what an operator wants to recover. The zero value asks for the cluster's latest
+// state, as far as this machine's disk and the object store still hold it.
 type Request struct {
 	Backup string // name of a backup
 	From   string // an object store to recover from instead of the cluster's
@@ -20,7 +20,8 @@ type Request struct {
 
 	Also    []Copy   // copies of the data directories of other surviving nodes
 	Without []string // nodes whose machines or disks are abandoned
-	// Force makes the recovery proceed even if the cluster has a quorum, or if it would ignore data on the nodes' disks.
+	// Force makes the recovery proceed even if the cluster has a quorum, or if it would ignore data
+	// on the nodes' disks.
 	Force bool
 }
 
@@ -30,12 +31,12 @@ type Copy struct {
 	Written    time.Time // when its Raft journal was last modified; zero if that is unknown
 }
 
-// copies returns the part of a recovery's confirmation prompt that lists the data directories copied from other nodes
-// (Request.Also).
+// copies returns the part of a recovery's confirmation prompt that lists the data directories
+// copied from other nodes (Request.Also).
 //
-// The text warns the operator to make sure that each copy is current, because the program cannot check that. An
-// outdated copy has the same data directory id as a current one, and the agents do not publish log positions that could
-// be compared.
+// The text warns the operator to make sure that each copy is current, because the program cannot
+// check that. An outdated copy has the same data directory id as a current one, and the agents do
+// not publish log positions that could be compared.
 func (r Request) copies() string {
 	if len(r.Also) == 0 {
 		return ""
@@ -51,8 +52,8 @@ func (r Request) copies() string {
 		"Later appends are not recovered from that node: its own directory moves to previous/ there, unread."
 }
 
-// newest reports whether the request recovers the cluster's own latest state. It is false if the new cluster starts
-// from a backup, starts from another object store, or starts empty.
+// newest reports whether the request recovers the cluster's own latest state. It is false if the
+// new cluster starts from a backup, starts from another object store, or starts empty.
 func (r Request) newest() bool { return r.Backup == "" && r.From == "" && !r.Empty }
 
 // Source describes the state that the new cluster starts from.
@@ -73,7 +74,8 @@ func (r Request) Source() string {
 // errRecovered means that the requested recovery has already been done.
 var errRecovered = errors.New("already recovered")
 
-// check returns an error if the recovery request must not be executed. It decides from the view alone, without I/O.
+// check returns an error if the recovery request must not be executed. It decides from the view
+// alone, without I/O.
 func (r Request) check(v View) error {
 	if _, named := v.Wanted.Nodes[v.Node]; !named || v.Wanted.Nodes[v.Node].Leaving {
 		return fmt.Errorf("cluster.json does not name node %s, or has it leave: run the command on another machine", v.Node)
@@ -111,9 +113,10 @@ func (r Request) check(v View) error {
 	return nil
 }
 
-// mayTakeOver returns an error if the given node must not start a recovery, because another node has one under way
-// (pending). Only one machine may run a recovery at a time, because each recovery creates its own new cluster on the
-// same object store. The operator can take the recovery over by declaring the other node lost (Request.Without).
+// mayTakeOver returns an error if the given node must not start a recovery, because another node
+// has one under way (pending). Only one machine may run a recovery at a time, because each recovery
+// creates its own new cluster on the same object store. The operator can take the recovery over by
+// declaring the other node lost (Request.Without).
 func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil
@@ -121,9 +124,10 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 	return fmt.Errorf("node %s is recovering the cluster: continue there, or add --without %[1]s if that machine is lost", pending.Node)
 }
 
-// checkSurvivors keeps a recovery from silently losing data. It returns an error if another node's disk holds data that
-// the recovery would not read, since that disk may have newer appends. The operator must either supply a copy of that
-// disk (Request.Also) or declare it lost (Request.Without).
+// checkSurvivors keeps a recovery from silently losing data. It returns an error if another node's
+// disk holds data that the recovery would not read, since that disk may have newer appends. The
+// operator must either supply a copy of that disk (Request.Also) or declare it lost
+// (Request.Without).
 func (r Request) checkSurvivors(v View) error {
 	others := r.awaited(v)
 	switch {
@@ -137,7 +141,8 @@ func (r Request) checkSurvivors(v View) error {
 		"or add --without %s if that data is lost", nodes(others), strings.Join(others, ","))
 }
 
-// hasOwnData reports whether this machine's data directory has data that the recovery can use. All of these must hold:
+// hasOwnData reports whether this machine's data directory has data that the recovery can use. All
+// of these must hold:
 //   - the directory has held streams;
 //   - no earlier recovery has replaced its cluster;
 //   - the request does not declare this node lost (Request.Without).
@@ -145,20 +150,21 @@ func (r Request) hasOwnData(v View) bool {
 	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
 
-// awaited returns the other nodes that hold data which the operator has not accounted for. A recovery cannot proceed
-// until these nodes have stopped.
+// awaited returns the other nodes that hold data which the operator has not accounted for. A
+// recovery cannot proceed until these nodes have stopped.
 //
-// The operator accounts for a node by declaring it lost (Request.Without), or by copying its data directory to this
-// machine (Request.Also).
+// The operator accounts for a node by declaring it lost (Request.Without), or by copying its data
+// directory to this machine (Request.Also).
 func (r Request) awaited(v View) []string {
 	return slices.DeleteFunc(v.survivors(), func(id string) bool {
 		return slices.Contains(r.Without, id) || slices.ContainsFunc(r.Also, func(c Copy) bool { return c.Disk == v.Machines[id].Disk })
 	})
 }
 
-// survivors returns the other nodes whose agent's latest report (Machine) says that their data directory has held
-// streams. It leaves out nodes of clusters that a recovery has replaced. A returned node may no longer exist, because a
-// report stays in the object store after its machine is gone.
+// survivors returns the other nodes whose agent's latest report (Machine) says that their data
+// directory has held streams. It leaves out nodes of clusters that a recovery has replaced. A
+// returned node may no longer exist, because a report stays in the object store after its machine
+// is gone.
 func (v View) survivors() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Machines)), func(id string) bool {
 		m := v.Machines[id]

@@ -28,7 +28,8 @@ type Wanted struct {
 	Edges string `json:"edges,omitempty"`
 }
 
-// Program says where to download the ursula binary. If URL is empty, the agent keeps the binary that is installed.
+// Program says where to download the ursula binary. If URL is empty, the agent keeps the binary
+// that is installed.
 type Program struct {
 	URL    string `json:"url"` // s3://BUCKET/KEY, https://... or file:/PATH
 	SHA256 string `json:"sha256"`
@@ -46,7 +47,8 @@ type Node struct {
 // nodePort is the default port for connections between nodes.
 const nodePort = "5437"
 
-// ParseWanted parses and validates cluster.json. It ignores unknown fields, which other tools may use.
+// ParseWanted parses and validates cluster.json. It ignores unknown fields, which other tools may
+// use.
 func ParseWanted(text []byte) (w Wanted, err error) {
 	if text, err = textfile.Decode(text); err == nil {
 		err = json.Unmarshal(text, &w)
@@ -137,8 +139,8 @@ func (s *Settings) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// validate checks the settings in cluster.json, which all machines share. It returns an error for a setting that each
-// agent must choose for its own machine, such as the node id.
+// validate checks the settings in cluster.json, which all machines share. It returns an error for a
+// setting that each agent must choose for its own machine, such as the node id.
 func (s Settings) validate() error {
 	for _, key := range []string{"admin-listen", "data", "node-id", "peers"} {
 		if _, given := s[key]; given {
@@ -148,9 +150,9 @@ func (s Settings) validate() error {
 	return nil
 }
 
-// Settings returns the `ursula serve` settings of one node. It starts with defaults, applies the settings in
-// cluster.json, and then applies the settings of the node's own machine (own). Later values override earlier ones.
-// "node-id" and "peers" cannot be overridden.
+// Settings returns the `ursula serve` settings of one node. It starts with defaults, applies the
+// settings in cluster.json, and then applies the settings of the node's own machine (own). Later
+// values override earlier ones. "node-id" and "peers" cannot be overridden.
 func (w Wanted) Settings(node string, own Settings) Settings {
 	s := Settings{
 		"listen": "0.0.0.0:4437", "admin-listen": "127.0.0.1:4438", "health-listen": "0.0.0.0:4440",
@@ -167,8 +169,9 @@ func (w Wanted) Settings(node string, own Settings) Settings {
 
 // sum returns a checksum of the settings. The agent restarts the node when the checksum changes.
 //
-// The checksum leaves out the "peers" setting, because adding a node would otherwise restart all others. An outdated
-// value is safe, because a member reads "peers" only if it has lost its member list.
+// The checksum leaves out the "peers" setting, because adding a node would otherwise restart all
+// others. An outdated value is safe, because a member reads "peers" only if it has lost its member
+// list.
 func (s Settings) sum() string {
 	hash := sha256.New()
 	for _, key := range slices.Sorted(maps.Keys(s)) {

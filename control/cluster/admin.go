@@ -45,9 +45,10 @@ func (a Admin) Status() placement.Status {
 	return s
 }
 
-// removed reports whether most other members refuse this node because their member list lacks it. A node that has left
-// learns that in no other way: the members close its connections before it can fetch the list without it. One refusal
-// proves nothing, because that member's list may be older than this node's joining.
+// removed reports whether most other members refuse this node because their member list lacks it. A
+// node that has left learns that in no other way: the members close its connections before it can
+// fetch the list without it. One refusal proves nothing, because that member's list may be older
+// than this node's joining.
 func (a Admin) removed() bool {
 	refusal, peers, refusing := membership.NotListed(a.self).Error(), a.links.Peers(), 0
 	for _, p := range peers {
@@ -63,7 +64,8 @@ func (a Admin) removed() bool {
 // probeTimeout bounds the wait for a member that may be down.
 const probeTimeout = time.Second
 
-// Runs implements admin.Cluster. It compares disks, because a replacement has the same id and address.
+// Runs implements admin.Cluster. It compares disks, because a replacement has the same id and
+// address.
 func (a Admin) Runs(ctx context.Context, id string) bool {
 	m, _ := a.List().Find(id)
 	if m.Disk == "" || m.Disk == a.self.Disk {

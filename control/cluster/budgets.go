@@ -60,8 +60,9 @@ type groupUse struct {
 
 // groupLimits returns the smallest budget among the replicas of each group.
 //
-// A node counts the bytes of its own groups as they change. What a member holds for other groups is subtracted from its
-// budget. Those groups' leaders report that usage, so a member that hangs while it is full blocks no writes.
+// A node counts the bytes of its own groups as they change. What a member holds for other groups is
+// subtracted from its budget. Those groups' leaders report that usage, so a member that hangs while
+// it is full blocks no writes.
 func groupLimits(self string, list membership.List, groups []groupUse) []node.GroupLimit {
 	budgets := make(map[string]membership.Budget, len(list.Members))
 	for _, m := range list.Members {

@@ -65,15 +65,16 @@ func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, trac
 	})
 }
 
-// refuseGroups answers calls about groups until the node is open. Unlike the transport's own refusal,
-// it tells the sender of a command that the command had no effect.
+// refuseGroups answers calls about groups until the node is open. Unlike the transport's own
+// refusal, it tells the sender of a command that the command had no effect.
 func refuseGroups(mux rpc.Mux) {
 	for _, m := range forward.Methods() {
 		mux.Handle(m, func(context.Context, string, []byte) ([]byte, error) { return forward.NotServing(m) })
 	}
 }
 
-// ServeGroups registers the handlers of calls about groups, with separate servers for nodes and edges.
+// ServeGroups registers the handlers of calls about groups, with separate servers for nodes and
+// edges.
 func ServeGroups(links *transport.Transport, nodes, edges *forward.Server) {
 	earlier := edges.ForEarlierEdges()
 	server := func(from string) *forward.Server {
@@ -134,7 +135,8 @@ func serveMetadata(mux rpc.Mux, next func(context.Context, string, uint64) ([]by
 	})
 }
 
-// serveReconciler describes this member to other members and the cluster to edges, and transfers leaderships on request.
+// serveReconciler describes this member to other members and the cluster to edges, and transfers
+// leaderships on request.
 func serveReconciler(mux rpc.Mux, r *reconciler.Reconciler) {
 	mux.Handle(rpc.Report, func(context.Context, string, []byte) ([]byte, error) { return compat.Report(r.Report()).Encode() })
 	statusCall.Handle(mux, func(context.Context, string, rpc.None) (placement.Status, error) { return r.CurrentStatus(), nil })

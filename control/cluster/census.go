@@ -17,7 +17,8 @@ import (
 const (
 	// censusRetry follows a failure.
 	censusRetry = 10 * time.Second
-	// censusAge is how long a census holds at most. Streams can be replaced by others while the group keeps its size.
+	// censusAge is how long a census holds at most. Streams can be replaced by others while the
+	// group keeps its size.
 	censusAge = 24 * time.Hour
 )
 
@@ -27,8 +28,8 @@ type countedReplica interface {
 	Census(ctx context.Context) (group.Census, error)
 }
 
-// censuses finds out whether a split would divide the groups that this node leads. It reads a group only if that may be
-// too large, and remembers the result.
+// censuses finds out whether a split would divide the groups that this node leads. It reads a group
+// only if that may be too large, and remembers the result.
 type censuses struct {
 	replica func(id uint32) countedReplica // returns nil if there is none
 	now     func() time.Time
@@ -55,7 +56,8 @@ func sizeOf(l group.Load) placement.Size {
 	return placement.Size{Streams: l.Streams, EntryBytes: l.MaxEntryBytes, Bytes: l.Bytes}
 }
 
-// verdict returns what is known of a group with the given load, and asks for a census if that is due. It does not block.
+// verdict returns what is known of a group with the given load, and asks for a census if that is
+// due. It does not block.
 func (c *censuses) verdict(id uint32, l group.Load) placement.Verdict {
 	v, due := c.lookUp(id, l)
 	if due {
@@ -99,7 +101,8 @@ func (c *censuses) run(ctx context.Context) {
 	}
 }
 
-// take takes a group's census if that is still due. It discards the result if the group splits meanwhile.
+// take takes a group's census if that is still due. It discards the result if the group splits
+// meanwhile.
 func (c *censuses) take(ctx context.Context, id uint32) error {
 	r := c.replica(id)
 	if r == nil {

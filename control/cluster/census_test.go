@@ -53,7 +53,8 @@ func (g *countedGroup) fill(jobs, others int64) {
 	g.census.Streams.Total, g.census.Streams.Slot, g.census.Streams.Key = jobs+others, jobs, "acme/jobs"
 }
 
-// poll checks the verdict of one report, and how often the group has been read once the census that it causes is over.
+// poll checks the verdict of one report, and how often the group has been read once the census that
+// it causes is over.
 func (g *countedGroup) poll(when string, want placement.Verdict, reads int) {
 	g.t.Helper()
 	got := g.censuses.verdict(0, g.Load(time.Now()))
@@ -86,7 +87,8 @@ func TestAGroupIsReadOnlyWhenItIsLargeAndHasChanged(t *testing.T) {
 		g.poll("a day later", unknown, 3)
 		g.poll("counted a day later", spread, 3)
 
-		// The load can be the same after a split, because both groups refer to the same cold objects.
+		// The load can be the same after a split, because both groups refer to the same cold
+		// objects.
 		g.load.Share.Parts = 2
 		g.during = func() error { g.load.Share.Parts = 4; return nil }
 		g.poll("split", unknown, 4)

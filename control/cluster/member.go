@@ -9,9 +9,9 @@
 //   - replicas shows the node's replicas to the reconciler.
 //   - censuses finds out whether a split would divide a large group.
 //
-// A member starts in three steps: Open, then node.Open with the options from Connect, then Watch and Start.
-// It stops in reverse order: Stop, then the node's Close, then Close. The connections outlive the
-// node because its final checkpoint needs them.
+// A member starts in three steps: Open, then node.Open with the options from Connect, then Watch
+// and Start. It stops in reverse order: Stop, then the node's Close, then Close. The connections
+// outlive the node because its final checkpoint needs them.
 //
 // The package knows nothing of flags, the object store or the change feed. They attach themselves
 // through Member.Links, Options and Reports.
@@ -57,7 +57,8 @@ type Options struct {
 	Peers     map[string]string  // addresses by node id, used until there is a member list
 	Groups    int                // number of groups in a new cluster
 	PerNode   func() int         // returns placement.Input.PerNode; may be nil
-	// Transit is the number of bytes of memory for large entries from other nodes, and half as many for calls; 0: no limit.
+	// Transit is the number of bytes of memory for large entries from other nodes, and half as many
+	// for calls; 0: no limit.
 	Transit int64
 
 	Listen func(address string) (net.Listener, error)
@@ -117,8 +118,8 @@ type Member struct {
 	running sync.WaitGroup
 }
 
-// Open returns once the directory belongs to a cluster: its previous one, that of its peers, or one that it bootstraps
-// with them. It waits for the peers until ctx ends.
+// Open returns once the directory belongs to a cluster: its previous one, that of its peers, or one
+// that it bootstraps with them. It waits for the peers until ctx ends.
 func Open(ctx context.Context, o Options) (_ *Member, err error) {
 	m := &Member{options: o, newDisk: o.Directory.Identity().Cluster == ""}
 	if m.Secret, err = admin.OpenSecret(o.Directory, o.Log); err != nil {
@@ -144,8 +145,8 @@ func Open(ctx context.Context, o Options) (_ *Member, err error) {
 	return m, nil
 }
 
-// errNeedsStore refuses to keep cold objects on the disk of a node when members without a replica of
-// the group could need them.
+// errNeedsStore refuses to keep cold objects on the disk of a node when members without a replica
+// of the group could need them.
 var errNeedsStore = errors.New("cluster: not every member has every group, so all members must put cold objects into the same store: " +
 	"start this node with the --cold of the others")
 
@@ -216,7 +217,8 @@ func (m *Member) identity() membership.PeerIdentity {
 	return membership.PeerIdentity{Cluster: id.Cluster, Node: id.NodeID, Disk: id.Disk}
 }
 
-// admit checks a peer against the member list. A node without a cluster may make calls, which it needs to say hello and to join.
+// admit checks a peer against the member list. A node without a cluster may make calls, which it
+// needs to say hello and to join.
 func (m *Member) admit(peer transport.PeerIdentity, class transport.Class) error {
 	err := membership.Admit(m.Members.List(), m.identity(), membership.PeerIdentity(peer))
 	if errors.Is(err, membership.ErrNewcomer) && class == transport.ClassCall {
@@ -267,7 +269,8 @@ const reportPerGroup = 5 * time.Millisecond
 func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	o := &m.options
 	shared := m.shared(n)
-	// The node stays ready for longer than it takes to detect a leader's failure, elect another and learn the result.
+	// The node stays ready for longer than it takes to detect a leader's failure, elect another and
+	// learn the result.
 	outage := 2*raftgroup.TimersFor(o.Directory.Identity().Groups).Heartbeat + 2*detector.Timeout
 	groups := replicas{node: n}
 	groups.censuses = newCensuses(groups.counted, n.Now, o.Log)
@@ -346,7 +349,8 @@ func (m *Member) Status() placement.Status {
 // stopping too, or are behind.
 const stepDownTimeout = 3 * time.Second
 
-// StepDown transfers this node's leaderships to other members, and waits for the replicas on which its groups will depend.
+// StepDown transfers this node's leaderships to other members, and waits for the replicas on which
+// its groups will depend.
 func (m *Member) StepDown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stepDownTimeout)
 	defer cancel()

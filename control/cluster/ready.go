@@ -16,10 +16,12 @@ func (m *Member) Unready() string {
 	return cmp.Or(refusedBy(m.Members.List(), m.Links.Peers()), m.Reconciler().Unserved())
 }
 
-// refusalGrace is how long requests still wait at a refused node. The others may be about to learn that it has joined.
+// refusalGrace is how long requests still wait at a refused node. The others may be about to learn
+// that it has joined.
 const refusalGrace = 500 * time.Millisecond
 
-// excluded implements node.Cluster.Excluded. It is cheap, because every request that waits for a leader polls it.
+// excluded implements node.Cluster.Excluded. It is cheap, because every request that waits for a
+// leader polls it.
 func (m *Member) excluded() bool {
 	since := m.refusedAt.Load()
 	return since != nil && time.Since(*since) >= refusalGrace
@@ -42,11 +44,12 @@ func (m *Member) watchRefusals(ctx context.Context) {
 	}
 }
 
-// refusedBy returns a reason if more members refuse this node than accept it, or else "". The node was then removed,
-// or its disk or its whole cluster was replaced. Unlike silence, that does not end with an election, so there is nothing to wait for.
+// refusedBy returns a reason if more members refuse this node than accept it, or else "". The node
+// was then removed, or its disk or its whole cluster was replaced. Unlike silence, that does not
+// end with an election, so there is nothing to wait for.
 //
-// Members that join or leave do not count, because the node may serve without them. Only the connections for calls count,
-// because a node with an empty directory refuses all others.
+// Members that join or leave do not count, because the node may serve without them. Only the
+// connections for calls count, because a node with an empty directory refuses all others.
 func refusedBy(members membership.List, peers []transport.PeerStatus) (why string) {
 	margin := 0
 	for _, p := range peers {

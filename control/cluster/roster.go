@@ -13,8 +13,8 @@ import (
 	"ursula/core/node/datadir"
 )
 
-// Roster answers who the members are and which of them have a group, also while a new cluster has no
-// member list or placement yet. It is safe for concurrent use.
+// Roster answers who the members are and which of them have a group, also while a new cluster has
+// no member list or placement yet. It is safe for concurrent use.
 type Roster struct {
 	*memberlist.Store
 
@@ -31,8 +31,8 @@ type location struct {
 	everyone  []string // the nodes that have a group if the placement does not say
 }
 
-// openRoster reads the stored member list. It calls changed after each newer member list, and placed
-// after each newer placement.
+// openRoster reads the stored member list. It calls changed after each newer member list, and
+// placed after each newer placement.
 func openRoster(o Options, changed func(membership.List), placed func()) (_ *Roster, err error) {
 	r := &Roster{directory: o.Directory, self: o.Directory.Identity().NodeID, peers: o.Peers, log: o.Log}
 	r.Store, err = memberlist.Open(o.Directory, func(l membership.List) {
@@ -45,7 +45,8 @@ func openRoster(o Options, changed func(membership.List), placed func()) (_ *Ros
 	return r, err
 }
 
-// addresses returns those of the other members by id: from the list, or as configured if there is none.
+// addresses returns those of the other members by id: from the list, or as configured if there is
+// none.
 func (r *Roster) addresses(l membership.List) map[string]string {
 	addresses := maps.Clone(r.peers)
 	if l.Version > 0 {
@@ -65,7 +66,8 @@ func (r *Roster) updateLocation() {
 	r.where.Store(&w)
 }
 
-// Replicas returns the members that should have a replica of a group. The caller must not change the slice.
+// Replicas returns the members that should have a replica of a group. The caller must not change
+// the slice.
 func (r *Roster) Replicas(group uint32) []string {
 	w := r.where.Load()
 	return w.placement.Of(group, w.everyone)
@@ -81,7 +83,8 @@ func (r *Roster) initialVoters() func(group uint32) []string {
 	return func(group uint32) []string { return first.Of(group, id.InitialMembers) }
 }
 
-// initialList returns the cluster's initial member list. It has version 0 on a node that joined later.
+// initialList returns the cluster's initial member list. It has version 0 on a node that joined
+// later.
 func (r *Roster) initialList() membership.List {
 	initialMembers := r.InitialMembers()
 	if len(initialMembers) == 0 {
@@ -103,8 +106,8 @@ func listed(addresses map[string]string) (peers []membership.Peer) {
 	return peers
 }
 
-// listOrInitial returns the member list or, until one is committed, the initial one. So the initial members know at once
-// which features all of them support.
+// listOrInitial returns the member list or, until one is committed, the initial one. So the initial
+// members know at once which features all of them support.
 func (r *Roster) listOrInitial() membership.List {
 	if l := r.List(); l.Version > 0 {
 		return l

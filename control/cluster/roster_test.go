@@ -12,7 +12,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// TestFirstVotersDoNotChange has an initial member open its groups for the first time when one of them has moved.
+// TestFirstVotersDoNotChange has an initial member open its groups for the first time when one of
+// them has moved.
 func TestFirstVotersDoNotChange(t *testing.T) {
 	d, err := datadir.Claim(datadir.Options{FS: vfs.OS{}, Dir: t.TempDir(), NodeID: "1", Engine: node.RaftWAL})
 	if err != nil {
@@ -39,7 +40,8 @@ func TestFirstVotersDoNotChange(t *testing.T) {
 	}
 }
 
-// The agent lists all machines as peers, also lost ones. As joining members they would block its replacements.
+// The agent lists all machines as peers, also lost ones. As joining members they would block its
+// replacements.
 func TestOnlyAFounderThatHasAskedItsPeersInvitesThem(t *testing.T) {
 	for want, traits := range map[int]membership.Traits{0: {}, 1: {Replicas: 3, Splits: true}} {
 		d, err := datadir.Claim(datadir.Options{FS: vfs.OS{}, Dir: t.TempDir(), NodeID: "1", Engine: node.RaftWAL})

@@ -12,7 +12,8 @@ import (
 
 const vitalsCall = rpc.JSON[watchdog.Poll, watchdog.Vitals](rpc.Vitals)
 
-// Watch starts the watchdog of a member with an open node, and answers the polls of the others. It sets o.Cluster.
+// Watch starts the watchdog of a member with an open node, and answers the polls of the others. It
+// sets o.Cluster.
 func (m *Member) Watch(n *node.Node, o watchdog.Options) *watchdog.Watchdog {
 	o.Cluster = &watchedCluster{member: m, standby: n.Standby()}
 	w := watchdog.Start(o)
@@ -64,8 +65,9 @@ func (c *watchedCluster) Poll(ctx context.Context, peer string, poll watchdog.Po
 	return vitalsCall.Ask(ctx, c.member.Links, peer, poll)
 }
 
-// Suspend implements watchdog.Cluster. A suspended replica answers its proposals and refuses new calls, but a call that
-// waits for the disk elsewhere cannot be interrupted. So the next Suspend disconnects the callers, who then ask another node.
+// Suspend implements watchdog.Cluster. A suspended replica answers its proposals and refuses new
+// calls, but a call that waits for the disk elsewhere cannot be interrupted. So the next Suspend
+// disconnects the callers, who then ask another node.
 func (c *watchedCluster) Suspend(successors []string) {
 	if c.abandon {
 		c.member.Links.AbandonCalls()

@@ -20,7 +20,8 @@ import (
 )
 
 // Release 0.2 has no rpc.Sync. It has the same tail events, and three mechanisms beside them, which
-// this file translates to and from the feed (docs/internals/formats/tail-events.md has the messages):
+// this file translates to and from the feed (docs/internals/formats/tail-events.md has the
+// messages):
 //
 //   - a node asks others to report changed paths for its subscriptions (Listen, Changes);
 //   - a new leader tells other nodes that events may be missing (Resync);
@@ -51,8 +52,8 @@ type changedPaths struct {
 // Sync is the type of feed.Cluster's Sync.
 type Sync = func(ctx context.Context, node string, request []byte) ([]byte, error)
 
-// orElse calls fallback when a node does not know rpc.Sync. The sync still fails, so the feed is not
-// current, and reads the streams of live readers every second.
+// orElse calls fallback when a node does not know rpc.Sync. The sync still fails, so the feed is
+// not current, and reads the streams of live readers every second.
 func orElse(sync Sync, fallback func(ctx context.Context, node string)) Sync {
 	return func(ctx context.Context, node string, request []byte) ([]byte, error) {
 		answer, err := sync(ctx, node, request)
@@ -63,7 +64,8 @@ func orElse(sync Sync, fallback func(ctx context.Context, node string)) Sync {
 	}
 }
 
-// NodeSync extends a node's syncs: it asks nodes of release 0.2 to report all changes in the built-in bucket.
+// NodeSync extends a node's syncs: it asks nodes of release 0.2 to report all changes in the
+// built-in bucket.
 func NodeSync(call Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
 	changesCall.Handle(mux, func(_ context.Context, _ string, c changedPaths) (rpc.None, error) {
 		for _, path := range c.Paths {
@@ -74,7 +76,8 @@ func NodeSync(call Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
 		}
 		return rpc.None{}, nil
 	})
-	// unanswered holds the nodes whose last answer was lost. It may have been false, which they say only once.
+	// unanswered holds the nodes whose last answer was lost. It may have been false, which they say
+	// only once.
 	var unanswered sync.Map
 	return orElse(call, func(ctx context.Context, node string) {
 		known, err := listenCall.Ask(ctx, calls, node, listenRequest{1, []uint64{xxhash.Sum64String("")}})
@@ -86,14 +89,16 @@ func NodeSync(call Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
 	})
 }
 
-// EdgeSync extends an edge's syncs: once it finds a node of release 0.2, it also subscribes to notices of deletions.
+// EdgeSync extends an edge's syncs: once it finds a node of release 0.2, it also subscribes to
+// notices of deletions.
 func EdgeSync(sync Sync, f *feed.Feed, subscribe func(subject string, receive func([]byte))) Sync {
 	return orElse(sync, func(context.Context, string) {
 		subscribe(noticeSubject, func(notice []byte) { f.Report(decodeNotice(notice)) })
 	})
 }
 
-// FeedServer serves a node's feed to nodes and edges of release 0.2. All exported fields are required.
+// FeedServer serves a node's feed to nodes and edges of release 0.2. All exported fields are
+// required.
 type FeedServer struct {
 	Feed           *feed.Feed
 	Node           feed.Node
@@ -125,8 +130,8 @@ func (s *FeedServer) Run(ctx context.Context) {
 	s.work.Wait()
 }
 
-// listen reports whether a node has been told of all changes since its last call. It gets all paths,
-// whatever its keys, and ignores those that it does not follow.
+// listen reports whether a node has been told of all changes since its last call. It gets all
+// paths, whatever its keys, and ignores those that it does not follow.
 func (s *FeedServer) listen(ctx context.Context, node string) (known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,7 +206,8 @@ func (s *FeedServer) sendResyncs(ctx context.Context) {
 	}
 }
 
-// sendNotices sends notices while an edge subscribes to them. A new run tells it that deletions are missing.
+// sendNotices sends notices while an edge subscribes to them. A new run tells it that deletions are
+// missing.
 func (s *FeedServer) sendNotices(ctx context.Context) {
 	for backoff.Sleep(ctx, noticeEvery) == nil {
 		if !s.Bus.HasSubscribers(noticeSubject) {

@@ -18,8 +18,8 @@ func Report(r placement.Report) placement.Report {
 	return r
 }
 
-// Health returns a member's health as it was received, without what Report has added. A node of release 0.2 repeats
-// that text in the cluster's status, and drops the state of the store.
+// Health returns a member's health as it was received, without what Report has added. A node of
+// release 0.2 repeats that text in the cluster's status, and drops the state of the store.
 func Health(h placement.Health) placement.Health {
 	if h.Unfit == storeUnfit {
 		h.Unfit, h.Store = "", cmp.Or(h.Store, placement.StoreRecovering)

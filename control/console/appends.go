@@ -17,7 +17,8 @@ import (
 // historyTimeout bounds how long a member that hangs delays the page.
 const historyTimeout = time.Second
 
-// appends plots the history of each member, and of the edge that serves the page. All have the same scales.
+// appends plots the history of each member, and of the edge that serves the page. All have the same
+// scales.
 func (c *Console) appends(ctx context.Context, s placement.Status) g.Node {
 	var listed, asked []string
 	if c.EdgeHealth != nil {

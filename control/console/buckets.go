@@ -50,7 +50,8 @@ func (c *Console) buckets(w http.ResponseWriter, r *http.Request) {
 	)
 }
 
-// hasBuckets reports whether there may be buckets, and so streams that the list of the built-in one lacks.
+// hasBuckets reports whether there may be buckets, and so streams that the list of the built-in one
+// lacks.
 func (c *Console) hasBuckets(r *http.Request) bool {
 	var found struct{ Buckets []listedBucket }
 	known := false
@@ -58,7 +59,8 @@ func (c *Console) hasBuckets(r *http.Request) bool {
 	return !known || len(found.Buckets) > 0
 }
 
-// refuseBucket answers a request for a bucket whose name could lead to another resource of the public protocol.
+// refuseBucket answers a request for a bucket whose name could lead to another resource of the
+// public protocol.
 func (c *Console) refuseBucket(w http.ResponseWriter, r *http.Request) {
 	c.renderNotice(w, r, http.StatusNotFound, "No bucket can have this name", h.P(h.A(h.Href(Root+"buckets"), g.Text("All buckets"))))
 }

@@ -25,7 +25,8 @@ func rateScale(highest float64) scale {
 	return scale{[]string{rate(top), rate(top / 2), "0"}, func(value float64) float64 { return value / top }}
 }
 
-// latencyScale is logarithmic, so that a spike does not flatten the usual latency. Its values are nanoseconds.
+// latencyScale is logarithmic, so that a spike does not flatten the usual latency. Its values are
+// nanoseconds.
 func latencyScale(lowest, highest time.Duration) scale {
 	bottom := math.Floor(math.Log10(float64(lowest)))
 	top := max(bottom+1, math.Ceil(math.Log10(float64(highest))))

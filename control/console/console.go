@@ -1,10 +1,12 @@
 // Package console serves the web console, with pages about streams and servers.
 //
-// The server renders the pages, and small scripts update them. There is no build step, and nothing is loaded from other sites. Stream
-// content is untrusted: it appears in pages only as text, and the browser cannot open it as a document or script of this origin.
+// The server renders the pages, and small scripts update them. There is no build step, and nothing
+// is loaded from other sites. Stream content is untrusted: it appears in pages only as text, and
+// the browser cannot open it as a document or script of this origin.
 //
-// The console is a client of the public protocol and has no rights of its own. It sends each request with the user's
-// credential, and the access policy decides. It does not know how streams are stored or how the cluster works.
+// The console is a client of the public protocol and has no rights of its own. It sends each
+// request with the user's credential, and the access policy decides. It does not know how streams
+// are stored or how the cluster works.
 package console
 
 import (
@@ -34,7 +36,8 @@ type Options struct {
 	// URL returns the base URL of the public protocol, for the commands that pages show.
 	URL func(r *http.Request) string
 
-	// Public means that untrusted clients can reach the console. The servers page then requires a credential, even if the admin port does not.
+	// Public means that untrusted clients can reach the console. The servers page then requires a
+	// credential, even if the admin port does not.
 	Public bool
 
 	// Status describes the servers. It reports false while that is not known, or never will be
@@ -45,7 +48,8 @@ type Options struct {
 	// concurrently, and returns when ctx ends.
 	History func(ctx context.Context, member string) ([]history.Sample, error)
 
-	// EdgeHealth describes the edge that serves the console, which is not in Status. It is nil on nodes.
+	// EdgeHealth describes the edge that serves the console, which is not in Status. It is nil on
+	// nodes.
 	EdgeHealth func() placement.Health
 
 	// Now is the clock by which ages are shown. The default is time.Now.

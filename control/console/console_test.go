@@ -129,7 +129,8 @@ func TestOnlyPagesOfTheConsoleReachStreams(t *testing.T) {
 	}
 }
 
-// A name that is no bucket's must not lead to another resource: the console keeps whole answers in memory.
+// A name that is no bucket's must not lead to another resource: the console keeps whole answers in
+// memory.
 func TestBucketsAreNoPaths(t *testing.T) {
 	for _, bucket := range []string{"v1/stream/large?", "v1/stream/a", "%zz", "a\n"} {
 		s, h := open(false)

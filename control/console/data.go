@@ -25,9 +25,10 @@ func (c *Console) serveData(w http.ResponseWriter, r *http.Request) {
 	http.StripPrefix(dataRoot, c.Streams).ServeHTTP(w, r)
 }
 
-// fromScript reports whether r is a fetch by a page of this origin. Other sites must not act for the signed-in user, and
-// stream content must not become a document, script or worker of this origin. Browsers send Sec-Fetch headers to secure
-// origins, including localhost. Clients that send none have no cookie that others could use.
+// fromScript reports whether r is a fetch by a page of this origin. Other sites must not act for
+// the signed-in user, and stream content must not become a document, script or worker of this
+// origin. Browsers send Sec-Fetch headers to secure origins, including localhost. Clients that send
+// none have no cookie that others could use.
 func fromScript(r *http.Request) bool {
 	if origin := r.Header.Get("Origin"); origin != "" {
 		if u, err := url.Parse(origin); err != nil || u.Host != r.Host {
@@ -38,7 +39,8 @@ func fromScript(r *http.Request) bool {
 	return (site == "" || site == "same-origin") && (purpose == "" || purpose == "empty")
 }
 
-// streamPath returns the path of a stream in the public protocol, percent-encoded: the short one if the stream has one.
+// streamPath returns the path of a stream in the public protocol, percent-encoded: the short one if
+// the stream has one.
 func streamPath(bucket, name string) string {
 	root, path := rootAndPath(bucket, name)
 	return root + path

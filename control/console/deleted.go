@@ -27,7 +27,8 @@ type chargedListing struct {
 	More    bool            `json:"has_more"`
 }
 
-// findDeleted returns a page of the deleted streams that forks keep. It is empty if they are unknown.
+// findDeleted returns a page of the deleted streams that forks keep. It is empty if they are
+// unknown.
 func (c *Console) findDeleted(r *http.Request, s search, limit int) (found chargedListing) {
 	lookUp(r, 1, func(r *http.Request, _ int) {
 		c.fetch(r, listingPath(s.bucket), url.Values{"deleted": {"true"}, "prefix": {s.prefix}, "after": {s.after}, "limit": {strconv.Itoa(limit)}}, &found)

@@ -14,11 +14,13 @@ import (
 
 const (
 	detailsAtOnce = 16
-	// detailsTimeout is how long a list waits for the details of its rows. It is shown without those that are late.
+	// detailsTimeout is how long a list waits for the details of its rows. It is shown without
+	// those that are late.
 	detailsTimeout = time.Second
 )
 
-// lookUp calls find concurrently for each row of a list, with a request that is canceled after detailsTimeout.
+// lookUp calls find concurrently for each row of a list, with a request that is canceled after
+// detailsTimeout.
 func lookUp(r *http.Request, rows int, find func(r *http.Request, row int)) {
 	ctx, cancel := context.WithTimeout(r.Context(), detailsTimeout)
 	defer cancel()
@@ -34,8 +36,8 @@ func lookUp(r *http.Request, rows int, find func(r *http.Request, row int)) {
 	_ = all.Wait() // none fails
 }
 
-// fetch gets and decodes an optional document, and reports whether it succeeded. It is part of a request that has
-// already counted against the user's limits.
+// fetch gets and decodes an optional document, and reports whether it succeeded. It is part of a
+// request that has already counted against the user's limits.
 func (c *Console) fetch(r *http.Request, path string, query url.Values, into any) bool {
 	a := c.ask(access.Subsequent(r), http.MethodGet, path, query)
 	return a.status == http.StatusOK && json.Unmarshal(a.body.Bytes(), into) == nil

@@ -41,8 +41,9 @@ func (c *Console) forkFacts(r *http.Request, d *streamInfo, head http.Header) g.
 	}
 }
 
-// messageAt returns the number of the message that begins at an offset, or "" if that is unknown, as after a trim.
-// The only request that translates in this direction is a live read by number that resumes at the offset.
+// messageAt returns the number of the message that begins at an offset, or "" if that is unknown,
+// as after a trim. The only request that translates in this direction is a live read by number that
+// resumes at the offset.
 func (c *Console) messageAt(r *http.Request, path, offset string) (number string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -59,8 +60,8 @@ func (c *Console) messageAt(r *http.Request, path, offset string) (number string
 	return ""
 }
 
-// firstNumber receives a live read of envelopes, and stops it at the first number: that of a message, or at the tail
-// that of a control event. Either comes before any text of a user.
+// firstNumber receives a live read of envelopes, and stops it at the first number: that of a
+// message, or at the tail that of a control event. Either comes before any text of a user.
 type firstNumber struct {
 	answer
 	stop   func()

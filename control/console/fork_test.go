@@ -15,7 +15,8 @@ import (
 	"ursula/core/httpapi/httpapitest"
 )
 
-// branches is a console above the real protocol, with the bucket acme and its stream of three messages.
+// branches is a console above the real protocol, with the bucket acme and its stream of three
+// messages.
 type branches struct {
 	t               *testing.T
 	streams, served http.Handler

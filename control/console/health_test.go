@@ -10,7 +10,8 @@ import (
 	"ursula/control/placement"
 )
 
-// TestTheServersPageShowsHealth lists the problems of members and of the edge, with a store's error as text.
+// TestTheServersPageShowsHealth lists the problems of members and of the edge, with a store's error
+// as text.
 func TestTheServersPageShowsHealth(t *testing.T) {
 	member := placement.MemberStatus{ID: "7", Reachable: true, Health: placement.Health{
 		Store: placement.StoreFailing, StoreError: "<b>denied</b>", Lag: 75, LagLimit: 900,

@@ -33,7 +33,8 @@ func createBox(s search) g.Node {
 		))
 }
 
-// actions returns the forms that close and delete a stream. Each button is behind a disclosure that names the consequence.
+// actions returns the forms that close and delete a stream. Each button is behind a disclosure that
+// names the consequence.
 func (d *streamInfo) actions() g.Node {
 	action := func(verb, path, consequence string) g.Node {
 		return h.Details(h.ID(path), h.Summary(g.Text(verb+"…")),
@@ -77,7 +78,8 @@ func (c *Console) delete(w http.ResponseWriter, r *http.Request) {
 	c.change(w, r, http.MethodDelete, nil)
 }
 
-// change sends a request for the stream that a form names, and redirects to the stream or, after its deletion, to the list.
+// change sends a request for the stream that a form names, and redirects to the stream or, after
+// its deletion, to the list.
 func (c *Console) change(w http.ResponseWriter, r *http.Request, method string, header http.Header) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	bucket, name := searchOf(r).bucket, r.PostFormValue("name")

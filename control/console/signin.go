@@ -9,7 +9,8 @@ import (
 	h "maragu.dev/gomponents/html"
 )
 
-// cookie names the session cookie that holds the user's token. Scripts cannot read it, and other sites cannot use it.
+// cookie names the session cookie that holds the user's token. Scripts cannot read it, and other
+// sites cannot use it.
 const cookie = "ursula-console"
 
 // tokens matches the syntax of bearer tokens (RFC 6750).

@@ -88,7 +88,8 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 	c.render(w, r, http.StatusOK, name, h.Div(h.Class("stream"), d.heading(), d.log(r.URL.Query().Get("from") == "start"), d.appendBox()))
 }
 
-// renderStreamError is renderError with a page of its own for 404, because a response to HEAD has no problem document.
+// renderStreamError is renderError with a page of its own for 404, because a response to HEAD has
+// no problem document.
 func (c *Console) renderStreamError(w http.ResponseWriter, r *http.Request, name, path string, a *answer) {
 	if a.status != http.StatusNotFound {
 		c.renderError(w, r, a)
@@ -140,7 +141,8 @@ func (d *streamInfo) log(fromStart bool) g.Node {
 	)
 }
 
-// newestMessages and newestBytes limit what a page loads at first. A binary byte counts threefold, as it is shown in three characters.
+// newestMessages and newestBytes limit what a page loads at first. A binary byte counts threefold,
+// as it is shown in three characters.
 const (
 	newestMessages = 200
 	newestBytes    = 20_000
@@ -195,10 +197,12 @@ func (d *streamInfo) appendBox() g.Node {
 	))
 }
 
-// legacyPrefix begins the offsets of a stream that was migrated from release 0.1, and the first offset of any other.
+// legacyPrefix begins the offsets of a stream that was migrated from release 0.1, and the first
+// offset of any other.
 const legacyPrefix = "0000000000000000_"
 
-// hasLegacyOffsets tells a migrated stream from an empty one, whose tail looks the same: only the former has or had bytes.
+// hasLegacyOffsets tells a migrated stream from an empty one, whose tail looks the same: only the
+// former has or had bytes.
 func (c *Console) hasLegacyOffsets(r *http.Request, d *streamInfo) bool {
 	if !strings.HasPrefix(d.tail, legacyPrefix) {
 		return false

@@ -99,7 +99,8 @@ func results(s search, found listing, now time.Time, base string) g.Node {
 		command("curl -X PUT "+base+streamPath(s.bucket, "hello")+" -H 'Content-Type: application/json' -d '{\"text\":\"Hello, stream!\"}'"))
 }
 
-// emptyNotice reports a search without results. If the unfiltered list is empty, it shows first, which explains how to create an item.
+// emptyNotice reports a search without results. If the unfiltered list is empty, it shows first,
+// which explains how to create an item.
 func (s search) emptyNotice(thing string, first ...g.Node) g.Node {
 	switch {
 	case s.after != "":

@@ -138,7 +138,8 @@ func pendingTable(bucket string, streams []linkedStream, held bool, now time.Tim
 	))
 }
 
-// interrupted reports whether the attempt's worker is gone. The server leaves Running as that worker has set it.
+// interrupted reports whether the attempt's worker is gone. The server leaves Running as that
+// worker has set it.
 func (a attempt) interrupted(held bool) bool { return a.Running && !held }
 
 func (a attempt) failing(held bool) bool {

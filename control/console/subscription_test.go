@@ -17,7 +17,8 @@ import (
 
 const agentPage = console.Root + "subscription?bucket=team&id=agent"
 
-// withAgent returns a console at noon. Its bucket team has the subscription agent, which a document describes.
+// withAgent returns a console at noon. Its bucket team has the subscription agent, which a document
+// describes.
 func withAgent(document string) http.Handler {
 	const subscriptions = "/v1/buckets/team/stream/__ds/subscriptions"
 	documents := map[string]string{"/team/streams": `{}`, subscriptions: `{"subscriptions":[{"id":"agent"}]}`, subscriptions + "/agent": document}

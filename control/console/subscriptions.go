@@ -12,10 +12,12 @@ import (
 	"ursula/core/httpapi"
 )
 
-// subscriptionsPerPage is how many subscriptions a bucket's page lists. Each takes a request that reads the tails of its streams.
+// subscriptionsPerPage is how many subscriptions a bucket's page lists. Each takes a request that
+// reads the tails of its streams.
 const subscriptionsPerPage = 25
 
-// subscription is what the public protocol says of a subscription. A list has only the fields up to Failure.
+// subscription is what the public protocol says of a subscription. A list has only the fields up to
+// Failure.
 type subscription struct {
 	ID      string
 	Type    string

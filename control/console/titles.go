@@ -8,8 +8,8 @@ import (
 // maxTitle is how many characters of a title a list shows.
 const maxTitle = 120
 
-// titleAttributes returns the attributes of a stream that has only a title. It keeps invalid UTF-8, for the protocol's
-// handler to refuse; package json would replace it.
+// titleAttributes returns the attributes of a stream that has only a title. It keeps invalid UTF-8,
+// for the protocol's handler to refuse; package json would replace it.
 func titleAttributes(title string) string {
 	text := []byte(`{"title":"`)
 	for _, c := range []byte(title) {

@@ -1,4 +1,5 @@
-// Package health monitors a server's object store, files, certificates and free disk space. Reports never wait for the store or for other members.
+// Package health monitors a server's object store, files, certificates and free disk space. Reports
+// never wait for the store or for other members.
 package health
 
 import (
@@ -133,7 +134,8 @@ func (m *Monitor) Health() placement.Health {
 	return h
 }
 
-// obstacles describes the documents in the store that would stop the next start, in at most one element.
+// obstacles describes the documents in the store that would stop the next start, in at most one
+// element.
 func (m *Monitor) obstacles() []string {
 	n := m.options.Node
 	if n == nil || n.Obstacles == nil {
@@ -149,7 +151,8 @@ func (m *Monitor) obstacles() []string {
 	}
 }
 
-// needsStoreCheck reports whether some leader's store fails, so that its groups need a member whose store works.
+// needsStoreCheck reports whether some leader's store fails, so that its groups need a member whose
+// store works.
 func (m *Monitor) needsStoreCheck() bool {
 	return m.options.Stores.Location().Shared() && m.options.Status().NeedsStoreCheck()
 }

@@ -47,8 +47,9 @@ type storeLag struct {
 	status   func() placement.Status
 }
 
-// age is that of the oldest change that is not in the store, in the groups for which no other node reports it.
-// It is reported in whole seconds, and is at least one, so that 0 means that the store is known to have everything.
+// age is that of the oldest change that is not in the store, in the groups for which no other node
+// reports it. It is reported in whole seconds, and is at least one, so that 0 means that the store
+// is known to have everything.
 func (l *storeLag) age(now time.Time) (age time.Duration) {
 	status := l.status()
 	if l.store.Remaining() > 0 || l.unmeasured(status) {
@@ -65,8 +66,8 @@ func (l *storeLag) age(now time.Time) (age time.Duration) {
 	return age
 }
 
-// unmeasured reports whether the lag of some group may be unknown to all members. Its leader runs release 0.2 or writes to
-// another store, or it has none.
+// unmeasured reports whether the lag of some group may be unknown to all members. Its leader runs
+// release 0.2 or writes to another store, or it has none.
 func (l *storeLag) unmeasured(status placement.Status) bool {
 	return slices.ContainsFunc(status.Groups, func(g placement.GroupStatus) bool {
 		if l.leaders.Leads(g.ID) {

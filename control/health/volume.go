@@ -16,10 +16,11 @@ const (
 )
 
 const (
-	// volumePerStream gives the number of streams that a node takes by default, however large their entries are. It takes
-	// more while their index has room (see node.Options.StreamsFollowDisk).
+	// volumePerStream gives the number of streams that a node takes by default, however large their
+	// entries are. It takes more while their index has room (see node.Options.StreamsFollowDisk).
 	volumePerStream = 2 << 10
-	// minStreams is the default limit on small volumes, and for engines that keep all streams in memory.
+	// minStreams is the default limit on small volumes, and for engines that keep all streams in
+	// memory.
 	minStreams = 1_000_000
 )
 
@@ -37,8 +38,8 @@ func Volume(d Disk, dir string) (v placement.Volume) {
 	return v
 }
 
-// DefaultMaxStreams returns how many streams a node takes at least by default, given the size of its volume. That is 0 for an engine
-// without an index.
+// DefaultMaxStreams returns how many streams a node takes at least by default, given the size of
+// its volume. That is 0 for an engine without an index.
 func DefaultMaxStreams(volume int64) int { return int(max(minStreams, volume/volumePerStream)) }
 
 // Sizes are the settings that depend on the size of the data directory's volume.

@@ -1,7 +1,8 @@
-// Package history keeps the last ten minutes of a server's append rate and latency, for the console.
+// Package history keeps the last ten minutes of a server's append rate and latency, for the
+// console.
 //
-// It samples a cumulative histogram, so it adds no work to an append. The samples are in memory only.
-// The package does not know what the histogram counts, or how samples are shown.
+// It samples a cumulative histogram, so it adds no work to an append. The samples are in memory
+// only. The package does not know what the histogram counts, or how samples are shown.
 package history
 
 import (
@@ -25,7 +26,8 @@ const Call = rpc.JSON[rpc.None, []Sample](rpc.History)
 
 // Sample describes the appends that completed in one interval.
 type Sample struct {
-	// Age is the time since the interval's end. It is relative, because the clocks of servers differ.
+	// Age is the time since the interval's end. It is relative, because the clocks of servers
+	// differ.
 	Age     time.Duration `json:"age"`
 	Length  time.Duration `json:"length"` // longer than usual if the process was paused
 	Appends uint64        `json:"appends"`
@@ -36,8 +38,8 @@ type Sample struct {
 // Rate returns appends per second.
 func (s Sample) Rate() float64 { return float64(s.Appends) / s.Length.Seconds() }
 
-// Histogram returns the upper bounds of its buckets, and a new slice with the count of each since the start.
-// There is one more count than bounds, for longer durations.
+// Histogram returns the upper bounds of its buckets, and a new slice with the count of each since
+// the start. There is one more count than bounds, for longer durations.
 type Histogram func() (bounds []time.Duration, counts []uint64)
 
 // Recorder holds the history of one server. Its zero value is empty. It is safe for concurrent use.
@@ -98,8 +100,8 @@ func (r *Recorder) Samples() []Sample {
 	return samples
 }
 
-// percentile estimates the duration with a positive rank. It interpolates within a bucket as Prometheus does, so that
-// the console agrees with the dashboards.
+// percentile estimates the duration with a positive rank. It interpolates within a bucket as
+// Prometheus does, so that the console agrees with the dashboards.
 func percentile(bounds []time.Duration, counts []uint64, rank float64) time.Duration {
 	var lower time.Duration
 	for i, upper := range bounds {

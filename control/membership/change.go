@@ -16,11 +16,12 @@ func First(cluster string, groups int, initialMembers []InitialMember, now time.
 	return l.change(l.Members)
 }
 
-// Invite adds the peers of a sole initial member to its first list, so that they join without `ursula ctl cluster add`.
-// It skips those that Add refuses. They prompt the operator to run that command, which reports the reason.
+// Invite adds the peers of a sole initial member to its first list, so that they join without
+// `ursula ctl cluster add`. It skips those that Add refuses. They prompt the operator to run that
+// command, which reports the reason.
 //
-// An initial member without traits was recorded by an agent, and has not heard from its peers. It invites none: some may
-// be lost machines, and the agent adds the others.
+// An initial member without traits was recorded by an agent, and has not heard from its peers. It
+// invites none: some may be lost machines, and the agent adds the others.
 func (r List) Invite(peers []Peer, now time.Time) List {
 	if len(r.Members) != 1 || r.Members[0].Traits == (Traits{}) {
 		return r
@@ -77,8 +78,9 @@ func (r List) Remove(id string, now time.Time) (List, error) {
 	return r.setState(m, Leaving, now)
 }
 
-// Replace replaces member id with p. If the ids differ, p joins and the member leaves. If they are equal, p is a new disk,
-// and the member leaves first: the new disk cannot take over while a group relies on the old one's votes and log entries.
+// Replace replaces member id with p. If the ids differ, p joins and the member leaves. If they are
+// equal, p is a new disk, and the member leaves first: the new disk cannot take over while a group
+// relies on the old one's votes and log entries.
 func (r List) Replace(id string, p Peer, now time.Time) (List, error) {
 	m, err := r.member(id)
 	if err != nil {
@@ -120,8 +122,9 @@ func (r List) replaceByAnother(m Member, p Peer, now time.Time) (List, error) {
 	return joined, nil
 }
 
-// checkRemovable returns an error unless m may leave, given the number of nodes that join in its place. One member at a time may leave as long
-// as another stays. Several may leave only if a majority stays. Otherwise a group could come to depend on a single, newly created replica.
+// checkRemovable returns an error unless m may leave, given the number of nodes that join in its
+// place. One member at a time may leave as long as another stays. Several may leave only if a
+// majority stays. Otherwise a group could come to depend on a single, newly created replica.
 func (r List) checkRemovable(m Member, newcomers int) error {
 	gone := slices.DeleteFunc(slices.Clone(r.Members), func(o Member) bool {
 		return o.ID == m.ID || o.State != Leaving
@@ -188,7 +191,8 @@ func (r List) Undrain(id string, now time.Time) (List, error) {
 	return r.setState(m, Active, now)
 }
 
-// Join records a joining member's data directory id. From then on, only a node with that id is accepted as the member.
+// Join records a joining member's data directory id. From then on, only a node with that id is
+// accepted as the member.
 func (r List) Join(p Peer, disk string, t Traits) (List, error) {
 	m, err := r.member(p.ID)
 	switch {
@@ -210,7 +214,8 @@ func (r List) Join(p Peer, disk string, t Traits) (List, error) {
 	return r.put(m)
 }
 
-// Activate makes a joining member active, once it is a voter of its initial groups. It does nothing while the member's data directory id is unknown.
+// Activate makes a joining member active, once it is a voter of its initial groups. It does nothing
+// while the member's data directory id is unknown.
 func (r List) Activate(id string, now time.Time) (List, error) {
 	m, err := r.member(id)
 	if err != nil || m.State != Joining || m.Disk == "" {
@@ -219,8 +224,9 @@ func (r List) Activate(id string, now time.Time) (List, error) {
 	return r.setState(m, Active, now)
 }
 
-// Removed deletes a leaving member, once all groups have committed its removal. Its successor, if any, starts joining.
-// leaving is the member that the caller has checked: if its id has another disk by now, nothing changes.
+// Removed deletes a leaving member, once all groups have committed its removal. Its successor, if
+// any, starts joining. leaving is the member that the caller has checked: if its id has another
+// disk by now, nothing changes.
 func (r List) Removed(leaving Member, now time.Time) (List, error) {
 	m, ok := r.Find(leaving.ID)
 	if !ok || m.State != Leaving || m.Disk != leaving.Disk {
@@ -246,7 +252,8 @@ type cluster struct {
 	list           List // the newest; version 0 if there is none
 }
 
-// existing merges the peers' descriptions of their cluster. The newest member list wins, because some members may lag.
+// existing merges the peers' descriptions of their cluster. The newest member list wins, because
+// some members may lag.
 func existing(answers map[string]Hello) (c cluster, exists bool, err error) {
 	for _, a := range answers {
 		if a.Cluster == "" {
@@ -294,7 +301,8 @@ func (c cluster) decide(self Hello) Decision {
 	return refused("%s", otherDisk(m, self.Disk))
 }
 
-// decideWithoutList handles a cluster that has not written its first member list, and so has only its initial members.
+// decideWithoutList handles a cluster that has not written its first member list, and so has only
+// its initial members.
 func (c cluster) decideWithoutList(self Hello) Decision {
 	for _, f := range c.initialMembers {
 		switch {
@@ -307,7 +315,8 @@ func (c cluster) decideWithoutList(self Hello) Decision {
 	return waiting("there is a cluster, %s, which is about to begin", c.id)
 }
 
-// resume handles a disk that belongs to the cluster but has not recorded that, because the other initial members were faster or it crashed.
+// resume handles a disk that belongs to the cluster but has not recorded that, because the other
+// initial members were faster or it crashed.
 func (c cluster) resume(self Hello) Decision {
 	d := Decision{Do: Proceed, Cluster: c.id, Groups: c.groups, Reason: "part of cluster " + c.id}
 	if c.isInitialMember(self) {

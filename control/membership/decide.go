@@ -12,11 +12,13 @@ type Action int
 // The actions.
 const (
 	Wait Action = iota // ask the peers again after a pause; Reason says for what
-	// Bootstrap means: persist the cluster and its initial members, then start the groups with those as voters.
+	// Bootstrap means: persist the cluster and its initial members, then start the groups with
+	// those as voters.
 	Bootstrap
 	// Join means: ask a member to record this disk in the member list (List.Join), then ask again.
 	Join
-	// Proceed means: store Cluster, if it is new, and let the leaders add this node to their groups.
+	// Proceed means: store Cluster, if it is new, and let the leaders add this node to their
+	// groups.
 	Proceed
 	Refuse // exit with Reason
 )
@@ -25,18 +27,21 @@ func (a Action) String() string {
 	return [...]string{"wait", "found", "join", "proceed", "refuse"}[a]
 }
 
-// Decision is what a starting node does next. It must be persisted before it is acted on, so that a crash leads to the same decision.
+// Decision is what a starting node does next. It must be persisted before it is acted on, so that a
+// crash leads to the same decision.
 type Decision struct {
 	Do             Action
 	Reason         string          // text for the log, or the reason for a refusal
 	Cluster        string          // cluster id for Bootstrap, Join and Proceed
 	Groups         int             // number of groups, for Bootstrap, Join and Proceed
 	InitialMembers []InitialMember // set for Bootstrap
-	// Provisional marks a refusal that a silent peer may overrule, because it may have a newer member list.
+	// Provisional marks a refusal that a silent peer may overrule, because it may have a newer
+	// member list.
 	Provisional bool
 }
 
-// Decide chooses a starting node's next action. answers has the hellos of the peers that answered, by their ids in self.Peers.
+// Decide chooses a starting node's next action. answers has the hellos of the peers that answered,
+// by their ids in self.Peers.
 func Decide(self Hello, answers map[string]Hello) Decision {
 	if self.Cluster != "" {
 		return Decision{Do: Proceed, Cluster: self.Cluster, Groups: self.Groups}
@@ -57,8 +62,9 @@ func Decide(self Hello, answers map[string]Hello) Decision {
 	return bootstrapTogether(self, answers)
 }
 
-// bootstrapAlone handles a node without peers. This is how a standalone server becomes a cluster. An empty directory is
-// refused: it may belong to a member that has lost its disk, since the first member of such a cluster may still list no peers.
+// bootstrapAlone handles a node without peers. This is how a standalone server becomes a cluster.
+// An empty directory is refused: it may belong to a member that has lost its disk, since the first
+// member of such a cluster may still list no peers.
 func bootstrapAlone(self Hello) Decision {
 	if self.Empty {
 		return refused("this directory is empty, and --peers lists no other node, so this node cannot tell whether a cluster already exists: list the members; " +
@@ -67,8 +73,9 @@ func bootstrapAlone(self Hello) Decision {
 	return bootstrapWith(self, nil)
 }
 
-// bootstrapTogether handles a node whose peers have reported no cluster. It may bootstrap one only when all have answered,
-// because a silent peer could be a member of one. A node with streams of its own bootstraps alone, and the others join.
+// bootstrapTogether handles a node whose peers have reported no cluster. It may bootstrap one only
+// when all have answered, because a silent peer could be a member of one. A node with streams of
+// its own bootstraps alone, and the others join.
 func bootstrapTogether(self Hello, answers map[string]Hello) Decision {
 	switch silent := silent(self, answers); {
 	case len(silent) > 0:
@@ -108,7 +115,8 @@ func bootstrapTogether(self Hello, answers map[string]Hello) Decision {
 	return bootstrapWith(self, answers)
 }
 
-// compare returns a refusal if the settings of two nodes keep them from bootstrapping a cluster together.
+// compare returns a refusal if the settings of two nodes keep them from bootstrapping a cluster
+// together.
 func compare(self, other Hello) (Decision, bool) {
 	switch {
 	case !slices.Equal(sortPeers(self.Peers), sortPeers(other.Peers)):

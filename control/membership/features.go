@@ -6,17 +6,19 @@ import (
 	"ursula/core/base/feature"
 )
 
-// lastInferred is the highest feature version that releases up to 0.3 infer from the members' traits. Traits outlive a
-// rollback of the binary, so later versions are decided instead (List.Decided).
+// lastInferred is the highest feature version that releases up to 0.3 infer from the members'
+// traits. Traits outlive a rollback of the binary, so later versions are decided instead
+// (List.Decided).
 const lastInferred = feature.Index
 
-// FeatureVersion returns the feature version that the cluster has reached. It never decreases, and nodes that do not
-// support it cannot join. It does not allocate.
+// FeatureVersion returns the feature version that the cluster has reached. It never decreases, and
+// nodes that do not support it cannot join. It does not allocate.
 func (r List) FeatureVersion() uint64 {
 	return max(r.Decided, min(r.lowestClaim(), lastInferred))
 }
 
-// lowestClaim returns the lowest feature version in the traits of the members that have joined, including those that leave.
+// lowestClaim returns the lowest feature version in the traits of the members that have joined,
+// including those that leave.
 func (r List) lowestClaim() (lowest uint64) {
 	first := true
 	for i := range r.Members {
@@ -27,8 +29,9 @@ func (r List) lowestClaim() (lowest uint64) {
 	return lowest
 }
 
-// Claim returns a node's traits as the member list records them: without a feature version above the cluster's. Members
-// and edges of release 0.3 would start to use that version, although the node could still be rolled back.
+// Claim returns a node's traits as the member list records them: without a feature version above
+// the cluster's. Members and edges of release 0.3 would start to use that version, although the
+// node could still be rolled back.
 func (r List) Claim(t Traits) Traits {
 	t.FeatureVersion = min(t.FeatureVersion, r.FeatureVersion())
 	if t.FeatureVersion < feature.Index {
@@ -51,8 +54,9 @@ func (r List) Lowest(version func(id string) uint64) uint64 {
 	return slices.Min(versions)
 }
 
-// Raise records the decision for a feature version that every member of the list with version asked has confirmed. It
-// changes nothing if the list has changed since, because a new member has not been asked.
+// Raise records the decision for a feature version that every member of the list with version asked
+// has confirmed. It changes nothing if the list has changed since, because a new member has not
+// been asked.
 func (r List) Raise(featureVersion, asked uint64) (List, error) {
 	if r.Version != asked || featureVersion <= r.FeatureVersion() {
 		return r, nil
@@ -61,8 +65,8 @@ func (r List) Raise(featureVersion, asked uint64) (List, error) {
 	return r.change(slices.Clone(r.Members))
 }
 
-// InitialFeatureVersion returns the version that a new cluster decides on, which each initial member records before it
-// starts a group. It is 0 if one of them runs a release that records none.
+// InitialFeatureVersion returns the version that a new cluster decides on, which each initial
+// member records before it starts a group. It is 0 if one of them runs a release that records none.
 func InitialFeatureVersion(initialMembers []InitialMember) uint64 {
 	if version := initialList(initialMembers).lowestClaim(); version > lastInferred {
 		return version

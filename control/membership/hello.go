@@ -42,7 +42,8 @@ type Hello struct {
 	List           *List           `json:"member_list,omitempty"` // the newest that it knows
 	// Placement is the newest placement that the node knows, as package placement encodes it.
 	Placement json.RawMessage `json:"placement,omitempty"`
-	// Known is the version of the node's placement. A response omits Placement if the request has the same version.
+	// Known is the version of the node's placement. A response omits Placement if the request has
+	// the same version.
 	Known uint64 `json:"known_placement,omitempty"`
 	// Origin is that of its cluster, once it knows it.
 	Origin Origin `json:"origin,omitzero"`
@@ -68,7 +69,8 @@ func DecodeHello(data []byte) (Hello, error) {
 	return h, nil
 }
 
-// ClusterID derives a cluster's id from its initial members. Each computes the same id on its own, and other disks give another id.
+// ClusterID derives a cluster's id from its initial members. Each computes the same id on its own,
+// and other disks give another id.
 func ClusterID(initialMembers []InitialMember) string {
 	hash := sha256.New()
 	for _, f := range sortInitialMembers(initialMembers) {
@@ -113,8 +115,8 @@ func (h Hello) Exchange(ctx context.Context, c rpc.Caller, peer string, m rpc.Me
 	return DecodeHello(payload)
 }
 
-// Origin says whose data a cluster has. A restore or a recovery creates a cluster with another name,
-// and edges recognize it by this.
+// Origin says whose data a cluster has. A restore or a recovery creates a cluster with another
+// name, and edges recognize it by this.
 type Origin struct {
 	Store  string `json:"store"`            // random; the ID in the object store's identity
 	Epoch  uint64 `json:"epoch"`            // rises when a new cluster takes the store over
@@ -130,16 +132,18 @@ func (o Origin) Replaces(old Origin) bool {
 // or without one. The older one may still be in use.
 func (o Origin) Continues(old Origin) bool { return old.Store != "" && o.Parent == old.Store }
 
-// NotListed returns the refusal with which members answer a node of their cluster that their member list lacks. Only its
-// text reaches that node, so the text must stay the same in every release.
+// NotListed returns the refusal with which members answer a node of their cluster that their member
+// list lacks. Only its text reaches that node, so the text must stay the same in every release.
 func NotListed(node PeerIdentity) error {
 	return refuse(ErrUnknown, "node %s is not a member of cluster %s: it was removed, or never added", node.Node, node.Cluster)
 }
 
-// Admit validates the peer of an incoming or outgoing connection. list is the newest that this node knows. If it has
-// version 0, a matching cluster id is enough. The error's text is meant for the peer.
+// Admit validates the peer of an incoming or outgoing connection. list is the newest that this node
+// knows. If it has version 0, a matching cluster id is enough. The error's text is meant for the
+// peer.
 //
-// The error is ErrNewcomer if either node has no cluster yet. Such a node may only say hello and ask to join.
+// The error is ErrNewcomer if either node has no cluster yet. Such a node may only say hello and
+// ask to join.
 func Admit(list List, self, from PeerIdentity) error {
 	switch {
 	case from.Cluster == "":

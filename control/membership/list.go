@@ -1,10 +1,12 @@
 // Package membership defines a cluster's member list, and the rules for bootstrapping a cluster.
 //
-// The member list is one replicated record, changed by compare-and-set. A change records only the desired state. The
-// groups' leaders converge on it step by step, so after a crash the next leader needs only to read the list again.
+// The member list is one replicated record, changed by compare-and-set. A change records only the
+// desired state. The groups' leaders converge on it step by step, so after a crash the next leader
+// needs only to read the list again.
 //
-// A node is identified by its id and its disk, the random id that a data directory gets when it is created. Votes and acknowledged
-// log entries belong to a disk. An empty disk under an old node id has lost them, and must not be mistaken for the old one.
+// A node is identified by its id and its disk, the random id that a data directory gets when it is
+// created. Votes and acknowledged log entries belong to a disk. An empty disk under an old node id
+// has lost them, and must not be mistaken for the old one.
 //
 // Invariants:
 //   - a member list that is returned without an error is valid: ids and addresses are
@@ -72,10 +74,11 @@ type List struct {
 	Groups  int      `json:"groups"`
 	Version uint64   `json:"version"` // grows by one with each change; 0 is no list
 	Members []Member `json:"members"` // sorted by id
-	// Compress says that the cluster was created by a release that reads compressed cold objects. So it has never had
-	// edges or Lambda functions that cannot.
+	// Compress says that the cluster was created by a release that reads compressed cold objects.
+	// So it has never had edges or Lambda functions that cannot.
 	Compress bool `json:"compress,omitempty"`
-	// Decided is the feature version that all members have recorded in their data directories, or 0. See FeatureVersion.
+	// Decided is the feature version that all members have recorded in their data directories,
+	// or 0. See FeatureVersion.
 	Decided uint64 `json:"feature_version,omitempty"`
 }
 
@@ -275,8 +278,9 @@ func ValidID(id string) error {
 	return nil
 }
 
-// CompareIDs puts ids in the order that people expect: 2 before 10. It is transitive only for ids that are sortable,
-// and cannot change, because the cluster id and the placement's format depend on it.
+// CompareIDs puts ids in the order that people expect: 2 before 10. It is transitive only for ids
+// that are sortable, and cannot change, because the cluster id and the placement's format depend on
+// it.
 func CompareIDs(a, b string) int {
 	n, notA := strconv.ParseUint(a, 10, 64)
 	m, notB := strconv.ParseUint(b, 10, 64)
@@ -286,8 +290,9 @@ func CompareIDs(a, b string) int {
 	return cmp.Compare(a, b)
 }
 
-// sortable refuses an id that CompareIDs cannot order among the others, such as 2b among 3 and 10. Initial members would
-// derive different cluster ids, and no placement with all three could be stored.
+// sortable refuses an id that CompareIDs cannot order among the others, such as 2b among 3 and 10.
+// Initial members would derive different cluster ids, and no placement with all three could be
+// stored.
 func sortable(id string, others []string) error {
 	for _, a := range others {
 		for _, b := range others {

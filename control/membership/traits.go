@@ -6,22 +6,26 @@ import (
 	"ursula/core/base/feature"
 )
 
-// Traits are the properties that a node publishes in the member list. They determine which groups it can hold.
+// Traits are the properties that a node publishes in the member list. They determine which groups
+// it can hold.
 type Traits struct {
 	Zone  string `json:"zone,omitempty"`  // failure domain; "" if unknown
 	Store string `json:"store,omitempty"` // shareable object store; "" for the node's own disk
-	// Replicas is the configured number of replicas per group. It is 0 if the node's release puts every group on every member.
+	// Replicas is the configured number of replicas per group. It is 0 if the node's release puts
+	// every group on every member.
 	Replicas int `json:"replicas,omitempty"`
 	// Splits is true if the node's release supports splits.
 	Splits bool `json:"splits,omitempty"`
 	// Extensions is true if the node's release supports feature.Extensions.
 	Extensions bool `json:"extensions,omitempty"`
-	// Settings is true if the node's release supports bucket settings, and the state that streams keep for them.
+	// Settings is true if the node's release supports bucket settings, and the state that streams
+	// keep for them.
 	Settings bool `json:"settings,omitempty"`
-	// FeatureVersion is the highest feature version that the node supports, or 0 below version 2. In a member list, see List.Claim.
+	// FeatureVersion is the highest feature version that the node supports, or 0 below version 2.
+	// In a member list, see List.Claim.
 	FeatureVersion uint64 `json:"level,omitempty"`
-	// Budget is what the node can hold in memory. A member of release 0.4 drops it when it changes the list, and the node
-	// then adds it again.
+	// Budget is what the node can hold in memory. A member of release 0.4 drops it when it changes
+	// the list, and the node then adds it again.
 	Budget Budget `json:"budget,omitzero"`
 }
 
@@ -36,16 +40,17 @@ func (t Traits) featureVersion() uint64 {
 // MaxEverywhere is the number of members that a cluster may have if every member has every group.
 const MaxEverywhere = 5
 
-// Shared reports whether all members use the same object store. Only then can a group be on a subset of them. Members
-// that are leaving or have not joined yet do not count.
+// Shared reports whether all members use the same object store. Only then can a group be on a
+// subset of them. Members that are leaving or have not joined yet do not count.
 func (r List) Shared() bool {
 	settled := r.settled()
 	return len(settled) > 0 && settled[0].Store != "" &&
 		!slices.ContainsFunc(settled, func(m Member) bool { return m.Store != settled[0].Store })
 }
 
-// Replicas returns the number of replicas per group, or 0 if some member does not support that setting. If the members'
-// settings differ, the lowest wins, so that a rolling change does not oscillate.
+// Replicas returns the number of replicas per group, or 0 if some member does not support that
+// setting. If the members' settings differ, the lowest wins, so that a rolling change does not
+// oscillate.
 func (r List) Replicas() int {
 	if settled := r.settled(); len(settled) > 0 {
 		return slices.MinFunc(settled, func(a, b Member) int { return a.Traits.Replicas - b.Traits.Replicas }).Traits.Replicas
@@ -59,13 +64,15 @@ func (r List) Spread() bool {
 	return replicas > 0 && len(r.settled()) > replicas && r.Shared()
 }
 
-// Spread returns a new cluster's number of replicas per group, and whether each group starts on a subset of the initial members.
+// Spread returns a new cluster's number of replicas per group, and whether each group starts on a
+// subset of the initial members.
 func Spread(initialMembers []InitialMember) (replicas int, some bool) {
 	l := initialList(initialMembers)
 	return l.Replicas(), l.Spread()
 }
 
-// Divisible reports whether groups may split: all members support it, including leaving ones. From then on, only such nodes can join.
+// Divisible reports whether groups may split: all members support it, including leaving ones. From
+// then on, only such nodes can join.
 func (r List) Divisible() bool { return r.all(func(m Member) bool { return m.Splits }) }
 
 // Configurable reports whether buckets may have settings: all members support them.
@@ -100,8 +107,9 @@ func (r List) Describe(id string, t Traits) (List, error) {
 	return r.put(m)
 }
 
-// checkCompatible returns an error if a node with these traits may not join. It must support the cluster's features. If
-// the groups are spread, or must be with one more member, it must also use the others' object store.
+// checkCompatible returns an error if a node with these traits may not join. It must support the
+// cluster's features. If the groups are spread, or must be with one more member, it must also use
+// the others' object store.
 func (r List) checkCompatible(id string, t Traits) error {
 	if r.Divisible() && !t.Splits || t.featureVersion() < r.FeatureVersion() || r.Configurable() && !t.Settings {
 		return refuse(ErrVersion,
@@ -115,7 +123,8 @@ func (r List) checkCompatible(id string, t Traits) error {
 		"start it with the same version and --cold %s", id, settled[0].Store)
 }
 
-// checkCapacity returns an error if one more member would need a shared object store that the cluster lacks.
+// checkCapacity returns an error if one more member would need a shared object store that the
+// cluster lacks.
 func (r List) checkCapacity(id string) error {
 	if staying := len(r.Members) - r.Count(Leaving); staying < MaxEverywhere || r.Shared() {
 		return nil

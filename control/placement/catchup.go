@@ -7,13 +7,15 @@ import (
 	"ursula/control/membership"
 )
 
-// This file has the only definition of "caught up": the group could depend on the replica now. A poll of the members
-// shows what each group has committed (View.Compare). A replica has caught up if it has all of that, at once or a moment
-// later (View.Recheck). So a backlog is measured by the time that it takes, whatever the number and size of its entries.
-// A slow member needs longer than that for every entry, so it only has to keep up (Pace).
+// This file has the only definition of "caught up": the group could depend on the replica now. A
+// poll of the members shows what each group has committed (View.Compare). A replica has caught up
+// if it has all of that, at once or a moment later (View.Recheck). So a backlog is measured by the
+// time that it takes, whatever the number and size of its entries. A slow member needs longer than
+// that for every entry, so it only has to keep up (Pace).
 
-// maxUnapplied is how many committed entries a replica that has caught up may have stored, but not applied. A follower
-// may learn of a commit only with the next command, and elections and membership changes put entries between commands.
+// maxUnapplied is how many committed entries a replica that has caught up may have stored, but not
+// applied. A follower may learn of a commit only with the next command, and elections and
+// membership changes put entries between commands.
 const maxUnapplied = 8
 
 // reaches reports whether the replica follows a leader, and has the log up to a committed index.
@@ -60,8 +62,9 @@ func behind(followerIndex, leaderIndex uint64) uint64 {
 	return leaderIndex - min(followerIndex, leaderIndex)
 }
 
-// Compare returns the view with the log positions of a newer poll. A member without a report has not caught up. It also
-// notes who has become unfit: the logs do not show that a member has begun to stop, or would refuse the next entry.
+// Compare returns the view with the log positions of a newer poll. A member without a report has
+// not caught up. It also notes who has become unfit: the logs do not show that a member has begun
+// to stop, or would refuse the next entry.
 func (v View) Compare(reports map[string]Report) View {
 	v.Members = slices.Clone(v.Members)
 	for i, m := range v.Members {
@@ -77,7 +80,8 @@ func (v View) Compare(reports map[string]Report) View {
 	return v
 }
 
-// Trailing returns the members that trail in some group. Under load even healthy ones do, so ask them again.
+// Trailing returns the members that trail in some group. Under load even healthy ones do, so ask
+// them again.
 func (v View) Trailing() (ids []string) {
 	for _, g := range v.Groups {
 		ids = append(ids, g.Trailing...)
@@ -86,8 +90,8 @@ func (v View) Trailing() (ids []string) {
 	return slices.Compact(ids)
 }
 
-// Recheck returns the view in which those replicas have caught up that have reached Group.Committed since the poll. The
-// caller limits how much later the reports are.
+// Recheck returns the view in which those replicas have caught up that have reached Group.Committed
+// since the poll. The caller limits how much later the reports are.
 func (v View) Recheck(reports map[string]Report) View {
 	logs := logsByGroup(reports)
 	v.Groups = slices.Clone(v.Groups)

@@ -5,20 +5,23 @@ import (
 	"fmt"
 )
 
-// Condition is the part of Health that concerns the node itself. The zero value is healthy, and is what releases up to
-// 0.4 report.
+// Condition is the part of Health that concerns the node itself. The zero value is healthy, and is
+// what releases up to 0.4 report.
 type Condition struct {
-	// DiskStall is for how many seconds a disk operation has been, or has just been, unfinished. It is 0 for short stalls.
+	// DiskStall is for how many seconds a disk operation has been, or has just been, unfinished. It
+	// is 0 for short stalls.
 	DiskStall int64 `json:"disk_stall_seconds,omitempty"`
-	// Suspended means that the disk has stalled while that of another member works, or that there is no other member.
-	// The node is not ready, and does not count towards quorums.
+	// Suspended means that the disk has stalled while that of another member works, or that there
+	// is no other member. The node is not ready, and does not count towards quorums.
 	Suspended    bool `json:"suspended,omitempty"`
 	DiskPressure bool `json:"disk_pressure,omitempty"`
 	// Slow says how the member is slower than most others; "" if it is not.
 	Slow string `json:"slow,omitempty"`
-	// Probation means that the member was suspended or slow until recently, keeps restarting, or is Unreliable.
+	// Probation means that the member was suspended or slow until recently, keeps restarting, or is
+	// Unreliable.
 	Probation bool `json:"probation,omitempty"`
-	// Unreliable says how it has failed to take or keep leaderships, while it is on probation for that. Release 0.5 ignores it.
+	// Unreliable says how it has failed to take or keep leaderships, while it is on probation for
+	// that. Release 0.5 ignores it.
 	Unreliable string `json:"unreliable,omitempty"`
 }
 
@@ -73,23 +76,26 @@ func (h Health) Notes() (notes []string) {
 // Impaired reports whether edges should prefer another member.
 func (h Health) Impaired() bool { return h.Suspended || h.Slow != "" || h.CutOff }
 
-// handicap orders members by how badly they would lead. A member's handicap is the sum of those that apply, so each
-// outweighs all earlier ones together.
+// handicap orders members by how badly they would lead. A member's handicap is the sum of those
+// that apply, so each outweighs all earlier ones together.
 type handicap int
 
 const (
-	// recovering members keep their leaderships, but get more only if no other member can take them.
+	// recovering members keep their leaderships, but get more only if no other member can take
+	// them.
 	recovering handicap = 1 << iota
-	// unreliable members have failed to take or keep leaderships. That is in the past, so it weighs less than what follows.
+	// unreliable members have failed to take or keep leaderships. That is in the past, so it weighs
+	// less than what follows.
 	unreliable
 	// slow members delay every append of their groups.
 	slow
 	// storeFailing members cannot flush, so the replicas of their groups run out of memory.
 	storeFailing
-	// doubtful is added for unreliable members if the current leader must step down, because a successful transfer then matters most.
+	// doubtful is added for unreliable members if the current leader must step down, because a
+	// successful transfer then matters most.
 	doubtful
-	// nearlyFull members may soon refuse entries. They lead only if the others are no better, as when equal disks fill
-	// together. A leader that is drained or stops then still has a successor.
+	// nearlyFull members may soon refuse entries. They lead only if the others are no better, as
+	// when equal disks fill together. A leader that is drained or stops then still has a successor.
 	nearlyFull
 	// barred members must not lead at all (see Member.mustNotLead).
 	barred

@@ -13,10 +13,12 @@
 //   - a group gets one move at a time;
 //   - no move leaves a group without a reachable majority;
 //   - a node that can still vote leaves a group only after its replacements are voters;
-//   - a learner is promoted only when it has the log and all cold objects, except those that no member has;
-//   - a reachable voter is removed only when a majority of the other voters is known to have those objects;
-//   - leadership never goes to a node that is lagging, draining, leaving the cluster, full or being removed from the
-//     group;
-//   - a leader that may keep leading its group is replaced only by a healthier member, or to even out the number of
-//     groups that the members lead.
+//   - a learner is promoted only when it has the log and all cold objects, except those that no
+//     member has;
+//   - a reachable voter is removed only when a majority of the other voters is known to have those
+//     objects;
+//   - leadership never goes to a node that is lagging, draining, leaving the cluster, full or being
+//     removed from the group;
+//   - a leader that may keep leading its group is replaced only by a healthier member, or to even
+//     out the number of groups that the members lead.
 package placement

@@ -5,13 +5,16 @@ import (
 	"time"
 )
 
-// Health is everything that can be wrong with a server. The watchdog, the monitor of the object store and the reconciler
-// each fill in their part. What a member of an earlier release does not report is zero.
+// Health is everything that can be wrong with a server. The watchdog, the monitor of the object
+// store and the reconciler each fill in their part. What a member of an earlier release does not
+// report is zero.
 type Health struct {
-	// Unfit says why the member must not lead: it is suspended, under disk pressure or stopping. Only Warns and Full
-	// interpret the text. Reports and statuses encode it beside the rest, where release 0.2 reads it.
+	// Unfit says why the member must not lead: it is suspended, under disk pressure or stopping.
+	// Only Warns and Full interpret the text. Reports and statuses encode it beside the rest, where
+	// release 0.2 reads it.
 	Unfit string `json:"-"`
-	// CutOff means that the member reaches fewer leaders than the others do. Only the member itself knows that.
+	// CutOff means that the member reaches fewer leaders than the others do. Only the member itself
+	// knows that.
 	CutOff    bool `json:"-"`
 	Condition `json:"condition,omitzero"`
 
@@ -20,9 +23,9 @@ type Health struct {
 	StoreError   string    `json:"store_error,omitempty"`
 	FailingSince time.Time `json:"failing_since,omitzero"` // start of the current failure
 
-	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers the groups that
-	// this member leads. It also covers the groups for which this member has a replica but knows no leader, because no
-	// leader reports the lag of those groups.
+	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers
+	// the groups that this member leads. It also covers the groups for which this member has a
+	// replica but knows no leader, because no leader reports the lag of those groups.
 	//
 	// LagLimit is the Lag above which checkpoints count as overdue. It is 0 if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
@@ -35,17 +38,20 @@ type Health struct {
 	// Certificate is the certificate that needs attention first.
 	Certificate Certificate `json:"certificate,omitzero"`
 
-	// AutomaticBackups counts the backups that a loss or a restore has left in the groups that this member leads.
+	// AutomaticBackups counts the backups that a loss or a restore has left in the groups that this
+	// member leads.
 	AutomaticBackups int64 `json:"automatic_backups,omitempty"`
-	// HeartbeatFailing means that this member should write the store's heartbeat, and keeps failing to.
+	// HeartbeatFailing means that this member should write the store's heartbeat, and keeps failing
+	// to.
 	HeartbeatFailing bool `json:"heartbeat_failing,omitempty"`
 
-	// UnusableFiles names the files and secrets that could prevent a restart. The text is only for display.
+	// UnusableFiles names the files and secrets that could prevent a restart. The text is only for
+	// display.
 	UnusableFiles string `json:"unusable_files,omitempty"`
 }
 
-// These begin Health.Unfit since release 0.6. A new field could not replace them, because members of earlier releases
-// would neither set it, nor pass it on in a status.
+// These begin Health.Unfit since release 0.6. A new field could not replace them, because members
+// of earlier releases would neither set it, nor pass it on in a status.
 const (
 	underPressure = "disk pressure: "
 	roomLeft      = underPressure + "the disk has "
@@ -60,11 +66,12 @@ func (h Health) Warns() bool { return strings.HasPrefix(h.Unfit, roomLeft) }
 // Full reports whether the member refuses entries because of disk pressure.
 func (h Health) Full() bool { return strings.HasPrefix(h.Unfit, underPressure) && !h.Warns() }
 
-// Dependable reports whether groups can expect the member to store their next entries: it is not full, suspended or
-// stopping.
+// Dependable reports whether groups can expect the member to store their next entries: it is not
+// full, suspended or stopping.
 func (h Health) Dependable() bool { return h.Unfit == "" || h.Warns() }
 
-// StoreState says whether a server's object store works. It is empty if the server does not report that.
+// StoreState says whether a server's object store works. It is empty if the server does not report
+// that.
 type StoreState string
 
 // The states of an object store.
@@ -94,29 +101,30 @@ type Certificate struct {
 // Late reports whether checkpoints are overdue.
 func (h Health) Late() bool { return h.LagLimit > 0 && h.Lag > h.LagLimit }
 
-// Stored says how much of a group's Raft log is reflected in the object store, and how old the first change after that
-// point is.
+// Stored says how much of a group's Raft log is reflected in the object store, and how old the
+// first change after that point is.
 type Stored struct {
 	Index uint64 `json:"index"` // all changes up to this log index are stored
 	// Oldest is the time of the first later change in Unix milliseconds, 0 for none.
 	Oldest int64 `json:"oldest,omitempty"`
 }
 
-// Avoided reports whether a member should not be made a leader because its access to the shared object store is failing
-// or has only just recovered.
+// Avoided reports whether a member should not be made a leader because its access to the shared
+// object store is failing or has only just recovered.
 //
-// The result is always false for a member that keeps cold objects on its own disk instead of in a shared store. As a
-// leader, such a member also writes each object to the other members' disks, so it does not rely on its own store
-// alone.
+// The result is always false for a member that keeps cold objects on its own disk instead of in a
+// shared store. As a leader, such a member also writes each object to the other members' disks, so
+// it does not rely on its own store alone.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
 
-// storeMayWork guesses whether the object store works for members that do not report its state, because they run an
-// earlier release. Moving leaderships to such a member is pointless if the store is down for everyone. So the result is
-// true only in two cases:
+// storeMayWork guesses whether the object store works for members that do not report its state,
+// because they run an earlier release. Moving leaderships to such a member is pointless if the
+// store is down for everyone. So the result is true only in two cases:
 //   - some member has verified that the store works;
-//   - at most one member reports the store's state, so a reported failure may be that member's own problem.
+//   - at most one member reports the store's state, so a reported failure may be that member's own
+//     problem.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -130,8 +138,9 @@ func (p *movePlanner) storeMayWork() bool {
 	return reporting <= 1
 }
 
-// NeedsStoreCheck reports whether some member leads groups while its requests to the shared object store fail. All
-// members should then test their own access to the store, so that those groups can get a leader whose access works.
+// NeedsStoreCheck reports whether some member leads groups while its requests to the shared object
+// store fail. All members should then test their own access to the store, so that those groups can
+// get a leader whose access works.
 func (s Status) NeedsStoreCheck() bool {
 	for _, m := range s.Members {
 		if m.Leads > 0 && m.Cold.Store != "" && m.Health.Store == StoreFailing {
@@ -141,17 +150,18 @@ func (s Status) NeedsStoreCheck() bool {
 	return false
 }
 
-// LockedOut reports whether the member's access to its shared object store has been failing ever since its process
-// started, for example because of wrong credentials.
+// LockedOut reports whether the member's access to its shared object store has been failing ever
+// since its process started, for example because of wrong credentials.
 //
-// Health.Store shows only that access is failing now. Cold.Unseen, the number of groups whose objects the member has not
-// checked, shows that access has never worked: it stays above 0 until the process's first successful write to the store.
+// Health.Store shows only that access is failing now. Cold.Unseen, the number of groups whose
+// objects the member has not checked, shows that access has never worked: it stays above 0 until
+// the process's first successful write to the store.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }
 
-// StoreLag returns the age of the oldest change in the cluster that is not in the object store. The second result is
-// false if no member writes checkpoints.
+// StoreLag returns the age of the oldest change in the cluster that is not in the object store. The
+// second result is false if no member writes checkpoints.
 func (s Status) StoreLag() (lag time.Duration, known bool) {
 	for _, m := range s.Members {
 		lag, known = max(lag, time.Duration(m.Health.Lag)*time.Second), known || m.Health.LagLimit > 0
@@ -159,8 +169,8 @@ func (s Status) StoreLag() (lag time.Duration, known bool) {
 	return lag, known
 }
 
-// FirstCertificate returns the certificate that expires first and the id of its member. The id is "" if no member
-// has a certificate.
+// FirstCertificate returns the certificate that expires first and the id of its member. The id is
+// "" if no member has a certificate.
 func (s Status) FirstCertificate() (id string, first Certificate) {
 	for _, m := range s.Members {
 		if c := m.Health.Certificate; !c.Expires.IsZero() && (id == "" || c.Expires.Before(first.Expires)) {

@@ -11,9 +11,10 @@ import (
 	"ursula/integration/scenario"
 )
 
-// Both planners keep a cluster together: nodes join, leave, fail and come back while groups are moved.
-// One fails at a time, also while another gets its groups, and the next one after all groups are complete again. So
-// every group always has two living voters that are a majority, and in the end three.
+// Both planners keep a cluster together: nodes join, leave, fail and come back while groups are
+// moved. One fails at a time, also while another gets its groups, and the next one after all groups
+// are complete again. So every group always has two living voters that are a majority, and in the
+// end three.
 func TestGroupsMoveWhileNodesComeAndGo(t *testing.T) {
 	for seed := range scenario.Seeds(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -86,7 +87,8 @@ func (j *journey) fail() {
 	j.view.Members[j.rng.IntN(len(j.view.Members))].Reachable, j.silence = false, 0
 }
 
-// round is one second: leaders are elected, nodes open and drop replicas, the placement is planned, and the moves are made.
+// round is one second: leaders are elected, nodes open and drop replicas, the placement is planned,
+// and the moves are made.
 func (j *journey) round(t *testing.T) {
 	j.silence++
 	for i := range j.view.Members {
@@ -131,7 +133,8 @@ func (j *journey) check(t *testing.T, g *placement.Group) {
 	}
 }
 
-// complete says that every group is where it is to be, with three nodes or five, and that nothing is left to do.
+// complete says that every group is where it is to be, with three nodes or five, and that nothing
+// is left to do.
 func (j *journey) complete() bool {
 	next, _ := placement.Plan(j.view.Input(3, true), j.view.Placement)
 	if next.Version != j.view.Placement.Version || next.Version == 0 || len(placement.Moves(j.view, placement.DefaultLimits())) > 0 {

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// evacuate plans leadership transfers away from leaders with a handicap, and from those outside the group's target replica
-// set, once all members of that set are voters. A leader stays if no voter would do better, or for its long work.
+// evacuate plans leadership transfers away from leaders with a handicap, and from those outside the
+// group's target replica set, once all members of that set are voters. A leader stays if no voter
+// would do better, or for its long work.
 func (p *movePlanner) evacuate() {
 	trustSilent := p.storeMayWork()
 	for _, g := range p.led() {
@@ -38,8 +39,9 @@ func (p *movePlanner) evacuate() {
 	}
 }
 
-// splitting reports whether some voter may not have applied the group's split yet. Optional transfers
-// wait for that: a replica that has to count its streams first looks caught up, but could not serve.
+// splitting reports whether some voter may not have applied the group's split yet. Optional
+// transfers wait for that: a replica that has to count its streams first looks caught up, but could
+// not serve.
 func (g Group) splitting() bool { return g.Into != 0 }
 
 func reason(m Member, h handicap) string {
@@ -63,11 +65,12 @@ func (p *movePlanner) canLead(g Group, m Member) bool {
 	return m.ID != g.Leader && m.ableToLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID)
 }
 
-// transfer plans a leadership transfer. If the leader has reached its limit of concurrent transfers, the transfer is
-// postponed to a later plan.
+// transfer plans a leadership transfer. If the leader has reached its limit of concurrent
+// transfers, the transfer is postponed to a later plan.
 //
-// Even a postponed transfer is counted in p.leads, the number of groups that each member will lead. The leaders of the
-// remaining groups are chosen from these counts, and that choice should not depend on the limit.
+// Even a postponed transfer is counted in p.leads, the number of groups that each member will lead.
+// The leaders of the remaining groups are chosen from these counts, and that choice should not
+// depend on the limit.
 func (p *movePlanner) transfer(g Group, to, why string) {
 	p.leads[g.Leader]--
 	p.leads[to]++
@@ -79,9 +82,10 @@ func (p *movePlanner) transfer(g Group, to, why string) {
 
 // balance plans leadership transfers so that all members lead about the same number of groups.
 //
-// A member can lead only groups of which it has a replica, so a direct transfer to the least busy member may be
-// impossible. balance therefore uses chains: A transfers one group to B, and B another to C. A chain helps if its last
-// member leads at least two groups fewer than its first. When no such chain is left, the result is optimal.
+// A member can lead only groups of which it has a replica, so a direct transfer to the least busy
+// member may be impossible. balance therefore uses chains: A transfers one group to B, and B
+// another to C. A chain helps if its last member leads at least two groups fewer than its first.
+// When no such chain is left, the result is optimal.
 func (p *movePlanner) balance() {
 	b := newBalancer(p)
 	for b.step() {
@@ -125,8 +129,8 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	return b
 }
 
-// step plans one chain of transfers that evens out the leaderships. It tries the members that lead the most groups
-// first. It returns false if no chain helps.
+// step plans one chain of transfers that evens out the leaderships. It tries the members that lead
+// the most groups first. It returns false if no chain helps.
 func (b *leaderBalancer) step() bool {
 	from := make([]int, len(b.eligible))
 	for i := range from {
@@ -148,13 +152,14 @@ func (b *leaderBalancer) step() bool {
 
 func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
-// chain searches for a sequence of leadership transfers after which the given member leads one group fewer. The result
-// is a list of members that starts with the given one. Each member in it transfers one group to the next, so only the
-// last one gains a group. The last member must currently lead at least two groups fewer than the first. The result is
-// nil if there is no such list.
+// chain searches for a sequence of leadership transfers after which the given member leads one
+// group fewer. The result is a list of members that starts with the given one. Each member in it
+// transfers one group to the next, so only the last one gains a group. The last member must
+// currently lead at least two groups fewer than the first. The result is nil if there is no such
+// list.
 //
-// The search is breadth-first, so the list is as short as possible. Among equally short lists it picks the one whose
-// last member leads the fewest groups.
+// The search is breadth-first, so the list is as short as possible. Among equally short lists it
+// picks the one whose last member leads the fewest groups.
 func (b *leaderBalancer) chain(first int) []int {
 	before := map[int]int{first: first}
 	for layer := []int{first}; len(layer) > 0; {
@@ -190,8 +195,8 @@ func chain(before map[int]int, to int) []int {
 	return way
 }
 
-// hasGroup reports whether one member (from) leads a group that another member (to) could lead instead. Groups that
-// already have a planned transfer do not count.
+// hasGroup reports whether one member (from) leads a group that another member (to) could lead
+// instead. Groups that already have a planned transfer do not count.
 func (b *leaderBalancer) hasGroup(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {

@@ -3,28 +3,31 @@ package placement
 import "time"
 
 const (
-	// longestHold is how long a leader's long work may delay transfers. It may be stuck, or never run out.
+	// longestHold is how long a leader's long work may delay transfers. It may be stuck, or never
+	// run out.
 	longestHold = 2 * time.Hour
-	// workGap is how long a group's leader must report no long work until that counts as finished. A successor does not
-	// start it again at once.
+	// workGap is how long a group's leader must report no long work until that counts as finished.
+	// A successor does not start it again at once.
 	workGap = 5 * time.Minute
 )
 
 // Hold says which leadership transfers wait for the long work of a group's leader (Load.Busy).
 type Hold int
 
-// Each hold includes the earlier ones. None delays a transfer for a handicap that is worse than slow.
+// Each hold includes the earlier ones. None delays a transfer for a handicap that is worse than
+// slow.
 const (
 	HoldNone    Hold = iota
 	HoldBalance      // transfers that only even out the leaderships
 	HoldSlow         // transfers away from a slow or unreliable leader
 )
 
-// LongWork follows the long work of each group across its leaders, because each new one has to start that again.
+// LongWork follows the long work of each group across its leaders, because each new one has to
+// start that again.
 //
-// A slow leader keeps a group until it has worked twice as long as its interrupted predecessors together. So the first
-// one is replaced at once. But if every leader becomes slow, perhaps from the work itself, the attempts grow until one
-// is long enough. The zero value is ready.
+// A slow leader keeps a group until it has worked twice as long as its interrupted predecessors
+// together. So the first one is replaced at once. But if every leader becomes slow, perhaps from
+// the work itself, the attempts grow until one is long enough. The zero value is ready.
 type LongWork struct{ groups map[uint32]work }
 
 // work is the history of a group's unfinished long work.

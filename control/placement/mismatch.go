@@ -14,8 +14,9 @@ type Span struct {
 	To   uint64 `json:"t"`
 }
 
-// VoterSum says who a group's voters were in a committed part of its log, according to one replica. Reports are made at
-// different moments, and followers lag, so voters can be compared only at an index that both replicas cover.
+// VoterSum says who a group's voters were in a committed part of its log, according to one replica.
+// Reports are made at different moments, and followers lag, so voters can be compared only at an
+// index that both replicas cover.
 type VoterSum struct {
 	Span
 	Sum uint32 `json:"s"` // a checksum, because every replica is in every report
@@ -32,8 +33,9 @@ func (v VoterSum) contradicts(o VoterSum) bool {
 	return v.Sum != o.Sum && min(v.From, o.From) > 0 && max(v.From, o.From) <= min(v.To, o.To)
 }
 
-// mismatched returns the members whose replicas contradict the leader about the voters. Raft never causes that, but a leader
-// of release 0.5 or earlier could adopt a configuration that it had failed to store, and pass it on in snapshots.
+// mismatched returns the members whose replicas contradict the leader about the voters. Raft never
+// causes that, but a leader of release 0.5 or earlier could adopt a configuration that it had
+// failed to store, and pass it on in snapshots.
 func mismatched(c claim, logs map[string]Log) (ids []string) {
 	own := logs[c.leader]
 	if own.Voters == (VoterSum{}) && c.Settled { // an earlier release

@@ -22,8 +22,8 @@ type movePlanner struct {
 	leads     map[string]int  // number of groups that each member leads after the planned transfers
 }
 
-// Moves returns the next moves, at most one per group. It plans none for a group whose leader is unreachable: that
-// leader could not execute them, and its followers will elect another.
+// Moves returns the next moves, at most one per group. It plans none for a group whose leader is
+// unreachable: that leader could not execute them, and its followers will elect another.
 func Moves(v View, l Limits) []Move {
 	p := &movePlanner{
 		View:      v,
@@ -51,8 +51,8 @@ func Moves(v View, l Limits) []Move {
 	return p.moves
 }
 
-// member returns the member with this id. A node that is not in the member list counts as leaving, so that it is
-// removed from all groups.
+// member returns the member with this id. A node that is not in the member list counts as leaving,
+// so that it is removed from all groups.
 func (p *movePlanner) member(id string) Member {
 	if m, known := p.members[id]; known {
 		return m
@@ -63,7 +63,8 @@ func (p *movePlanner) member(id string) Member {
 // wanted returns the members that should be the group's voters.
 func (p *movePlanner) wanted(g Group) []string { return p.Placement.Of(g.ID, p.staying) }
 
-// replicatingLearners counts the learners that are receiving the log and will be promoted once they have caught up.
+// replicatingLearners counts the learners that are receiving the log and will be promoted once they
+// have caught up.
 func (p *movePlanner) replicatingLearners(g Group) (n int) {
 	for _, id := range g.Learners {
 		if m := p.member(id); p.wants(g, m) && m.Reachable && !p.waitsForJoiner(g, m) {
@@ -78,8 +79,8 @@ func (p *movePlanner) plan(g Group, k Kind, id, why string) {
 	p.moves = append(p.moves, Move{Group: g.ID, Kind: k, Member: id, Leader: g.Leader, Why: why})
 }
 
-// led returns the groups that are led by a reachable member and have no planned move yet. Only these groups can be
-// given a move.
+// led returns the groups that are led by a reachable member and have no planned move yet. Only
+// these groups can be given a move.
 func (p *movePlanner) led() []Group {
 	groups := make([]Group, 0, len(p.Groups))
 	for _, g := range p.Groups {
@@ -104,7 +105,8 @@ const (
 	Transfer   Kind = "transfer"
 )
 
-// Move is a configuration change or leadership transfer of one group. The group's leader executes it.
+// Move is a configuration change or leadership transfer of one group. The group's leader executes
+// it.
 type Move struct {
 	Group  uint32
 	Kind   Kind
@@ -117,9 +119,9 @@ func (m Move) String() string {
 	return fmt.Sprintf("group %d on %s: %s %s (%s)", m.Group, m.Leader, m.Kind, m.Member, m.Why)
 }
 
-// Mover changes a group that this node leads, and returns once the change is committed. After an error the outcome
-// is unknown, and the caller learns it from the members' next reports. Methods may be called concurrently for different
-// groups.
+// Mover changes a group that this node leads, and returns once the change is committed. After an
+// error the outcome is unknown, and the caller learns it from the members' next reports. Methods
+// may be called concurrently for different groups.
 type Mover interface {
 	AddLearner(ctx context.Context, group uint32, id string) error
 	Promote(ctx context.Context, group uint32, id string) error
@@ -158,20 +160,23 @@ func (p *movePlanner) changeMembers() {
 	}
 }
 
-// placed reports whether the group's target replica set is known. The result is false for a new group that has not been
-// added to the placement yet.
+// placed reports whether the group's target replica set is known. The result is false for a new
+// group that has not been added to the placement yet.
 func (p *movePlanner) placed(g Group) bool {
 	return p.Placement.Groups == nil || int(g.ID) < len(p.Placement.Groups)
 }
 
-// changeGroup plans one change of the group's Raft configuration. It takes the first of these that applies:
-//  1. remove an unwanted learner, or an unwanted voter that is unreachable (mayReturn describes an exception);
+// changeGroup plans one change of the group's Raft configuration. It takes the first of these that
+// applies:
+//  1. remove an unwanted learner, or an unwanted voter that is unreachable (mayReturn describes an
+//     exception);
 //  2. promote a learner that has caught up;
 //  3. add a member of the target replica set as a learner;
-//  4. remove an unwanted voter that is reachable, once all members of the target replica set are voters.
+//  4. remove an unwanted voter that is reachable, once all members of the target replica set are
+//     voters.
 //
-// "Unwanted" means outside the target replica set. This order never reduces the number of failures that the group
-// tolerates.
+// "Unwanted" means outside the target replica set. This order never reduces the number of failures
+// that the group tolerates.
 func (p *movePlanner) changeGroup(g Group) {
 	for _, step := range []func(Group) bool{p.removeNonVoting, p.promote, p.add, p.removeVoter} {
 		if step(g) {
@@ -180,9 +185,9 @@ func (p *movePlanner) changeGroup(g Group) {
 	}
 }
 
-// removeNonVoting plans to remove a member that is outside the group's target replica set and casts no vote at the
-// moment. That is either a learner or an unreachable voter. Such a member does not help to reach a quorum, so it can be
-// removed before other changes are made.
+// removeNonVoting plans to remove a member that is outside the group's target replica set and casts
+// no vote at the moment. That is either a learner or an unreachable voter. Such a member does not
+// help to reach a quorum, so it can be removed before other changes are made.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
@@ -195,12 +200,13 @@ func (p *movePlanner) removeNonVoting(g Group) bool {
 	return false
 }
 
-// mayReturn reports whether an unreachable voter should stay in the group until its replacement has become a voter. The
-// member may only be restarting.
+// mayReturn reports whether an unreachable voter should stay in the group until its replacement has
+// become a voter. The member may only be restarting.
 //
-// With an odd number of voters, removing the member early gains nothing, because the quorum does not shrink. For
-// example, a group of three voters needs two votes, and so does a group of two. The removal also adds a risk: with two
-// voters left, the loss of either voter's disk would stop the group for good.
+// With an odd number of voters, removing the member early gains nothing, because the quorum does
+// not shrink. For example, a group of three voters needs two votes, and so does a group of two. The
+// removal also adds a risk: with two voters left, the loss of either voter's disk would stop the
+// group for good.
 func (p *movePlanner) mayReturn(g Group, m Member) bool {
 	return g.votes(m.ID) && m.stays() && len(g.Voters)%2 == 1 && p.lacksVoter(g)
 }
@@ -225,24 +231,26 @@ func (p *movePlanner) promote(g Group) bool {
 	return false
 }
 
-// waitsForJoiner reports whether a learner's promotion must wait, because one of the group's voters is still in the
-// member state Joining.
+// waitsForJoiner reports whether a learner's promotion must wait, because one of the group's voters
+// is still in the member state Joining.
 //
-// A group should not have two joining voters. Without a shared object store, a leader copies each new cold object to
-// the other members, but does not wait for the copies on joining members. In a group of three, two joining voters would
-// be a majority that may lack the newest objects.
+// A group should not have two joining voters. Without a shared object store, a leader copies each
+// new cold object to the other members, but does not wait for the copies on joining members. In a
+// group of three, two joining voters would be a majority that may lack the newest objects.
 //
-// The learner waits only for a joining voter that is reachable and whose id is lower than the learner's. Comparing ids
-// prevents a deadlock. Suppose that A and B are both joining. A votes in one group, where B is a learner, and B votes
-// in another, where A is a learner. If each waited for the other, neither would ever finish joining.
+// The learner waits only for a joining voter that is reachable and whose id is lower than the
+// learner's. Comparing ids prevents a deadlock. Suppose that A and B are both joining. A votes in
+// one group, where B is a learner, and B votes in another, where A is a learner. If each waited for
+// the other, neither would ever finish joining.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)
 	})
 }
 
-// add plans to add a learner to the group. It picks a member that is in the group's target replica set but not yet in
-// its Raft configuration. That member must already have opened a replica to receive the log.
+// add plans to add a learner to the group. It picks a member that is in the group's target replica
+// set but not yet in its Raft configuration. That member must already have opened a replica to
+// receive the log.
 func (p *movePlanner) add(g Group) bool {
 	for _, id := range p.wanted(g) {
 		m := p.member(id)
@@ -261,12 +269,14 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 	return slices.ContainsFunc(p.wanted(g), func(id string) bool { return !g.votes(id) })
 }
 
-// removeVoter plans to remove a voter that is outside the target replica set. It does so only if all of these hold:
+// removeVoter plans to remove a voter that is outside the target replica set. It does so only if
+// all of these hold:
 //   - all members of the target replica set are voters;
 //   - a majority of the remaining voters is reachable and has caught up;
-//   - every majority of the remaining voters includes one that has all cold objects (see coldObjectsSafe);
-//   - the group is not being split. Each voter creates the child's initial state from its replica of the parent, and
-//     must keep that replica until the child's state is on disk.
+//   - every majority of the remaining voters includes one that has all cold objects (see
+//     coldObjectsSafe);
+//   - the group is not being split. Each voter creates the child's initial state from its replica
+//     of the parent, and must keep that replica until the child's state is on disk.
 func (p *movePlanner) removeVoter(g Group) bool {
 	if p.lacksVoter(g) || g.splitting() {
 		return false

@@ -8,8 +8,8 @@ import (
 	"ursula/control/placement"
 )
 
-// For eight hours the appends of every group change each minute, by half and more. What the groups tell
-// are averages over an hour.
+// For eight hours the appends of every group change each minute, by half and more. What the groups
+// tell are averages over an hour.
 func TestALoadThatChangesEveryMinuteMovesNothing(t *testing.T) {
 	for _, size := range []struct{ nodes, groups int }{{9, 24}, {50, 1000}} {
 		y := newYear(t, size.groups)

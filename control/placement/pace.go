@@ -7,16 +7,19 @@ import (
 )
 
 const (
-	// paceWindow is how far a slow member may trail its groups, and still keep up. An entry may wait for several of its syncs.
+	// paceWindow is how far a slow member may trail its groups, and still keep up. An entry may
+	// wait for several of its syncs.
 	paceWindow = 3 * time.Second
 	// paceSamples limits the polls that are remembered of one window.
 	paceSamples = 12
-	// shortBacklog is a number of entries that says nothing about a replica's pace, because its group may have been idle.
+	// shortBacklog is a number of entries that says nothing about a replica's pace, because its
+	// group may have been idle.
 	shortBacklog = 8
 )
 
-// Pace remembers recent polls, to tell a slow member that keeps up from one that falls behind. Waiting for the member would
-// do that too, but would delay every status by seconds. The zero value is ready, and may be used concurrently.
+// Pace remembers recent polls, to tell a slow member that keeps up from one that falls behind.
+// Waiting for the member would do that too, but would delay every status by seconds. The zero value
+// is ready, and may be used concurrently.
 type Pace struct {
 	mu    sync.Mutex
 	polls []pastPoll
@@ -39,14 +42,15 @@ type progress struct {
 	committed uint64
 }
 
-// keepsUp reports whether the replica has all that was committed at an earlier poll, and has since stored at least as many
-// entries as it lacks now. The second test fails at once after a burst, or if the group is twice as fast as the replica.
+// keepsUp reports whether the replica has all that was committed at an earlier poll, and has since
+// stored at least as many entries as it lacks now. The second test fails at once after a burst, or
+// if the group is twice as fast as the replica.
 func (now progress) keepsUp(then progress) bool {
 	return now.reaches(then.committed) && behind(now.Last, now.committed) <= max(behind(then.Last, now.Last), shortBacklog)
 }
 
-// Review returns the view in which the replicas of slow members have caught up if they keep up. The view is from a poll
-// with the given reports, start and end.
+// Review returns the view in which the replicas of slow members have caught up if they keep up. The
+// view is from a poll with the given reports, start and end.
 func (p *Pace) Review(v View, reports map[string]Report, began, ended time.Time) View {
 	now := pastPoll{began, slowReplicas(v, reports)}
 	then, known := p.remember(now, ended)

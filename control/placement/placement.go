@@ -10,15 +10,17 @@ import (
 	"ursula/control/membership"
 )
 
-// Placement is the target replica set of each group. Copies share the slices, which must not be modified.
+// Placement is the target replica set of each group. Copies share the slices, which must not be
+// modified.
 type Placement struct {
 	Version uint64 // incremented by each change; 0 if no placement is stored yet
-	// Groups holds the node ids by group, sorted by membership.CompareIDs; nil if every member has every group.
+	// Groups holds the node ids by group, sorted by membership.CompareIDs; nil if every member has
+	// every group.
 	Groups [][]string
 }
 
-// Of returns the target replica set of the group, or all the given members if the placement has no replica sets (every
-// member has every group). The caller must not modify the result.
+// Of returns the target replica set of the group, or all the given members if the placement has no
+// replica sets (every member has every group). The caller must not modify the result.
 func (p Placement) Of(group uint32, members []string) []string {
 	switch {
 	case p.Groups == nil:
@@ -29,9 +31,9 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Initial returns a new cluster's placement, as the initial members' settings ask for it. That is the zero Placement if
-// the settings put every group on every member. Otherwise it is the result of First for their number of replicas per
-// group.
+// Initial returns a new cluster's placement, as the initial members' settings ask for it. That is
+// the zero Placement if the settings put every group on every member. Otherwise it is the result of
+// First for their number of replicas per group.
 func Initial(members []membership.InitialMember, groups int) Placement {
 	replicas, some := membership.Spread(members)
 	if !some {
@@ -44,11 +46,13 @@ func Initial(members []membership.InitialMember, groups int) Placement {
 	return First(ids, groups, replicas)
 }
 
-// First returns the first placement of a cluster, which spreads the groups evenly over the initial members. The result
-// does not depend on the order of the ids, so all initial members compute the same one.
+// First returns the first placement of a cluster, which spreads the groups evenly over the initial
+// members. The result does not depend on the order of the ids, so all initial members compute the
+// same one.
 //
-// If the number of initial members is at most the number of replicas per group, every member holds every group. First
-// then returns the zero Placement, which puts every group on every member and need not be stored.
+// If the number of initial members is at most the number of replicas per group, every member holds
+// every group. First then returns the zero Placement, which puts every group on every member and
+// need not be stored.
 func First(members []string, groups, replicas int) Placement {
 	if len(members) <= replicas {
 		return Placement{}
@@ -63,8 +67,8 @@ func First(members []string, groups, replicas int) Placement {
 	return p
 }
 
-// replicaCount returns how many replicas the group should have. Group 0 holds the cluster's metadata, so with five
-// or more nodes it gets at least five replicas and tolerates two failures.
+// replicaCount returns how many replicas the group should have. Group 0 holds the cluster's
+// metadata, so with five or more nodes it gets at least five replicas and tolerates two failures.
 func replicaCount(group uint32, replicas, nodes int) int {
 	if group == 0 && nodes >= 5 {
 		replicas = max(replicas, 5)
@@ -86,7 +90,8 @@ func (p Placement) Everywhere(members []string) bool {
 // RecordKey names the metadata entry of group 0 that holds the placement.
 const RecordKey = "cluster/placement"
 
-// format is the version of the encoding. maxEncoded is the size limit in bytes, enough for 4096 groups on 64 nodes.
+// format is the version of the encoding. maxEncoded is the size limit in bytes, enough for 4096
+// groups on 64 nodes.
 const (
 	format     = 1
 	maxEncoded = 1 << 20
@@ -177,7 +182,8 @@ func (e encoded) validate() error {
 	return nil
 }
 
-// ascending reports whether the given list is non-empty and strictly ascending, with all values in [0, limit).
+// ascending reports whether the given list is non-empty and strictly ascending, with all values in
+// [0, limit).
 func ascending(list []int, limit int) bool {
 	last := -1
 	for _, position := range list {

@@ -25,7 +25,8 @@ func TestFewFoundersHaveEveryGroup(t *testing.T) {
 	}
 }
 
-// Initial members begin without a word to each other, so the order in which one knows them must not count.
+// Initial members begin without a word to each other, so the order in which one knows them must not
+// count.
 func TestFoundersShareTheGroups(t *testing.T) {
 	initialMembers := ids(11)
 	p := placement.First(initialMembers, 100, 3)

@@ -7,12 +7,13 @@ import (
 	"ursula/control/membership"
 )
 
-// Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
-// current placement.
+// Plan returns the next placement, and its changes with their reasons. If nothing needs to change,
+// it returns the current placement.
 //
-// Plan changes a replica set by one node at a time. It normally waits until the group's voters match the set before it
-// changes the set again (see canExchange). So at any time, most nodes in a replica set are voters of the group and know
-// its leader. Servers without a replica of the group can therefore find the leader by asking the nodes in the set.
+// Plan changes a replica set by one node at a time. It normally waits until the group's voters
+// match the set before it changes the set again (see canExchange). So at any time, most nodes in a
+// replica set are voters of the group and know its leader. Servers without a replica of the group
+// can therefore find the leader by asking the nodes in the set.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -39,11 +40,12 @@ func Plan(v Input, current Placement) (next Placement, why []Change) {
 	return next, p.changes
 }
 
-// Extend adds a replica set for each group that has none yet, such as the child of a split. The set consists of the
-// group's current voters. If the placement has no replica sets at all (every member has every group), Extend leaves it
-// unchanged.
+// Extend adds a replica set for each group that has none yet, such as the child of a split. The set
+// consists of the group's current voters. If the placement has no replica sets at all (every member
+// has every group), Extend leaves it unchanged.
 //
-// Unlike Plan, Extend moves no replica, so it is safe while the members are migrating between object stores.
+// Unlike Plan, Extend moves no replica, so it is safe while the members are migrating between
+// object stores.
 func Extend(v Input, current Placement) Placement {
 	if lists := v.appendSets(current.Groups); current.Groups != nil && len(lists) > len(current.Groups) {
 		return Placement{Version: current.Version + 1, Groups: lists}
@@ -51,9 +53,9 @@ func Extend(v Input, current Placement) Placement {
 	return current
 }
 
-// initialSets returns the first replica sets for a cluster that has so far kept every group on every member. A cluster
-// needs sets once it has a shared object store and more members than replicas per group. Each group's set starts as
-// its current voters.
+// initialSets returns the first replica sets for a cluster that has so far kept every group on
+// every member. A cluster needs sets once it has a shared object store and more members than
+// replicas per group. Each group's set starts as its current voters.
 //
 // The result is nil if the cluster needs no sets, or if some group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
@@ -74,11 +76,11 @@ func (v Input) initialSets() (initialSets [][]string) {
 	return initialSets
 }
 
-// appendSets appends a replica set for each group that has none yet, such as the child of a split. The new set consists
-// of the group's current voters, except members in the state Joining.
+// appendSets appends a replica set for each group that has none yet, such as the child of a split.
+// The new set consists of the group's current voters, except members in the state Joining.
 //
-// The sets are indexed by group id, so no group can be skipped. If a group's set would be empty, for example because
-// its voters are unknown, neither that group nor any later one gets a set.
+// The sets are indexed by group id, so no group can be skipped. If a group's set would be empty,
+// for example because its voters are unknown, neither that group nor any later one gets a set.
 func (v Input) appendSets(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {
@@ -93,8 +95,8 @@ func (v Input) appendSets(lists [][]string) [][]string {
 	return lists
 }
 
-// Input is the cluster state that Plan and NextSplit work from. Nodes are in member list order, and groups in id
-// order.
+// Input is the cluster state that Plan and NextSplit work from. Nodes are in member list order, and
+// groups in id order.
 type Input struct {
 	Replicas int  // replicas per group
 	Shared   bool // all members use one object store, so a node need not hold every group
@@ -116,7 +118,8 @@ type Node struct {
 	Gone  bool // unreachable for so long that its groups should be reassigned
 }
 
-// GroupLoad is a group as its leader reports it. Bytes, Streams and Appends are for one replica, not summed over all.
+// GroupLoad is a group as its leader reports it. Bytes, Streams and Appends are for one replica,
+// not summed over all.
 type GroupLoad struct {
 	ID      uint32
 	Settled bool     // the latest Raft configuration is committed
@@ -128,7 +131,8 @@ type GroupLoad struct {
 
 	EntryBytes  int64 // see Verdict.EntryBytes
 	Indivisible bool  // see Group.Indivisible
-	// KeepWhole rules out a split for size, because that would not divide the group, or its leader does not know yet.
+	// KeepWhole rules out a split for size, because that would not divide the group, or its leader
+	// does not know yet.
 	KeepWhole bool
 }
 
@@ -149,8 +153,8 @@ func (c Change) String() string {
 	return fmt.Sprintf("group %d: node %s instead of node %s (%s)", c.Group, c.Add, c.Remove, c.Why)
 }
 
-// planner changes replica sets and tracks the resulting load of each node. It refers to nodes by their index in the
-// nodes slice.
+// planner changes replica sets and tracks the resulting load of each node. It refers to nodes by
+// their index in the nodes slice.
 type planner struct {
 	nodes    []Node
 	position map[string]int
@@ -233,15 +237,17 @@ func (p *planner) nodeIDs(g int) []string {
 	return sorted(ids)
 }
 
-// noIndex stands for "no group" or "no node". For example, an exchange that only adds a node has noIndex as the node to
-// remove.
+// noIndex stands for "no group" or "no node". For example, an exchange that only adds a node has
+// noIndex as the node to remove.
 const noIndex = -1
 
-// exchange describes replacing one node (out) by another (in) in a group's replica set, and the effects of doing so.
+// exchange describes replacing one node (out) by another (in) in a group's replica set, and the
+// effects of doing so.
 type exchange struct {
 	group, out, in int
 	crowding       int // change in the number of replica pairs that share a zone
-	// cost is the change in the imbalance of the nodes' loads (squared deviations); negative is better.
+	// cost is the change in the imbalance of the nodes' loads (squared deviations); negative is
+	// better.
 	cost float64
 }
 
@@ -260,8 +266,9 @@ func (p *planner) exchange(g, out, in int) exchange {
 	return x
 }
 
-// crowding measures how replacing one node (out) by another (in) affects a group's spread over zones. It returns the
-// change in the number of pairs of the group's replicas that are in the same zone. A negative result is an improvement.
+// crowding measures how replacing one node (out) by another (in) affects a group's spread over
+// zones. It returns the change in the number of pairs of the group's replicas that are in the same
+// zone. A negative result is an improvement.
 func (p *planner) crowding(g, out, in int) (more int) {
 	for _, n := range p.groups[g].nodes {
 		if n == out || !p.nodes[n].holdsGroups() {
@@ -295,13 +302,15 @@ func (p *planner) do(x exchange, why string) {
 	p.changes = append(p.changes, c)
 }
 
-// canExchange reports whether the group's replica set may be changed now. out is the node to remove, or noIndex.
+// canExchange reports whether the group's replica set may be changed now. out is the node to
+// remove, or noIndex.
 //
-// Normally the previous change must be complete, which means that the group's voters are exactly the nodes of the set.
+// Normally the previous change must be complete, which means that the group's voters are exactly
+// the nodes of the set.
 //
-// There is one exception, because a node may fail after it was added to the set and before it became a voter. Waiting
-// for it would block the group forever. So a node that is not a voter yet may be removed from the set, provided that
-// all other nodes of the set are voters.
+// There is one exception, because a node may fail after it was added to the set and before it
+// became a voter. Waiting for it would block the group forever. So a node that is not a voter yet
+// may be removed from the set, provided that all other nodes of the set are voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {
@@ -313,11 +322,12 @@ func (p *planner) canExchange(g, out int) bool {
 		(len(group.voters) == len(group.nodes) || out != noIndex && !slices.Contains(group.voters, out))
 }
 
-// Forecast predicts where planning will lead if nothing else in the cluster changes. It runs Plan and NextSplit
-// repeatedly until neither has anything left to do. It assumes that every change completes, including those now in
-// progress.
+// Forecast predicts where planning will lead if nothing else in the cluster changes. It runs Plan
+// and NextSplit repeatedly until neither has anything left to do. It assumes that every change
+// completes, including those now in progress.
 //
-// It returns the final cluster state, the final placement, and all splits and changes that lead there.
+// It returns the final cluster state, the final placement, and all splits and changes that lead
+// there.
 func Forecast(v Input, current Placement) (later Input, end Placement, why []fmt.Stringer) {
 	v.Groups, v.Splitting = slices.Clone(v.Groups), false
 	for {

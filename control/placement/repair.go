@@ -8,7 +8,8 @@ import (
 )
 
 // repair plans at most one change of a group's replica set. In order of urgency, the change can:
-//   - replace or remove a node that should hold no replicas, such as one that is leaving or has long been unreachable;
+//   - replace or remove a node that should hold no replicas, such as one that is leaving or has
+//     long been unreachable;
 //   - correct the number of replicas;
 //   - spread the replicas over more zones.
 func (p *planner) repair(g int) {
@@ -26,8 +27,8 @@ func (p *planner) repair(g int) {
 	case len(lost) > 0 && len(kept) >= want:
 		p.choose(g, lost, none, 1, p.lostReason)
 	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas:
-		// Only group 0 wants more than p.replicas (see replicaCount). No replacement is available, so it lets a
-		// leaving node go, and does without that extra replica for now.
+		// Only group 0 wants more than p.replicas (see replicaCount). No replacement is available,
+		// so it lets a leaving node go, and does without that extra replica for now.
 		p.choose(g, p.leaving(lost), none, 1, p.lostReason)
 	case len(lost) > 0:
 		p.choose(g, lost, others, len(kept)+1, p.lostReason)
@@ -69,12 +70,14 @@ func (p *planner) leaving(nodes []int) []int {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return p.nodes[n].State != membership.Leaving })
 }
 
-// choose plans the best change of a group's replica set. It tries every way to remove one node of the first list (out)
-// and add one node of the second list (in). To remove no node or add none, pass a list that holds only noIndex.
+// choose plans the best change of a group's replica set. It tries every way to remove one node of
+// the first list (out) and add one node of the second list (in). To remove no node or add none,
+// pass a list that holds only noIndex.
 //
-// crowdingLimit keeps the replicas spread over zones. The crowding of a change is how many more pairs of replicas share
-// a zone after it than before. A change is allowed only if its crowding is below crowdingLimit. So a limit of 1 forbids
-// making the spread worse, and a limit of 0 requires improving it.
+// crowdingLimit keeps the replicas spread over zones. The crowding of a change is how many more
+// pairs of replicas share a zone after it than before. A change is allowed only if its crowding is
+// below crowdingLimit. So a limit of 1 forbids making the spread worse, and a limit of 0 requires
+// improving it.
 func (p *planner) choose(g int, out, in []int, crowdingLimit int, why func(exchange) string) {
 	best := exchange{crowding: crowdingLimit}
 	for _, o := range out {

@@ -20,7 +20,8 @@ type Replica struct {
 	Agreed   Span   // committed indexes at which the group had these Voters; zero if none is known
 	Load     Load
 	Stored   Stored
-	// Successor is the first leader that followed this node's latest leadership, which may be this node again.
+	// Successor is the first leader that followed this node's latest leadership, which may be this
+	// node again.
 	Successor string
 }
 
@@ -30,11 +31,12 @@ type Load struct {
 	Streams int64   `json:"c,omitempty"`
 	Appends float64 `json:"w,omitempty"` // appends per second, averaged over about an hour
 
-	// Unflushed is the number of bytes that each replica holds in memory; releases up to 0.4 do not report them.
+	// Unflushed is the number of bytes that each replica holds in memory; releases up to 0.4 do not
+	// report them.
 	Unflushed int64 `json:"u,omitempty"`
 
-	// Busy means that the leader sends a Raft snapshot, or writes a long checkpoint or backup, which a successor would
-	// have to start again. Releases up to 0.7 do not report it.
+	// Busy means that the leader sends a Raft snapshot, or writes a long checkpoint or backup,
+	// which a successor would have to start again. Releases up to 0.7 do not report it.
 	Busy bool `json:"j,omitempty"`
 
 	Verdict // reported from feature.LargeGroups on
@@ -57,24 +59,25 @@ type Report struct {
 	Led      []Led    `json:"led,omitempty"` // the groups that it leads
 }
 
-// Features holds the highest feature version that a member's running process supports, and the version recorded in the
-// member's data directory. Releases up to 0.3 report neither.
+// Features holds the highest feature version that a member's running process supports, and the
+// version recorded in the member's data directory. Releases up to 0.3 report neither.
 type Features struct {
 	Supported uint64 `json:"supported"`
-	// Recorded is the directory's feature version. Releases that do not support it refuse to open the directory.
+	// Recorded is the directory's feature version. Releases that do not support it refuse to open
+	// the directory.
 	Recorded uint64 `json:"recorded,omitempty"`
 }
 
-// Log says how far a replica has got in its group's Raft log. Last is the index of the last entry that it has, and
-// Applied is the index of the last entry that it has applied.
+// Log says how far a replica has got in its group's Raft log. Last is the index of the last entry
+// that it has, and Applied is the index of the last entry that it has applied.
 type Log struct {
 	Group   uint32 `json:"g"`
 	Last    uint64 `json:"l,omitempty"`
 	Applied uint64 `json:"a,omitempty"`
 
 	Voters VoterSum `json:"v,omitzero"` // releases up to 0.5 do not report it
-	// Leaderless is true if the replica knows no leader, so that it would not get the next entry. Releases up to 0.6 do
-	// not report it.
+	// Leaderless is true if the replica knows no leader, so that it would not get the next entry.
+	// Releases up to 0.6 do not report it.
 	Leaderless bool `json:"x,omitempty"`
 }
 
@@ -101,8 +104,8 @@ func NewReport(list uint64, health Health, cold Cold, own []Replica) Report {
 	return r
 }
 
-// reportFormat is the version of the encoding. maxReport is the size limit of an encoded report in bytes. It allows
-// 2 KiB per group for 4096 groups.
+// reportFormat is the version of the encoding. maxReport is the size limit of an encoded report in
+// bytes. It allows 2 KiB per group for 4096 groups.
 const (
 	reportFormat = 1
 	maxReport    = 8 << 20
@@ -140,11 +143,12 @@ func DecodeReport(data []byte) (Report, error) {
 	return r.Report, nil
 }
 
-// Cold describes whether a node can read all the cold objects (files of flushed stream data) that it needs. Without a
-// shared object store, that requires a copy of each object on the node's own disk. With a shared store, it requires
-// working access to that store.
+// Cold describes whether a node can read all the cold objects (files of flushed stream data) that
+// it needs. Without a shared object store, that requires a copy of each object on the node's own
+// disk. With a shared store, it requires working access to that store.
 //
-// A node with a shared store counts all groups as Unseen until it has been able to write to that store.
+// A node with a shared store counts all groups as Unseen until it has been able to write to that
+// store.
 //
 // The zero value describes a node that keeps its own copies and lacks none.
 type Cold struct {
@@ -188,9 +192,10 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// coldObjectsSafe reports whether a group with these voters keeps its cold objects even if only a majority of the
-// voters survives. For that, every possible majority must include a reachable member that has all cold objects. So the
-// voters that are unreachable or lack objects must be too few to form a majority on their own.
+// coldObjectsSafe reports whether a group with these voters keeps its cold objects even if only a
+// majority of the voters survives. For that, every possible majority must include a reachable
+// member that has all cold objects. So the voters that are unreachable or lack objects must be too
+// few to form a majority on their own.
 func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	lacking := 0
 	for _, id := range voters {
@@ -201,8 +206,8 @@ func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	return lacking < majority(len(voters))
 }
 
-// Bill counts a node's object store requests since the node started. It is zero if the store does not charge for
-// requests.
+// Bill counts a node's object store requests since the node started. It is zero if the store does
+// not charge for requests.
 type Bill struct {
 	Gets    int64   `json:"gets,omitempty"`
 	Stats   int64   `json:"stats,omitempty"` // requests for an object's size
@@ -212,7 +217,8 @@ type Bill struct {
 	Dollars float64 `json:"dollars,omitempty"` // cost of these requests at list prices
 }
 
-// Volume is the free and total space of the file system with a node's data, in bytes. It is zero if unknown.
+// Volume is the free and total space of the file system with a node's data, in bytes. It is zero if
+// unknown.
 type Volume struct {
 	Free int64 `json:"free,omitempty"`
 	Size int64 `json:"size,omitempty"`

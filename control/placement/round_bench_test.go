@@ -9,8 +9,8 @@ import (
 	"ursula/control/placement"
 )
 
-// BenchmarkRoundOf50Nodes is what each of 50 nodes with 1000 groups pays every five seconds: it answers the others, reads
-// what they answer, and looks what is to be done.
+// BenchmarkRoundOf50Nodes is what each of 50 nodes with 1000 groups pays every five seconds: it
+// answers the others, reads what they answer, and looks what is to be done.
 func BenchmarkRoundOf50Nodes(b *testing.B) {
 	const nodes, groups = 50, 1000
 	list := membership.List{Version: 1, Groups: groups}

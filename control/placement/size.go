@@ -14,8 +14,8 @@ const (
 	maxBytes   = 1 << 40
 	fewStreams = 100
 
-	// earlierMaxStreams replaces maxStreams below feature.LargeGroups. Release 0.7 pauses writes for about 0.1 s to
-	// split this many streams.
+	// earlierMaxStreams replaces maxStreams below feature.LargeGroups. Release 0.7 pauses writes
+	// for about 0.1 s to split this many streams.
 	earlierMaxStreams = 250_000
 )
 
@@ -26,7 +26,8 @@ type Size struct {
 	Bytes      int64 // size of the streams' data
 }
 
-// excess describes the first amount that is above its threshold at a feature version, or returns "".
+// excess describes the first amount that is above its threshold at a feature version, or returns
+// "".
 func (s Size) excess(featureVersion uint64) string {
 	switch {
 	case s.Streams > maxStreams, s.Streams > earlierMaxStreams && featureVersion < feature.LargeGroups:
@@ -42,8 +43,9 @@ func (s Size) excess(featureVersion uint64) string {
 // TooLarge reports whether an amount is above its threshold, from feature.LargeGroups on.
 func (s Size) TooLarge() bool { return s.excess(feature.LargeGroups) != "" }
 
-// Near reports whether a group that had the size s has changed so little that a census of it still holds. Each amount
-// may differ by an eighth of itself or of its threshold, so the cost of censuses follows the changes.
+// Near reports whether a group that had the size s has changed so little that a census of it still
+// holds. Each amount may differ by an eighth of itself or of its threshold, so the cost of censuses
+// follows the changes.
 func (s Size) Near(now Size) bool {
 	near := func(then, now, threshold int64) bool { return max(now-then, then-now) <= max(then, threshold)/8 }
 	return near(s.Streams, now.Streams, maxStreams) && near(s.EntryBytes, now.EntryBytes, maxEntryBytes) &&
@@ -59,8 +61,8 @@ type Portion struct {
 	Key         string // the main affinity key of that slot
 }
 
-// dominated reports whether a split would move too little apart: one slot has more than three quarters of the amount,
-// and the others together are within the threshold.
+// dominated reports whether a split would move too little apart: one slot has more than three
+// quarters of the amount, and the others together are within the threshold.
 func (p Portion) dominated(threshold int64) bool {
 	rest := p.Total - p.Slot
 	return p.Slot > 3*rest && rest <= threshold
@@ -70,14 +72,15 @@ func (p Portion) dominated(threshold int64) bool {
 type Verdict struct {
 	EntryBytes int64 `json:"e,omitempty"` // see Size.EntryBytes
 	Spread     bool  `json:"d,omitempty"` // the group is too large, and a split would divide it
-	// DominantKey is set if the group is too large, but mostly because of the streams with this affinity key.
+	// DominantKey is set if the group is too large, but mostly because of the streams with this
+	// affinity key.
 	DominantKey string `json:"k,omitempty"`
 }
 
 // Verdict returns the verdict on a group that now has the given number of streams.
 //
-// The bytes come from the census, because Load.Bytes counts whole cold objects. After a split, both groups refer to most
-// of them, so both would seem as large as their parent was.
+// The bytes come from the census, because Load.Bytes counts whole cold objects. After a split, both
+// groups refer to most of them, so both would seem as large as their parent was.
 func (c Census) Verdict(streams int64) (v Verdict) {
 	v.EntryBytes = c.EntryBytes.Total
 	check := func(p Portion, threshold int64, exceeded bool) {

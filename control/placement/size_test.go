@@ -14,7 +14,8 @@ const (
 	tib        = 1 << 40
 )
 
-// sizeSplit sends the report of a node with one group to the planner, and returns the reason for a split, or "".
+// sizeSplit sends the report of a node with one group to the planner, and returns the reason for a
+// split, or "".
 func sizeSplit(t *testing.T, featureVersion uint64, load placement.Load) (why string, status placement.Status) {
 	t.Helper()
 	encoded, err := placement.Report{Led: []placement.Led{{Term: 1, Settled: true, Voters: []string{"a"}, Load: load}}}.Encode()

@@ -8,8 +8,8 @@ import (
 	"ursula/control/membership"
 )
 
-// Split is a decision to move half of a group's slots (hash ranges of stream names), or all of them, to a new group,
-// the child.
+// Split is a decision to move half of a group's slots (hash ranges of stream names), or all of
+// them, to a new group, the child.
 type Split struct {
 	Group uint32
 	All   bool
@@ -21,16 +21,19 @@ func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Gr
 // perNode is the minimum number of groups per node. With fewer, the load cannot be spread evenly.
 const perNode = 4
 
-// maxSplitTerm is the last Raft term in which a group can split: the number by which a child refers to an object of its parent has
-// 19 bits for the term. A split that is planned later is never completed, and holds up the removal of members.
+// maxSplitTerm is the last Raft term in which a group can split: the number by which a child refers
+// to an object of its parent has 19 bits for the term. A split that is planned later is never
+// completed, and holds up the removal of members.
 const maxSplitTerm = 1<<19 - 1
 
-// NextSplit chooses the group to split next. due is false if no group needs a split, or if splits must wait:
+// NextSplit chooses the group to split next. due is false if no group needs a split, or if splits
+// must wait:
 //   - No group is split while another split is in progress.
-//   - A group with an unreachable voter is not split, because a split finishes only when all voters have the child's
-//     state on disk.
-//   - No group is split while the placement has replica sets but the members use different object stores, as during a
-//     migration. The child would get no replica set, and nodes would not know where to find its objects.
+//   - A group with an unreachable voter is not split, because a split finishes only when all voters
+//     have the child's state on disk.
+//   - No group is split while the placement has replica sets but the members use different object
+//     stores, as during a migration. The child would get no replica set, and nodes would not know
+//     where to find its objects.
 func NextSplit(v Input, current Placement) (next Split, due bool) {
 	if v.Splitting || len(v.Groups) >= membership.MaxGroups || current.Groups != nil && !v.Shared {
 		return next, false
@@ -52,7 +55,8 @@ func NextSplit(v Input, current Placement) (next Split, due bool) {
 // divisible reports whether the group can be split now. All of these must hold:
 //   - the group has more than one slot, and its term is at most maxSplitTerm;
 //   - its voters are not changing: its Raft configuration is committed, and matches the placement;
-//   - all its voters are reachable, because a split finishes only when every voter has the child's state on disk.
+//   - all its voters are reachable, because a split finishes only when every voter has the child's
+//     state on disk.
 func (v Input) divisible(g GroupLoad, current Placement) bool {
 	answers := func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.Ready })
@@ -62,11 +66,11 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate returns the reason to split group 0 so that it no longer holds streams, or "" if g needs no such split. The
-// split is made only if the placement has replica sets.
+// separate returns the reason to split group 0 so that it no longer holds streams, or "" if g needs
+// no such split. The split is made only if the placement has replica sets.
 //
-// The split moves all slots of group 0 to the child. Group 0, on which the whole cluster depends, then carries no
-// stream load and holds only cluster metadata such as the member list.
+// The split moves all slots of group 0 to the child. Group 0, on which the whole cluster depends,
+// then carries no stream load and holds only cluster metadata such as the member list.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -82,13 +86,14 @@ func (v Input) tooLarge(g GroupLoad) string {
 	return Size{Streams: g.Streams, EntryBytes: g.EntryBytes, Bytes: g.Bytes}.excess(v.FeatureVersion)
 }
 
-// tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
-// That function returns the reason for the split, or "" for none.
+// tooFew returns a function that decides whether to split a group because the cluster has too few
+// groups for its nodes. That function returns the reason for the split, or "" for none.
 //
-// The desired number of groups is the number of nodes times v.PerNode (4 by default). Dividing all slots evenly among
-// that many groups gives the ideal number of slots per group. A group is split if it exceeds the ideal by more than
-// 10%, which typically happens after nodes were added. Groups have similar numbers of slots, so usually all of them are
-// split, and the number of groups doubles.
+// The desired number of groups is the number of nodes times v.PerNode (4 by default). Dividing all
+// slots evenly among that many groups gives the ideal number of slots per group. A group is split
+// if it exceeds the ideal by more than 10%, which typically happens after nodes were added. Groups
+// have similar numbers of slots, so usually all of them are split, and the number of groups
+// doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {
@@ -109,8 +114,8 @@ func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	}
 }
 
-// AfterSplit returns the input as it would be after the split. The child starts on the parent's nodes. It takes half
-// of the parent's load, or all of it if s.All is set.
+// AfterSplit returns the input as it would be after the split. The child starts on the parent's
+// nodes. It takes half of the parent's load, or all of it if s.All is set.
 func (v Input) AfterSplit(s Split) Input {
 	v.Groups = slices.Clone(v.Groups)
 	parent := &v.Groups[s.Group]

@@ -21,7 +21,8 @@ type Status struct {
 	// Moves lists the Raft changes that the reporting node is making; see Move.
 	Moves     []string `json:"moves"`
 	Placement uint64   `json:"placement,omitempty"` // version of the placement, 0 for none
-	// PerGroup is the target number of replicas per group; 0 without a shared store, when every member has every group.
+	// PerGroup is the target number of replicas per group; 0 without a shared store, when every
+	// member has every group.
 	PerGroup int `json:"replicas,omitempty"`
 
 	// FeatureVersion is the cluster's current feature version.
@@ -38,11 +39,13 @@ type MemberStatus struct {
 	Disk    string           `json:"disk"`
 	State   membership.State `json:"state"`
 	Since   time.Time        `json:"since"`
-	// Replaced means that the member is leaving so that a new data directory can take over its node id.
+	// Replaced means that the member is leaving so that a new data directory can take over its node
+	// id.
 	Replaced  bool   `json:"replaced,omitempty"`
 	Zone      string `json:"zone,omitempty"`
 	Reachable bool   `json:"reachable"`
-	// Gone means that the member has been unreachable for so long that other members get its replicas.
+	// Gone means that the member has been unreachable for so long that other members get its
+	// replicas.
 	Gone     bool     `json:"gone,omitempty"`
 	Cold     Cold     `json:"cold,omitzero"`
 	Health   Health   `json:"health,omitzero"`
@@ -106,8 +109,8 @@ type GroupStatus struct {
 	// Mismatched lists the members whose replicas have other committed voters than the leader.
 	Mismatched []string `json:"mismatched,omitempty"`
 
-	// DominantKey is set if the group is too large, but is not split because most of it has this affinity key. Clients
-	// choose keys, so quote it for display.
+	// DominantKey is set if the group is too large, but is not split because most of it has this
+	// affinity key. Clients choose keys, so quote it for display.
 	DominantKey string `json:"dominant_key,omitempty"`
 
 	Unflushed int64 `json:"-"` // see Load
@@ -150,7 +153,8 @@ func Summarize(r membership.List, v View) Status {
 	return s.WithLag(v)
 }
 
-// WithLag returns the status with the lag that a view of the same groups shows, and with who has caught up in it.
+// WithLag returns the status with the lag that a view of the same groups shows, and with who has
+// caught up in it.
 func (s Status) WithLag(v View) Status {
 	s.Members, s.Groups = slices.Clone(s.Members), slices.Clone(s.Groups)
 	members := make(map[string]*MemberStatus, len(s.Members))
@@ -219,7 +223,8 @@ func (s *MemberStatus) count(g *Group) {
 	}
 }
 
-// Replicas returns the group's target replica set, or all members if the placement has no replica sets.
+// Replicas returns the group's target replica set, or all members if the placement has no replica
+// sets.
 func (s Status) Replicas(g GroupStatus) []string {
 	if g.Nodes != nil {
 		return g.Nodes
@@ -260,8 +265,8 @@ func (s Status) wantedVoters(g GroupStatus) int {
 	return max(placed, min(placed+len(s.Absent), s.PerGroup))
 }
 
-// wanted returns the ids of the members that should be the group's voters. That is the group's replica set. If the
-// placement has no replica sets, it is all members that are not leaving.
+// wanted returns the ids of the members that should be the group's voters. That is the group's
+// replica set. If the placement has no replica sets, it is all members that are not leaving.
 func (s Status) wanted(g GroupStatus) (ids []string) {
 	if g.Nodes != nil {
 		return g.Nodes

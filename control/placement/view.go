@@ -23,13 +23,15 @@ type Member struct {
 // mayLead reports whether the member should get a share of the leaderships.
 func (m Member) mayLead() bool { return m.ableToLead() && m.Health.Unfit == "" }
 
-// ableToLead reports whether leaderships can be transferred to the member, if only as a last resort.
+// ableToLead reports whether leaderships can be transferred to the member, if only as a last
+// resort.
 func (m Member) ableToLead() bool {
 	return m.State == membership.Active && m.Reachable && m.Health.Dependable()
 }
 
-// mustNotLead reports whether the member's leaderships must be transferred away. This is not the opposite of ableToLead:
-// a joining member is given no leaderships, but may keep one that it won in an election.
+// mustNotLead reports whether the member's leaderships must be transferred away. This is not the
+// opposite of ableToLead: a joining member is given no leaderships, but may keep one that it won in
+// an election.
 func (m Member) mustNotLead() bool {
 	return m.State == membership.Draining || m.State == membership.Leaving || !m.Health.Dependable()
 }
@@ -49,21 +51,23 @@ type Group struct {
 	Slots    int      // number of slots that the group owns; 0 if it holds no streams
 	Into     uint32   // the child group of a split in progress, 0 for none
 	Hold     Hold     // set by LongWork.Observe
-	// LeaderReported is true if the member in the Leader field has itself reported that it leads the group.
+	// LeaderReported is true if the member in the Leader field has itself reported that it leads
+	// the group.
 	LeaderReported bool
-	// Settled is true if the leader reported that Voters and Learners are committed. An election can then no longer
-	// undo that configuration.
+	// Settled is true if the leader reported that Voters and Learners are committed. An election
+	// can then no longer undo that configuration.
 	Settled bool
 	// Indivisible is true if the leader's term is too high for a split (see maxSplitTerm).
 	Indivisible bool
-	// Lag is the number of log entries by which each member trails the leader. If a member is not in the map, its lag
-	// is unknown.
+	// Lag is the number of log entries by which each member trails the leader. If a member is not
+	// in the map, its lag is unknown.
 	Lag map[string]uint64
-	// Committed is the highest index that a replica had applied at the poll. Trailing lists the voters and learners in Lag
-	// that have not been seen to reach it.
+	// Committed is the highest index that a replica had applied at the poll. Trailing lists the
+	// voters and learners in Lag that have not been seen to reach it.
 	Committed uint64
 	Trailing  []string
-	// Mismatched lists the members whose replicas have other committed voters than the leader. Planning ignores it.
+	// Mismatched lists the members whose replicas have other committed voters than the leader.
+	// Planning ignores it.
 	Mismatched []string
 }
 
@@ -80,10 +84,10 @@ type View struct {
 	FeatureVersion uint64 // the cluster's feature version
 }
 
-// wants reports whether the member should be a voter of the group. If the placement has no replica sets
-// (Placement.Groups), every member should, unless it is leaving the cluster. With replica sets, every member in the
-// group's set should, even one that is leaving. A leaving member stays in the set until Plan removes it, because there
-// may be no replacement for it yet.
+// wants reports whether the member should be a voter of the group. If the placement has no replica
+// sets (Placement.Groups), every member should, unless it is leaving the cluster. With replica
+// sets, every member in the group's set should, even one that is leaving. A leaving member stays in
+// the set until Plan removes it, because there may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -91,9 +95,9 @@ func (v View) wants(g Group, m Member) bool {
 	return slices.Contains(v.Placement.Of(g.ID, nil), m.ID)
 }
 
-// Limits bound how many moves (Raft configuration changes and leadership transfers) run at once, so that the nodes are
-// not overloaded. A move counts against the node that leads its group. Each node has its own count, so that a stuck
-// node cannot block the moves of other nodes.
+// Limits bound how many moves (Raft configuration changes and leadership transfers) run at once, so
+// that the nodes are not overloaded. A move counts against the node that leads its group. Each node
+// has its own count, so that a stuck node cannot block the moves of other nodes.
 type Limits struct {
 	Changes   int // concurrent configuration changes
 	Learners  int // learners that catch up concurrently
@@ -109,7 +113,8 @@ func (v View) member(id string) Member {
 			return m
 		}
 	}
-	// A node that is not in the member list counts as leaving, so that it is removed from all groups.
+	// A node that is not in the member list counts as leaving, so that it is removed from all
+	// groups.
 	return Member{ID: id, State: membership.Leaving}
 }
 
@@ -118,7 +123,8 @@ func (v View) MayLead(id string) bool { return v.member(id).mayLead() }
 
 // Unserved returns the groups that this node cannot serve. A group is unserved in two cases:
 //   - No reachable member reports being its leader.
-//   - A member does, but this node's replica of the group (in own) follows a different leader, or none.
+//   - A member does, but this node's replica of the group (in own) follows a different leader, or
+//     none.
 func (v View) Unserved(own []Replica) (groups []uint32) {
 	follows := make(map[uint32]string, len(own))
 	for _, o := range own {
@@ -132,36 +138,38 @@ func (v View) Unserved(own []Replica) (groups []uint32) {
 	return groups
 }
 
-// FullyJoined reports whether the member has become a voter of every group that the placement assigns to it. The result
-// is false while any group's Raft configuration is not known to be committed, because an uncommitted change can still
-// be lost.
+// FullyJoined reports whether the member has become a voter of every group that the placement
+// assigns to it. The result is false while any group's Raft configuration is not known to be
+// committed, because an uncommitted change can still be lost.
 //
-// A new member that is in no replica set yet has no groups to wait for, so it counts as fully joined.
+// A new member that is in no replica set yet has no groups to wait for, so it counts as fully
+// joined.
 func (v View) FullyJoined(id string) bool {
 	m := v.member(id)
 	return v.all(func(g Group) bool { return g.votes(id) || m.stays() && !v.wants(g, m) })
 }
 
-// FullyRemoved reports whether the member has left all groups: it is not a voter or learner in any group, and it is in
-// no target replica set. The result is false while any group's Raft configuration is not known to be committed.
+// FullyRemoved reports whether the member has left all groups: it is not a voter or learner in any
+// group, and it is in no target replica set. The result is false while any group's Raft
+// configuration is not known to be committed.
 func (v View) FullyRemoved(id string) bool {
 	named := func(g Group) bool { return v.Placement.Groups != nil && v.wants(g, Member{ID: id}) }
 	return v.all(func(g Group) bool { return !g.votes(id) && !g.learns(id) && !named(g) })
 }
 
-// all reports whether every group has a committed configuration and satisfies cond. It returns false for a view without
-// groups.
+// all reports whether every group has a committed configuration and satisfies cond. It returns
+// false for a view without groups.
 func (v View) all(cond func(Group) bool) bool {
 	fails := func(g Group) bool { return !g.Settled || !cond(g) }
 	return len(v.Groups) > 0 && !slices.ContainsFunc(v.Groups, fails)
 }
 
-// Assemble builds a view from the member list, the slots and the members' reports. The reports must include this
-// node's. A member without a report counts as unreachable.
+// Assemble builds a view from the member list, the slots and the members' reports. The reports must
+// include this node's. A member without a report counts as unreachable.
 //
-// The caller must read the state of the local replicas (own) before it requests the reports. In the opposite order, the
-// log of a group that this node leads could grow after the followers have reported their positions. Followers that keep
-// up would then appear to lag.
+// The caller must read the state of the local replicas (own) before it requests the reports. In the
+// opposite order, the log of a group that this node leads could grow after the followers have
+// reported their positions. Followers that keep up would then appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting(), FeatureVersion: r.FeatureVersion()}
 	for _, m := range r.Members {
@@ -247,12 +255,13 @@ func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns the current number of groups in the cluster, which splits may have raised above initialCount. Groups
-// are numbered from 0. The result is therefore the highest known group id plus one. The ids come from the slot
-// assignment (s), the local replicas (own) and the members' reports.
+// groups returns the current number of groups in the cluster, which splits may have raised above
+// initialCount. Groups are numbered from 0. The result is therefore the highest known group id plus
+// one. The ids come from the slot assignment (s), the local replicas (own) and the members'
+// reports.
 //
-// During a split, the slot assignment already lists the child, which may not exist yet. So the child counts only once a
-// local replica or a report shows it.
+// During a split, the slot assignment already lists the child, which may not exist yet. So the
+// child counts only once a local replica or a report shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {
@@ -279,8 +288,8 @@ func (s Slots) of(group uint32) (slots int, into uint32) {
 	return slots, into
 }
 
-// Input converts the view to the input of Plan. The arguments are the number of replicas per group, and whether all
-// members use the same object store.
+// Input converts the view to the input of Plan. The arguments are the number of replicas per group,
+// and whether all members use the same object store.
 func (v View) Input(replicas int, shared bool) Input {
 	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting, FeatureVersion: v.FeatureVersion}
 	for _, m := range v.Members {
@@ -309,8 +318,8 @@ func (v View) Input(replicas int, shared bool) Input {
 	return p
 }
 
-// Input converts the status to the two arguments of Plan: the cluster state and the current placement. Fields that a
-// status does not contain, such as Input.PerNode, are left zero.
+// Input converts the status to the two arguments of Plan: the cluster state and the current
+// placement. Fields that a status does not contain, such as Input.PerNode, are left zero.
 func (s Status) Input() (Input, Placement) {
 	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0, FeatureVersion: s.FeatureVersion}
 	now := Placement{Version: s.Placement}

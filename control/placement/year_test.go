@@ -11,9 +11,9 @@ import (
 	"ursula/control/placement"
 )
 
-// A cluster grows from three nodes in three zones to fifty. Meanwhile nodes are lost: some come back, some
-// are replaced. Every change is compared with what it takes at least: all replicas of a node
-// that is lost have to go elsewhere, and a new node has to get nine tenths of its share.
+// A cluster grows from three nodes in three zones to fifty. Meanwhile nodes are lost: some come
+// back, some are replaced. Every change is compared with what it takes at least: all replicas of a
+// node that is lost have to go elsewhere, and a new node has to get nine tenths of its share.
 func TestAYearOfJoinsLossesAndRepairs(t *testing.T) {
 	y := newYear(t, 1000)
 	for len(y.view.Nodes) < 50 {
@@ -114,7 +114,8 @@ func (y *year) replicas(id string) (n int) {
 	return n
 }
 
-// checkReplicas fails if a group has fewer than two nodes that answer, at any step: one at a time is lost.
+// checkReplicas fails if a group has fewer than two nodes that answer, at any step: one at a time
+// is lost.
 func (y *year) checkReplicas(t *testing.T) {
 	ready := map[string]bool{}
 	for _, n := range y.view.Nodes {
@@ -156,8 +157,8 @@ func (y *year) change(t *testing.T) {
 	}
 }
 
-// checkShares fails if the share of a node in anything is off by more than a tenth, and by more than a few
-// groups could make even.
+// checkShares fails if the share of a node in anything is off by more than a tenth, and by more
+// than a few groups could make even.
 func (y *year) checkShares(t *testing.T) {
 	for kind, amount := range map[string]func(placement.GroupLoad) float64{
 		"groups":  func(placement.GroupLoad) float64 { return 1 },
@@ -184,9 +185,9 @@ func (y *year) checkShares(t *testing.T) {
 	}
 }
 
-// A cluster begins with three nodes and six groups, and grows to thirty nodes and six times as many streams. Its groups split on
-// the way: there are always about four for each node, and none is too large. With so few groups it takes more moves to make
-// shares even than with a thousand.
+// A cluster begins with three nodes and six groups, and grows to thirty nodes and six times as many
+// streams. Its groups split on the way: there are always about four for each node, and none is too
+// large. With so few groups it takes more moves to make shares even than with a thousand.
 func TestAYearOfGrowthAndSplits(t *testing.T) {
 	y := newYear(t, 6)
 	y.even = 2

@@ -13,7 +13,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Member implements admin.RepairMember for this node. It adds the node's stores to what its groups' leaders do.
+// Member implements admin.RepairMember for this node. It adds the node's stores to what its groups'
+// leaders do.
 type Member struct {
 	*leader.Node
 	id        string

@@ -1,5 +1,6 @@
-// Package repairs takes each step of `ursula ctl cold repair` to the node that carries it out: the leader of a group, or
-// the member that has a copy. It keeps no state, so the command may send each step to any node.
+// Package repairs takes each step of `ursula ctl cold repair` to the node that carries it out: the
+// leader of a group, or the member that has a copy. It keeps no state, so the command may send each
+// step to any node.
 package repairs
 
 import (
@@ -24,7 +25,8 @@ import (
 const (
 	// memberTimeout bounds the wait for a member whose answer is not essential.
 	memberTimeout = 5 * time.Second
-	// recheckTimeout does the same for the check of all known damage, which the member goes on with.
+	// recheckTimeout does the same for the check of all known damage, which the member goes on
+	// with.
 	recheckTimeout = 30 * time.Second
 
 	parallelRenewals = 8
@@ -58,7 +60,8 @@ func NewRouter(self *Member, groups Groups, peers *Peers) *Router {
 	return &Router{self, groups, peers}
 }
 
-// supported fails until all members can take part. Older ones have no repairs, and cannot divide ranges.
+// supported fails until all members can take part. Older ones have no repairs, and cannot divide
+// ranges.
 func (r *Router) supported() error {
 	if r.peers != nil && r.groups.FeatureVersion() < feature.LargeGroups {
 		return fmt.Errorf("%w: the cluster's feature version is still %d, and rises shortly after the last upgrade", repair.ErrUnsupported, r.groups.FeatureVersion())
@@ -103,7 +106,8 @@ func (r *Router) all() []placement.MemberStatus {
 	return append(r.others(), self)
 }
 
-// askAll calls ask concurrently for each of the members that is reachable, and returns the ids of those without an answer.
+// askAll calls ask concurrently for each of the members that is reachable, and returns the ids of
+// those without an answer.
 func (r *Router) askAll(ctx context.Context, members []placement.MemberStatus, limit time.Duration,
 	ask func(context.Context, int, admin.RepairMember) error,
 ) (silent []string) {
@@ -236,8 +240,8 @@ func (r *Router) Put(ctx context.Context, group uint32, key string, content []by
 	return outcome, err
 }
 
-// recheck calls Recheck on all members. One that misses the call drops a cached copy when a read finds it damaged, and
-// checks its damage regularly.
+// recheck calls Recheck on all members. One that misses the call drops a cached copy when a read
+// finds it damaged, and checks its damage regularly.
 func (r *Router) recheck(ctx context.Context, key string, limit time.Duration) {
 	r.askAll(ctx, r.all(), limit, func(ctx context.Context, _ int, m admin.RepairMember) error { return m.Recheck(ctx, key) })
 }
@@ -252,8 +256,8 @@ func (r *Router) Replace(ctx context.Context, group uint32, with []repair.Replac
 	return atLeader(r, group, func(m admin.RepairMember) ([]repair.Outcome, error) { return m.Replace(ctx, group, with) })
 }
 
-// Finish implements repair.Cluster. The children of splits come before their parents, whose holds depend on their roots.
-// Group 0 comes last, because it writes the heartbeat.
+// Finish implements repair.Cluster. The children of splits come before their parents, whose holds
+// depend on their roots. Group 0 comes last, because it writes the heartbeat.
 func (r *Router) Finish(ctx context.Context) error {
 	d, err := r.self.Describe(ctx)
 	if err != nil {

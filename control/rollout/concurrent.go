@@ -10,11 +10,13 @@ import (
 	"ursula/control/membership"
 )
 
-// queue keeps rollouts that run at the same time from stopping their nodes at the same moment, when neither could see the
-// other's stop yet. Each has drained its node before, so at least one of them sees both drains.
+// queue keeps rollouts that run at the same time from stopping their nodes at the same moment, when
+// neither could see the other's stop yet. Each has drained its node before, so at least one of them
+// sees both drains.
 //
-// A drain does not say who made it, and an operator's may last for ever. So a rollout that sees another drain only delays
-// its stop, by one turn for each draining member up to its own. By then, a node with an earlier turn is seen to be stopping.
+// A drain does not say who made it, and an operator's may last for ever. So a rollout that sees
+// another drain only delays its stop, by one turn for each draining member up to its own. By then,
+// a node with an earlier turn is seen to be stopping.
 type queue struct {
 	turn, longest time.Duration
 
@@ -22,7 +24,8 @@ type queue struct {
 	since time.Time // when seen last changed; all rollouts notice at about the same time
 }
 
-// admit returns the verdict, unless it calls for a stop before the node's turn. It must get every verdict of the step.
+// admit returns the verdict, unless it calls for a stop before the node's turn. It must get every
+// verdict of the step.
 func (q *queue) admit(v Verdict, s admin.Status, id string) Verdict {
 	ids := draining(s)
 	if v.Act != Stop || len(ids) < 2 {
@@ -55,7 +58,8 @@ func draining(s admin.Status) (ids []string) {
 	return ids
 }
 
-// hintAtOthers returns an addition to the reason for a wait if other members than the given one are draining, or "".
+// hintAtOthers returns an addition to the reason for a wait if other members than the given one are
+// draining, or "".
 func hintAtOthers(s admin.Status, id string) string {
 	others := slices.DeleteFunc(draining(s), func(other string) bool { return other == id })
 	if len(others) == 0 {
@@ -70,12 +74,14 @@ type request struct {
 	list uint64 // the version of the member list that records it
 }
 
-// pending reports whether the verdict calls for the request again only because the status is older than it.
+// pending reports whether the verdict calls for the request again only because the status is older
+// than it.
 func (r request) pending(v Verdict, s admin.Status) bool {
 	return v.Act == r.verb && s.MemberList < r.list
 }
 
-// reversed reports whether a later change has undone the request. Two rollouts that repeated theirs would both time out.
+// reversed reports whether a later change has undone the request. Two rollouts that repeated theirs
+// would both time out.
 func (r request) reversed(v Verdict, s admin.Status, id string) bool {
 	m, _ := s.Member(id)
 	return r.list != 0 && v.Act == r.verb && s.MemberList > r.list && (m.State == membership.Active || m.State == membership.Draining)

@@ -13,7 +13,8 @@ import (
 	"ursula/control/rollout"
 )
 
-// sharedFleet is a fleet for several executors. Its member list has versions, and a stop takes a while to arrive.
+// sharedFleet is a fleet for several executors. Its member list has versions, and a stop takes a
+// while to arrive.
 type sharedFleet struct {
 	*fleet
 	mu sync.Mutex

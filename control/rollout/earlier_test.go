@@ -13,7 +13,8 @@ import (
 	"ursula/control/rollout"
 )
 
-// slowFleet has a slow node 3. Every process but a new one of node 3 says that it is behind, as release 0.7 does.
+// slowFleet has a slow node 3. Every process but a new one of node 3 says that it is behind, as
+// release 0.7 does.
 type slowFleet struct {
 	*fleet
 	keepsUp bool

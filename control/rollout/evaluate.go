@@ -17,11 +17,13 @@ type Observation struct {
 	NodeErr    error        // ErrDown if the node is not running
 }
 
-// down reports whether the node's process has exited. That is clear if nothing listens on its admin port.
+// down reports whether the node's process has exited. That is clear if nothing listens on its admin
+// port.
 //
-// In a container, the host disappears together with the process. So an unreachable host also counts as down, provided
-// that the process was asked to stop (n.Boot is set) and the other members cannot reach the node either. Without these
-// two conditions, a wrong host name or a local network fault would look like an exit.
+// In a container, the host disappears together with the process. So an unreachable host also counts
+// as down, provided that the process was asked to stop (n.Boot is set) and the other members cannot
+// reach the node either. Without these two conditions, a wrong host name or a local network fault
+// would look like an exit.
 func (s Observation) down(n Node) bool {
 	if errors.Is(s.NodeErr, ErrDown) {
 		return true
@@ -30,21 +32,23 @@ func (s Observation) down(n Node) bool {
 	return errors.Is(s.NodeErr, ErrUnreached) && n.Boot != "" && s.ClusterErr == nil && ok && !m.Reachable
 }
 
-// ErrDown means that nothing listens on a node's admin port. A process that listens but does not answer in time is
-// not down.
+// ErrDown means that nothing listens on a node's admin port. A process that listens but does not
+// answer in time is not down.
 var ErrDown = errors.New("no process listens")
 
 // ErrUnreached means that a node's host could not be resolved or reached from this machine.
 var ErrUnreached = errors.New("it cannot be reached from here")
 
-// Verdict is the result of evaluating a step. If the step is not done, Act is the action to take, or empty to wait.
+// Verdict is the result of evaluating a step. If the step is not done, Act is the action to take,
+// or empty to wait.
 type Verdict struct {
 	Done bool
 	Act  Verb
 	Why  string
 }
 
-// Evaluate returns the verdict for step v of node n. hasCommand is true if the plan has a command that starts nodes.
+// Evaluate returns the verdict for step v of node n. hasCommand is true if the plan has a command
+// that starts nodes.
 func Evaluate(v Verb, n Node, hasCommand bool, s Observation) Verdict {
 	switch v {
 	case Drain, Undrain:
@@ -92,8 +96,9 @@ func drained(s Observation, n Node) Verdict {
 	return reachedState(s, n, membership.Draining, Drain)
 }
 
-// lacksSuccessors reports whether disk pressure may keep a member from giving up any of its leaderships. Releases up to
-// 0.7 transfer none to a member under pressure, so the groups elect their next leaders when the member stops.
+// lacksSuccessors reports whether disk pressure may keep a member from giving up any of its
+// leaderships. Releases up to 0.7 transfer none to a member under pressure, so the groups elect
+// their next leaders when the member stops.
 func lacksSuccessors(s admin.Status, id string) bool {
 	for _, g := range s.Groups {
 		if g.Leader != id {

@@ -23,8 +23,8 @@ type Cluster interface {
 
 // Nodes controls individual nodes directly.
 type Nodes interface {
-	// Probe returns the node's own status. It returns ErrDown if the node is not running, and ErrUnreached if its host
-	// is unreachable.
+	// Probe returns the node's own status. It returns ErrDown if the node is not running, and
+	// ErrUnreached if its host is unreachable.
 	Probe(ctx context.Context, n Node) (admin.Status, error)
 	// Stop asks the process with the boot id n.Boot to exit. It never stops another process.
 	Stop(ctx context.Context, n Node) error
@@ -36,20 +36,21 @@ type Nodes interface {
 type Executor struct {
 	Cluster Cluster
 	Nodes   Nodes
-	// Save persists the plan. It is called after each step. It is also called before a process is stopped, to store the
-	// boot id that identifies that process.
+	// Save persists the plan. It is called after each step. It is also called before a process is
+	// stopped, to store the boot id that identifies that process.
 	Save     func(Plan) error
 	Progress func(progress string)
 	Timeout  time.Duration // time limit for each step
 	Pause    time.Duration // time between polls
-	// Turn is how far apart rollouts that run at the same time stop their nodes (see queue). It must exceed the time from
-	// a check to the stop. It may be 0 if the caller excludes other rollouts.
+	// Turn is how far apart rollouts that run at the same time stop their nodes (see queue). It
+	// must exceed the time from a check to the stop. It may be 0 if the caller excludes other
+	// rollouts.
 	Turn time.Duration
 }
 
-// StuckError reports a step that did not complete within Executor.Timeout, although its action was retried after each
-// failure, or that cannot complete with this admin secret. The steps done so far are not undone, and the plan can be
-// resumed.
+// StuckError reports a step that did not complete within Executor.Timeout, although its action was
+// retried after each failure, or that cannot complete with this admin secret. The steps done so far
+// are not undone, and the plan can be resumed.
 type StuckError struct {
 	Step  Step
 	Index int
@@ -61,9 +62,9 @@ func (e *StuckError) Error() string {
 	return fmt.Sprintf("rollout stopped before step %d of %d, %s node %s: %s", e.Index+1, e.Of, e.Step.Do, e.Step.Node, e.Why)
 }
 
-// Run executes the remaining steps of the plan. It returns a *StuckError if a step times out, the error of Save if that
-// fails, or context.Cause(ctx) if ctx is canceled. It also fails if another command removes a step's node, or reverses
-// the step's drain or undrain.
+// Run executes the remaining steps of the plan. It returns a *StuckError if a step times out, the
+// error of Save if that fails, or context.Cause(ctx) if ctx is canceled. It also fails if another
+// command removes a step's node, or reverses the step's drain or undrain.
 func (e *Executor) Run(ctx context.Context, p Plan) error {
 	seen := sightings{}
 	for i := p.Next(); i >= 0; i = p.Next() {
@@ -81,8 +82,8 @@ func (e *Executor) Run(ctx context.Context, p Plan) error {
 // sightings has, for each node, the newest version of the member list in which it was seen.
 type sightings map[string]uint64
 
-// removed records the members of a status, and reports whether it proves that a node was removed. The node's absence alone
-// does not, because the status may be older than its joining.
+// removed records the members of a status, and reports whether it proves that a node was removed.
+// The node's absence alone does not, because the status may be older than its joining.
 func (seen sightings) removed(s admin.Status, id string) bool {
 	for _, m := range s.Members {
 		seen[m.ID] = max(seen[m.ID], s.MemberList)
@@ -90,8 +91,9 @@ func (seen sightings) removed(s admin.Status, id string) bool {
 	return seen[id] != 0 && seen[id] < s.MemberList
 }
 
-// step checks step i repeatedly until it is complete, and performs the action that each check calls for. But it does
-// not repeat a start command that has succeeded, even if the process is slow to come up.
+// step checks step i repeatedly until it is complete, and performs the action that each check calls
+// for. But it does not repeat a start command that has succeeded, even if the process is slow to
+// come up.
 func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) error {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
@@ -143,8 +145,8 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 	}
 }
 
-// deniedByAll returns a node's refusal if all nodes refuse the caller. Fewer may only be starting, and so may the only
-// node of a plan after its first step.
+// deniedByAll returns a node's refusal if all nodes refuse the caller. Fewer may only be starting,
+// and so may the only node of a plan after its first step.
 func (e *Executor) deniedByAll(ctx context.Context, p Plan, step Step) (err error) {
 	if len(p.Nodes) == 1 && step.Do != Verify {
 		return nil
@@ -157,7 +159,8 @@ func (e *Executor) deniedByAll(ctx context.Context, p Plan, step Step) (err erro
 	return err
 }
 
-// noticeInterval is how long a step waits before it says why, and the least time between two reasons.
+// noticeInterval is how long a step waits before it says why, and the least time between two
+// reasons.
 const noticeInterval = 5 * time.Second
 
 // notices says why a step waits.
@@ -201,8 +204,9 @@ func (e *Executor) check(ctx context.Context, p Plan, i int) (Verdict, Observati
 	return v, s
 }
 
-// askSlowNodes completes a status with what the slow nodes other than the step's say about their own progress. Release
-// 0.7 cannot tell that a slow node keeps up. Such a node is upgraded first, and can then tell by itself.
+// askSlowNodes completes a status with what the slow nodes other than the step's say about their
+// own progress. Release 0.7 cannot tell that a slow node keeps up. Such a node is upgraded first,
+// and can then tell by itself.
 func (e *Executor) askSlowNodes(ctx context.Context, p Plan, s admin.Status, except string) admin.Status {
 	for _, n := range p.Nodes {
 		if m, _ := s.Member(n.ID); n.ID == except || m.Health.Slow == "" || s.Behind(n.ID) == 0 {
@@ -231,9 +235,9 @@ func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (list uin
 	}
 }
 
-// recordBoot saves in the plan the boot id of the process to stop. Every process has a
-// different boot id, and only the process with the saved id is ever stopped. So a plan that is resumed after the node's
-// restart does not stop the node again.
+// recordBoot saves in the plan the boot id of the process to stop. Every process has a different
+// boot id, and only the process with the saved id is ever stopped. So a plan that is resumed after
+// the node's restart does not stop the node again.
 func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
 	s, err := e.Nodes.Probe(ctx, *n)
 	if err != nil {
@@ -277,7 +281,8 @@ func (p Processes) Stop(ctx context.Context, n Node) error {
 	return c.Stop(ctx, n.Boot)
 }
 
-// Start implements Nodes. Node ids contain only letters, digits, _ and -, so they need no shell quoting.
+// Start implements Nodes. Node ids contain only letters, digits, _ and -, so they need no shell
+// quoting.
 func (Processes) Start(ctx context.Context, n Node, command string) error {
 	line := strings.ReplaceAll(command, "{id}", n.ID)
 	if out, err := exec.CommandContext(ctx, "sh", "-c", line).CombinedOutput(); err != nil {

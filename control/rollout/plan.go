@@ -15,8 +15,8 @@ import (
 // Verb is what a step does.
 type Verb string
 
-// The verbs, in the order in which they apply to each node. The comments give the condition that completes each
-// step.
+// The verbs, in the order in which they apply to each node. The comments give the condition that
+// completes each step.
 const (
 	Verify  Verb = "verify"   // all members are reachable and have caught up
 	Drain   Verb = "drain"    // the node leads no group that another could take
@@ -32,8 +32,8 @@ func verbs() []Verb { return []Verb{Verify, Drain, Stop, Start, CatchUp, Undrain
 type Node struct {
 	ID    string `json:"id"`
 	Admin string `json:"admin"` // URL of its admin port
-	// Boot identifies the process to stop: each process of a node reports a different boot id. Boot is "" until it is
-	// recorded, which happens before the stop is requested.
+	// Boot identifies the process to stop: each process of a node reports a different boot id. Boot
+	// is "" until it is recorded, which happens before the stop is requested.
 	Boot string `json:"boot,omitempty"`
 	// First makes New put the node before the others (see admin.Status.RestartsFirst).
 	First bool `json:"-"`
@@ -48,14 +48,16 @@ type Step struct {
 
 // Plan is a rollout and its progress. Steps are executed in order.
 type Plan struct {
-	// Command is the shell command that starts a node, with {id} in place of the node's id. It must return once the
-	// node is started, without waiting for it to exit. If empty, a supervisor or operator starts the nodes.
+	// Command is the shell command that starts a node, with {id} in place of the node's id. It must
+	// return once the node is started, without waiting for it to exit. If empty, a supervisor or
+	// operator starts the nodes.
 	Command string `json:"command,omitempty"`
 	Nodes   []Node `json:"nodes"`
 	Steps   []Step `json:"steps"`
 }
 
-// New plans a rollout over the nodes, in the order of their ids, beginning with those that are marked First.
+// New plans a rollout over the nodes, in the order of their ids, beginning with those that are
+// marked First.
 func New(nodes []Node, command string) Plan {
 	p := Plan{Command: command, Nodes: slices.Clone(nodes)}
 	slices.SortFunc(p.Nodes, func(a, b Node) int {
@@ -122,8 +124,8 @@ type File struct {
 	lock io.Closer
 }
 
-// Open locks the plan file, which need not exist yet. The error wraps vfs.ErrLocked if another process is executing
-// the plan.
+// Open locks the plan file, which need not exist yet. The error wraps vfs.ErrLocked if another
+// process is executing the plan.
 func Open(fs vfs.FS, path string) (*File, error) {
 	lock, err := fs.Lock(path + ".lock")
 	if err != nil {
@@ -147,7 +149,8 @@ func (f *File) Save(p Plan) error {
 	return nil
 }
 
-// Read returns the plan in a file. It takes no lock, so it works while another process executes the plan.
+// Read returns the plan in a file. It takes no lock, so it works while another process executes the
+// plan.
 func Read(fs vfs.FS, path string) (Plan, error) {
 	text, err := vfs.ReadFile(fs, path, maxFile)
 	if err == nil && len(bytes.TrimSpace(text)) == 0 {

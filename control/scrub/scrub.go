@@ -31,7 +31,8 @@ const (
 	callTimeout = 5 * time.Second
 	// versionsTimeout bounds the test of whether the store keeps old versions.
 	versionsTimeout = 10 * time.Second
-	// maxJobs bounds the requests that a node remembers. A forgotten one starts again when it is repeated.
+	// maxJobs bounds the requests that a node remembers. A forgotten one starts again when it is
+	// repeated.
 	maxJobs = 16
 )
 
@@ -45,7 +46,8 @@ type Record interface {
 type Scrubber interface {
 	// Objects begins a scrub of the objects, and returns a function that reports its progress.
 	Objects() func() []cold.ScrubReport
-	// ObjectsAcceptingLoss is like Objects, but also ends the holds that missing objects have caused.
+	// ObjectsAcceptingLoss is like Objects, but also ends the holds that missing objects have
+	// caused.
 	ObjectsAcceptingLoss() func() []cold.ScrubReport
 	// Journal returns nil once the journal and the Raft snapshots have no deleted bytes.
 	Journal(ctx context.Context) error
@@ -249,7 +251,8 @@ func (s *Service) scrubFiles(ctx context.Context) error {
 	return nil
 }
 
-// Edge empties an edge's block cache twice a day and after each scrub of the cluster, until ctx is done.
+// Edge empties an edge's block cache twice a day and after each scrub of the cluster, until ctx is
+// done.
 func Edge(ctx context.Context, cache *blockcache.Cache, scrubbed Record, log *slog.Logger) {
 	var regular sync.WaitGroup
 	defer regular.Wait()

@@ -9,7 +9,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// healSizesFor is how long a comparison of sizes heals copies. It then only lists them, and leaves them to the mirror.
+// healSizesFor is how long a comparison of sizes heals copies. It then only lists them, and leaves
+// them to the mirror.
 const healSizesFor = 2 * time.Second
 
 // CheckCopies carries out a repair.Check. It returns nil unless the store is on this node's disk.
@@ -65,8 +66,9 @@ func (m *Manager) checkSizes(ctx context.Context, checked *repair.Checked) error
 	})
 }
 
-// refill looks for the objects that this member's replicas refer to, and calls found for each that it lacked. It fetches
-// them until fetching ends. A standalone node has no peers, and the repair itself finds what it lacks.
+// refill looks for the objects that this member's replicas refer to, and calls found for each that
+// it lacked. It fetches them until fetching ends. A standalone node has no peers, and the repair
+// itself finds what it lacks.
 func (m *Manager) refill(ctx, fetching context.Context, found func(key string, fetched bool)) error {
 	if m.Peers == nil {
 		return nil

@@ -9,14 +9,16 @@ import (
 	"ursula/core/objstore"
 )
 
-// Claimable returns the documents of the current store, or nil if it has no manifest. Unlike the result of Open, it
-// allows the creation of an identity that has been lost, which only an operator's repair may ask for.
+// Claimable returns the documents of the current store, or nil if it has no manifest. Unlike the
+// result of Open, it allows the creation of an identity that has been lost, which only an
+// operator's repair may ask for.
 func (m *Manager) Claimable() objstore.Conditional { return m.claimable }
 
 // directoryMaker is a dirstore.Store, or a store that wraps one.
 type directoryMaker interface{ ForgetDirectories() }
 
-// ForgetDirectories lets a store on a disk create the directories again that have been removed from it.
+// ForgetDirectories lets a store on a disk create the directories again that have been removed from
+// it.
 func (m *Manager) ForgetDirectories() {
 	if m.onDisk != nil {
 		m.onDisk.ForgetDirectories()
@@ -34,7 +36,8 @@ func (m *Manager) Former() []objstore.Location {
 	return all
 }
 
-// ReadCopy calls read with the current store or a former one, by its URL. Reads use neither other stores nor other members.
+// ReadCopy calls read with the current store or a former one, by its URL. Reads use neither other
+// stores nor other members.
 func (m *Manager) ReadCopy(ctx context.Context, url string, read func(objstore.Store) error) error {
 	if url == m.options.Store.URL {
 		return read(m.current)

@@ -13,7 +13,8 @@ import (
 // directoryTimeout is how long a read waits for a store in a directory.
 const directoryTimeout = 10 * time.Second
 
-// directory is a store on a disk whose reads end with their context, or after directoryTimeout, even if the disk hangs.
+// directory is a store on a disk whose reads end with their context, or after directoryTimeout,
+// even if the disk hangs.
 type directory struct {
 	objstore.Conditional
 	disk *ask.Disk

@@ -29,7 +29,8 @@ type Archive struct {
 }
 
 // OpenEdge opens the objects of an edge. They are read from the configured store, if there is one,
-// and from the members when it lacks an object or fails. The Archive is zero unless the store is in S3.
+// and from the members when it lacks an object or fails. The Archive is zero unless the store is in
+// S3.
 func (s *Stack) OpenEdge(m Members) (_ node.Objects, archive Archive, err error) {
 	l := s.options.Store
 	members := peerstore.New(peerstore.Options{
@@ -67,7 +68,8 @@ func (s *Stack) edgeCache() (cache blockcache.Options) {
 	return blockcache.Options{FS: file, Dir: os.TempDir(), Disk: s.options.CacheBytes}
 }
 
-// unlinkedFS is a file system with one unlinked file, which disappears even if the process is killed.
+// unlinkedFS is a file system with one unlinked file, which disappears even if the process is
+// killed.
 type unlinkedFS struct {
 	vfs.FS
 	file vfs.File
@@ -88,7 +90,8 @@ func (u unlinkedFS) Create(string) (vfs.File, error) { return u.file, nil }
 // Remove implements vfs.FS.
 func (unlinkedFS) Remove(string) error { return nil }
 
-// storeFirst reads from the store, and asks the members for objects that have not migrated there yet.
+// storeFirst reads from the store, and asks the members for objects that have not migrated there
+// yet.
 type storeFirst struct {
 	objstore.Store // the members
 	first          objstore.Store

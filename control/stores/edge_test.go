@@ -50,7 +50,8 @@ func (h hinted) ReadAhead(bool) objstore.ReadAhead {
 	return nil
 }
 
-// An edge reads its archive through a fallback. Without Forget, a damaged copy would fail every read until it is evicted.
+// An edge reads its archive through a fallback. Without Forget, a damaged copy would fail every
+// read until it is evicted.
 func TestHintsReachTheCacheBehindAFallback(t *testing.T) {
 	var hints []string
 	store := &fallback{Store: hinted{hints: &hints}}

@@ -10,10 +10,12 @@ import (
 	"ursula/core/objstore/peerstore"
 )
 
-// patrolFile is the file in the data directory that says how far the local objects have been checked.
+// patrolFile is the file in the data directory that says how far the local objects have been
+// checked.
 const patrolFile = "patrol.json"
 
-// openHealing prepares the checks and repairs of a store on this node's disk. It returns the store for a member's reads.
+// openHealing prepares the checks and repairs of a store on this node's disk. It returns the store
+// for a member's reads.
 func (m *Manager) openHealing(local objstore.Store) objstore.Store {
 	o := &m.options
 	if o.Store.Shared() || o.Volatile {
@@ -45,14 +47,16 @@ func (m *Manager) startHealing(ctx context.Context) {
 	}
 }
 
-// reportCopy implements heal.Options.Report. The auditor notices by itself when a copy is good again.
+// reportCopy implements heal.Options.Report. The auditor notices by itself when a copy is good
+// again.
 func (m *Manager) reportCopy(key string, found heal.Finding) {
 	if found != heal.Intact {
 		m.Auditor.Report(cold.Damage{Key: key, Anywhere: true})
 	}
 }
 
-// damagedCopies returns the keys of the local copies that are on the list of damage. The mirror fetches the missing ones.
+// damagedCopies returns the keys of the local copies that are on the list of damage. The mirror
+// fetches the missing ones.
 func (m *Manager) damagedCopies() (keys []string) {
 	for _, d := range m.Auditor.Objects() {
 		if !d.Missing() {
@@ -62,7 +66,8 @@ func (m *Manager) damagedCopies() (keys []string) {
 	return keys
 }
 
-// stopHealing waits for the patrol and the retries, whose context must have ended, and ends the repairs.
+// stopHealing waits for the patrol and the retries, whose context must have ended, and ends the
+// repairs.
 func (m *Manager) stopHealing() {
 	m.healing.Wait()
 	if m.healer != nil {
@@ -70,7 +75,8 @@ func (m *Manager) stopHealing() {
 	}
 }
 
-// HealStats returns the statistics of repairs and of the patrol, which are zero with S3. Call it after Open.
+// HealStats returns the statistics of repairs and of the patrol, which are zero with S3. Call it
+// after Open.
 func (m *Manager) HealStats() (heal.Stats, heal.PatrolStats) {
 	if m.healer == nil {
 		return heal.Stats{}, heal.PatrolStats{}

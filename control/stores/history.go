@@ -27,8 +27,9 @@ const (
 // ErrDamaged means that the history file is corrupt.
 var ErrDamaged = errors.New("record of the stores of cold objects is damaged")
 
-// History records which stores a data directory has used (docs/internals/formats/node.md), so that objects can be found
-// where they were written. A Location without a URL is the store inside the data directory. It is safe for concurrent use.
+// History records which stores a data directory has used (docs/internals/formats/node.md), so that
+// objects can be found where they were written. A Location without a URL is the store inside the
+// data directory. It is safe for concurrent use.
 type History struct {
 	files vfs.FS
 	file  string
@@ -57,7 +58,8 @@ type document struct {
 	Content  json.RawMessage `json:"content"`
 }
 
-// OpenHistory reads a history file. If there is none, the node has only ever used the store inside its data directory.
+// OpenHistory reads a history file. If there is none, the node has only ever used the store inside
+// its data directory.
 func OpenHistory(files vfs.FS, file string) (*History, error) {
 	h := &History{files: files, file: file}
 	content, err := vfs.ReadFile(files, file, maxHistoryBytes)
@@ -74,15 +76,16 @@ func OpenHistory(files vfs.FS, file string) (*History, error) {
 	return h, nil
 }
 
-// Use durably records d as the current store, and the previous one as a former store. Call it before the first write to
-// d, and only once d is known to belong to this cluster.
+// Use durably records d as the current store, and the previous one as a former store. Call it
+// before the first write to d, and only once d is known to belong to this cluster.
 func (h *History) Use(d objstore.Location, now time.Time) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()
 	return h.save(h.stores.with(d, now))
 }
 
-// Before returns the stores that would be former ones after Use(d), and the time at which the node switched back to d, or zero if it did not.
+// Before returns the stores that would be former ones after Use(d), and the time at which the node
+// switched back to d, or zero if it did not.
 func (h *History) Before(d objstore.Location, now time.Time) (former []objstore.Location, returned time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -97,7 +100,8 @@ func (h *History) Knows(url string) bool {
 	return h.stores.Current.URL == url || len(h.stores.without(url)) < len(h.stores.Former) || h.stores.kept(url) != nil
 }
 
-// with returns the state in which d is the current store. If d is a directory, its S3 settings apply to the former stores in S3.
+// with returns the state in which d is the current store. If d is a directory, its S3 settings
+// apply to the former stores in S3.
 func (s *historyState) with(d objstore.Location, now time.Time) historyState {
 	next := historyState{Current: d, Former: s.without(d.URL), Returned: s.Returned, Reused: s.Reused, Kept: s.keptWithout(d.URL)}
 	if s.Current.URL != d.URL {

@@ -17,9 +17,10 @@ import (
 	"ursula/core/objstore"
 )
 
-// leftover is a directory with a manifest that the node no longer writes, usually because it has become a member. Without a
-// manifest, the sweeper, the mirror and the other members all delete by a group's state alone. This view keeps what the
-// directory's roots and named backups may need. Nothing writes to that manifest while the node runs.
+// leftover is a directory with a manifest that the node no longer writes, usually because it has
+// become a member. Without a manifest, the sweeper, the mirror and the other members all delete by
+// a group's state alone. This view keeps what the directory's roots and named backups may need.
+// Nothing writes to that manifest while the node runs.
 type leftover struct {
 	objstore.Conditional
 
@@ -70,8 +71,9 @@ func readLeftover(ctx context.Context, dir objstore.Conditional) (*leftover, err
 	return l, nil
 }
 
-// pin protects the objects that a backup may need, given the groups that have a part in it. If a part cannot be decoded, or
-// is missing and not the last, pin protects all objects, because other groups' parts may need objects of that part's group.
+// pin protects the objects that a backup may need, given the groups that have a part in it. If a
+// part cannot be decoded, or is missing and not the last, pin protects all objects, because other
+// groups' parts may need objects of that part's group.
 func (l *leftover) pin(ctx context.Context, backup manifest.BackupID, groups []uint32) error {
 	whole := int(slices.Max(groups)) == len(groups)-1
 	for _, group := range groups {
@@ -102,8 +104,9 @@ func (l *leftover) keeps(key string) bool {
 	return ok && (l.pinned.covers(id) || !l.retired.Load() && l.found.covers(id))
 }
 
-// Delete implements objstore.Store. For a protected object it does nothing and returns nil, because the group and the
-// other members are right to forget the object. Once the protection ends, the mirror's next listing finds it.
+// Delete implements objstore.Store. For a protected object it does nothing and returns nil, because
+// the group and the other members are right to forget the object. Once the protection ends, the
+// mirror's next listing finds it.
 func (l *leftover) Delete(ctx context.Context, key string) error {
 	if _, root := manifest.ParseRootKey(key); root || key == manifest.IdentityKey {
 		return fmt.Errorf("%w %s: it is not a member's copy of an object", deletion.ErrPurpose, key)
@@ -114,7 +117,8 @@ func (l *leftover) Delete(ctx context.Context, key string) error {
 	return l.Conditional.Delete(ctx, key)
 }
 
-// List implements objstore.Store. Callers list in order to delete, so it omits protected objects, except with objstore.ListAll.
+// List implements objstore.Store. Callers list in order to delete, so it omits protected objects,
+// except with objstore.ListAll.
 func (l *leftover) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		for object, err := range l.Conditional.List(ctx, prefix) {
@@ -125,8 +129,9 @@ func (l *leftover) List(ctx context.Context, prefix string) iter.Seq2[objstore.O
 	}
 }
 
-// retireRoots deletes the roots, which no checkpoint will replace, once the node's groups are known to continue them. They may
-// instead be those of a cluster that was restored from the directory, or be newer than a rolled-back data directory.
+// retireRoots deletes the roots, which no checkpoint will replace, once the node's groups are known
+// to continue them. They may instead be those of a cluster that was restored from the directory, or
+// be newer than a rolled-back data directory.
 func (l *leftover) retireRoots(ctx context.Context, n Node) error {
 	own, err := n.Identity(ctx)
 	if err == nil {
@@ -154,12 +159,13 @@ func (l *leftover) retireRoots(ctx context.Context, n Node) error {
 	return nil
 }
 
-// ErrTakenOver stops a node whose directory a restore has given to another cluster. That one deletes this node's objects.
+// ErrTakenOver stops a node whose directory a restore has given to another cluster. That one
+// deletes this node's objects.
 var ErrTakenOver = errors.New("another cluster was restored or recovered into this directory: " +
 	"to go on, start with --cold dir:PATH of an empty directory, which gets copies of this node's objects")
 
-// checkNotTakenOver returns ErrTakenOver if a restore has written the directory's identity for another cluster. A restore
-// cannot always tell that a member uses the directory.
+// checkNotTakenOver returns ErrTakenOver if a restore has written the directory's identity for
+// another cluster. A restore cannot always tell that a member uses the directory.
 func (l *leftover) checkNotTakenOver(ctx context.Context, own manifest.StoreIdentity) error {
 	id, err := manifest.ReadIdentity(ctx, l)
 	switch {
@@ -175,7 +181,8 @@ func (l *leftover) checkNotTakenOver(ctx context.Context, own manifest.StoreIden
 	return nil
 }
 
-// continuation returns a group's lineage, and an error unless the group has everything that its root has.
+// continuation returns a group's lineage, and an error unless the group has everything that its
+// root has.
 func (l *leftover) continuation(ctx context.Context, n Node, group uint32) (manifest.Lineage, error) {
 	root, err := manifest.ReadRoot(ctx, l, group)
 	switch {
@@ -195,8 +202,8 @@ func (l *leftover) continuation(ctx context.Context, n Node, group uint32) (mani
 	return lineage, lineage.CheckRoot(root)
 }
 
-// retireManifest warns of the backups left in a member's directory, and retries retireRoots until it succeeds or ctx is
-// done. It stops the server if the directory was taken over.
+// retireManifest warns of the backups left in a member's directory, and retries retireRoots until
+// it succeeds or ctx is done. It stops the server if the directory was taken over.
 func (m *Manager) retireManifest(ctx context.Context) {
 	log := m.options.Log.With("store", m.options.Store.Name())
 	if names := m.Backups(); len(names) > 0 {
@@ -218,7 +225,8 @@ func (m *Manager) retireManifest(ctx context.Context) {
 	}
 }
 
-// Backups names the backups in a member's directory. They keep objects there, and the groups do not manage them.
+// Backups names the backups in a member's directory. They keep objects there, and the groups do not
+// manage them.
 func (m *Manager) Backups() []string {
 	if m.leftover == nil {
 		return nil

@@ -104,7 +104,8 @@ func TestAMembersDirectoryKeepsWhatAFaultyBackupMayNeed(t *testing.T) {
 	}
 }
 
-// A node may have named the directory inside its data directory as dir:PATH, and have made backups there.
+// A node may have named the directory inside its data directory as dir:PATH, and have made backups
+// there.
 func TestTheDataDirectoryKeepsItsBackupsToo(t *testing.T) {
 	ctx, disk, key := t.Context(), faultfs.New(), coldobject.ID{Object: 1}.Key()
 	dir, err := dirstore.Open(dirstore.Options{FS: disk, Dir: "/data/" + LocalDir})

@@ -43,7 +43,8 @@ type Node struct {
 	Lineage func(ctx context.Context, group uint32) (manifest.Lineage, error)
 	// KeepsBackup is backup.Manager.Keeps. It is required if the store has a manifest.
 	KeepsBackup func(ctx context.Context, group uint32, id manifest.BackupID) (bool, error)
-	// Needs reports whether a replica refers to an object. Size returns its size as it was written, or 0 if that is unknown.
+	// Needs reports whether a replica refers to an object. Size returns its size as it was written,
+	// or 0 if that is unknown.
 	Needs func(key string) bool
 	Size  func(key string) int64
 	// Damage returns the cluster's list of damage. It may be nil.
@@ -69,7 +70,8 @@ type Manager struct {
 	migrations []*migration
 	opened     atomic.Bool // migrations is fully populated
 
-	// leftover is the current store, if it is a directory with a manifest that is no longer written.
+	// leftover is the current store, if it is a directory with a manifest that is no longer
+	// written.
 	leftover *leftover
 
 	healer  *heal.Store  // nil unless the current store is on this node's disk
@@ -182,7 +184,8 @@ func (m *Manager) openLocal() (objects objstore.Store, err error) {
 	return objects, nil
 }
 
-// ErrNotEmpty refuses a new directory that has objects. Without a manifest, nothing says whose they are.
+// ErrNotEmpty refuses a new directory that has objects. Without a manifest, nothing says whose they
+// are.
 var ErrNotEmpty = errors.New("it has cold objects that are not this node's: choose an empty directory")
 
 // useDirectory records a directory without a manifest as the current store. A new one must be
@@ -198,7 +201,8 @@ func (m *Manager) useDirectory() error {
 	return m.use()
 }
 
-// protectLeftover keeps the objects of a manifest that the current directory has, and that the node no longer writes.
+// protectLeftover keeps the objects of a manifest that the current directory has, and that the node
+// no longer writes.
 func (m *Manager) protectLeftover(dir objstore.Conditional) (err error) {
 	m.leftover, err = readLeftover(context.Background(), dir)
 	if err != nil {
@@ -246,8 +250,9 @@ func (m *Manager) Claimed(ctx context.Context, own bool) error {
 // Writable reports whether the current store is known to be this node's.
 func (m *Manager) Writable() bool { return m.claim == nil || m.claim.own.Load() }
 
-// AwaitNewStore waits for the first attempt to verify a store that the node did not use last time. The store may be
-// another cluster's, which stops the server. Before waiting, it calls step with a description.
+// AwaitNewStore waits for the first attempt to verify a store that the node did not use last time.
+// The store may be another cluster's, which stops the server. Before waiting, it calls step with a
+// description.
 func (m *Manager) AwaitNewStore(ctx context.Context, step func(string)) {
 	if m.claim == nil || m.History.Current() == m.options.Store {
 		return
@@ -321,8 +326,9 @@ func (m *Manager) moveOptions(from objstore.Location, former, current objstore.S
 	return o
 }
 
-// ofDeletedBackup implements moving.Options.Deleted. It is false for a part that this cluster cannot have put into
-// the current store: that may be an archive of "ursula ctl backup copy", named in --cold by mistake.
+// ofDeletedBackup implements moving.Options.Deleted. It is false for a part that this cluster
+// cannot have put into the current store: that may be an archive of "ursula ctl backup copy", named
+// in --cold by mistake.
 func (m *Manager) ofDeletedBackup(ctx context.Context, former objstore.Store, key string) (bool, error) {
 	id, group, ok := manifest.ParseBackupKey(key)
 	if !ok {
@@ -337,7 +343,8 @@ func (m *Manager) ofDeletedBackup(ctx context.Context, former objstore.Store, ke
 		}
 	}
 	if int(group) >= m.node.Groups() {
-		// This happens after a restore of an earlier state, which notes the backup in all its groups.
+		// This happens after a restore of an earlier state, which notes the backup in all its
+		// groups.
 		group = 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
@@ -371,8 +378,9 @@ func (m *Manager) migrated() bool {
 	return !m.opened.Load() || !slices.ContainsFunc(m.migrations, func(mv *migration) bool { return !mv.Stats().Done })
 }
 
-// Remaining counts the objects that are still to come from former stores. Each store that is still needed counts at
-// least one, also before it has been listed, and while only backups or checkpoints are missing.
+// Remaining counts the objects that are still to come from former stores. Each store that is still
+// needed counts at least one, also before it has been listed, and while only backups or checkpoints
+// are missing.
 func (m *Manager) Remaining() (n int64) {
 	for _, mv := range m.migrations {
 		if !mv.retired.Load() {
@@ -382,7 +390,8 @@ func (m *Manager) Remaining() (n int64) {
 	return n
 }
 
-// Unscrubbed describes where this member's choice of store leaves deleted bytes that a scrub cannot remove, apart from former stores and backups.
+// Unscrubbed describes where this member's choice of store leaves deleted bytes that a scrub cannot
+// remove, apart from former stores and backups.
 func (m *Manager) Unscrubbed() (holders []string) {
 	if m.Peers == nil {
 		return nil

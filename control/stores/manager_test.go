@@ -18,7 +18,8 @@ type emptyCatalog struct{ moving.Catalog }
 
 func (emptyCatalog) Prefixes() []string { return nil }
 
-// One leader writes all parts of a saved backup. A group that is led elsewhere may note it only a day later.
+// One leader writes all parts of a saved backup. A group that is led elsewhere may note it only a
+// day later.
 func TestAReturnToAStoreKeepsItsSavedRoots(t *testing.T) {
 	ctx, former, current := t.Context(), openDirectory(t), openDirectory(t)
 	id := manifest.StoreIdentity{Store: "s", Epoch: 1, Groups: 2}

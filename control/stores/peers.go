@@ -53,7 +53,8 @@ type Cluster struct {
 	Suspended func() bool
 }
 
-// Peers serves a member's objects to the other members and to edges, and fetches those that it lacks.
+// Peers serves a member's objects to the other members and to edges, and fetches those that it
+// lacks.
 //
 // Members keep objects on their own disks or in a store that they share, and during a migration
 // some do one and some the other. A member that uses S3 then counts what is there as its own copy,
@@ -181,8 +182,9 @@ func (p *Peers) others() []placement.MemberStatus {
 	})
 }
 
-// Shares reports whether all members share a store that has every object. It ignores unreachable members: the store has
-// all that this node's state references, and a member that adds to that state is reachable.
+// Shares reports whether all members share a store that has every object. It ignores unreachable
+// members: the store has all that this node's state references, and a member that adds to that
+// state is reachable.
 func (p *Peers) Shares() bool {
 	if p.stores.SharedURL() == "" {
 		return false
@@ -193,8 +195,8 @@ func (p *Peers) Shares() bool {
 	})
 }
 
-// abandoned reports whether all members have left a formerly shared store: each uses another one, or has
-// all objects on its own disk. Migrations wait for that, so it cannot depend on their end.
+// abandoned reports whether all members have left a formerly shared store: each uses another one,
+// or has all objects on its own disk. Migrations wait for that, so it cannot depend on their end.
 func (p *Peers) abandoned(url string) bool {
 	members := p.cluster.Status().Members
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m placement.MemberStatus) bool {
@@ -219,8 +221,8 @@ func (p *Peers) joining() bool {
 	return m.State == membership.Joining
 }
 
-// joiningIsolated reports whether this node is joining and reaches no member that has joined. It cannot know then whether the
-// shared store has every object: the others may still be migrating.
+// joiningIsolated reports whether this node is joining and reaches no member that has joined. It
+// cannot know then whether the shared store has every object: the others may still be migrating.
 func (p *Peers) joiningIsolated() bool {
 	return p.joining() && !slices.ContainsFunc(p.others(), func(m placement.MemberStatus) bool { return m.State != membership.Joining })
 }
@@ -260,9 +262,10 @@ func (p *Peers) Flushed(prefix string) {
 	}
 }
 
-// Report describes this member's copies to the others, and wakes the mirror when it is no longer idle. Call it after
-// Manager.Start. A joining member reports a group as unseen until it has checked every object that the group references.
-// Other members ignore changes that they have not checked yet.
+// Report describes this member's copies to the others, and wakes the mirror when it is no longer
+// idle. Call it after Manager.Start. A joining member reports a group as unseen until it has
+// checked every object that the group references. Other members ignore changes that they have not
+// checked yet.
 func (p *Peers) Report() (cold placement.Cold) {
 	if idle := p.idle(); p.wasIdle.Swap(idle) && !idle {
 		p.Mirror().KickAll()
@@ -320,8 +323,9 @@ func (p *Peers) withOtherStore() (_ placement.MemberStatus, ok bool) {
 	return placement.MemberStatus{}, false
 }
 
-// checkUnclaimed refuses an empty store if another member has claimed one with the same URL. Such members push no copies
-// to each other, so one with a wrong endpoint would keep its objects where no other member can read them.
+// checkUnclaimed refuses an empty store if another member has claimed one with the same URL. Such
+// members push no copies to each other, so one with a wrong endpoint would keep its objects where
+// no other member can read them.
 func (p *Peers) checkUnclaimed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()

@@ -113,7 +113,8 @@ type noGroups struct{ peerstore.Catalog }
 
 func (noGroups) Prefixes() []string { return nil }
 
-// The members that do not answer may still be migrating their objects to the store that the joining one uses.
+// The members that do not answer may still be migrating their objects to the store that the joining
+// one uses.
 func TestAJoiningMemberThatReachesNoMemberIsNotComplete(t *testing.T) {
 	const url = "s3://shared/new"
 	for _, row := range []struct {

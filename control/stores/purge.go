@@ -31,8 +31,9 @@ func (m *Manager) remindOfPurge(l objstore.Location) {
 // independencePoll is the longest pause between two checks whether a copied store is still needed.
 const independencePoll = 5 * time.Second
 
-// awaitIndependence waits until nothing depends on a former store whose objects are copied: no member uses it, and every
-// group can be restored from the current store. It returns false if ctx ends first.
+// awaitIndependence waits until nothing depends on a former store whose objects are copied: no
+// member uses it, and every group can be restored from the current store. It returns false if ctx
+// ends first.
 func (m *Manager) awaitIndependence(ctx context.Context, mv *migration) bool {
 	if mv.Stats().Same {
 		return true
@@ -54,11 +55,13 @@ func (m *Manager) awaitIndependence(ctx context.Context, mv *migration) bool {
 	}
 }
 
-// failuresBeforeLog is how many checks may fail before the reason is logged. The first checkpoints take a moment.
+// failuresBeforeLog is how many checks may fail before the reason is logged. The first checkpoints
+// take a moment.
 const failuresBeforeLog = 8
 
-// checkUnused returns nil if no member needs a former store. This node can check the objects of its own replicas only. For
-// the other groups it relies on their members, whose migrations end with the same check.
+// checkUnused returns nil if no member needs a former store. This node can check the objects of its
+// own replicas only. For the other groups it relies on their members, whose migrations end with the
+// same check.
 func (m *Manager) checkUnused(l objstore.Location) error {
 	if l.Shared() && m.Peers != nil && (!m.Peers.abandoned(l.URL) || m.Peers.migrating()) {
 		return errors.New("a member uses it, still copies objects, or does not answer")
@@ -66,8 +69,9 @@ func (m *Manager) checkUnused(l objstore.Location) error {
 	return nil
 }
 
-// checkRestorable returns nil if the current store has a checkpoint by a group's current leader. An older one may be left
-// from an earlier use of the store, and a leader that uses another store writes none.
+// checkRestorable returns nil if the current store has a checkpoint by a group's current leader. An
+// older one may be left from an earlier use of the store, and a leader that uses another store
+// writes none.
 func (m *Manager) checkRestorable(ctx context.Context, group uint32) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
@@ -82,7 +86,8 @@ func (m *Manager) checkRestorable(ctx context.Context, group uint32) error {
 	return err
 }
 
-// retireEventually repeats retire until it succeeds or ctx ends. The former store cannot be purged before.
+// retireEventually repeats retire until it succeeds or ctx ends. The former store cannot be purged
+// before.
 func (m *Manager) retireEventually(ctx context.Context, mv *migration) {
 	for pause := (backoff.Backoff{}); ; {
 		err := m.retire(ctx, mv)
@@ -123,8 +128,8 @@ func holdsData(ctx context.Context, store objstore.Store) (bool, error) {
 	return false, nil
 }
 
-// needed returns the former stores that are not retired. It cannot use the History, which lists the previous store as
-// the current one until the new one is verified.
+// needed returns the former stores that are not retired. It cannot use the History, which lists the
+// previous store as the current one until the new one is verified.
 func (m *Manager) needed() (all []objstore.Location) {
 	for _, mv := range m.migrations {
 		if !mv.retired.Load() {
@@ -212,8 +217,8 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 	return done, nil
 }
 
-// forget drops a store from the History. It first makes the deletions in a directory durable, or a power loss would
-// bring back objects that nothing knows of.
+// forget drops a store from the History. It first makes the deletions in a directory durable, or a
+// power loss would bring back objects that nothing knows of.
 func (m *Manager) forget(l objstore.Location) error {
 	if !l.Shared() {
 		dir := cmp.Or(strings.TrimPrefix(l.URL, "dir:"), filepath.Join(m.options.Data, LocalDir))
@@ -258,7 +263,8 @@ func (m *Manager) purgeable(name string) (Kept, error) {
 	return Kept{}, fmt.Errorf("%w: %q", admin.ErrNoFormerStore, name)
 }
 
-// openFormer opens a former store. One that a migration has opened is reused, because a directory stays locked.
+// openFormer opens a former store. One that a migration has opened is reused, because a directory
+// stays locked.
 func (m *Manager) openFormer(ctx context.Context, l objstore.Location) (_ objstore.Conditional, release func(), _ error) {
 	for _, mv := range m.migrations {
 		if mv.from.URL == l.URL && mv.documents != nil {
@@ -301,9 +307,9 @@ func checkOwner(ctx context.Context, l objstore.Location, store objstore.Conditi
 	return err
 }
 
-// checkBackups refuses a former store that has an object which the current store lacks and one of its backups needs.
-// The groups' states do not name such objects. moving.Purge refuses backups that were not copied at all.
-// The last two arguments are the Manager's fields of those names.
+// checkBackups refuses a former store that has an object which the current store lacks and one of
+// its backups needs. The groups' states do not name such objects. moving.Purge refuses backups that
+// were not copied at all. The last two arguments are the Manager's fields of those names.
 func checkBackups(ctx context.Context, former, documents objstore.Conditional, current objstore.Store) error {
 	inventory := cold.NewInventory(current)
 	for object, err := range current.List(objstore.ListAll(ctx), manifest.BackupsPrefix) {

@@ -18,7 +18,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// A store that is forgotten because it is empty must stay so: nothing would purge its objects, and a return to it is refused.
+// A store that is forgotten because it is empty must stay so: nothing would purge its objects, and
+// a return to it is refused.
 func TestAForgottenDirectoryStaysEmpty(t *testing.T) {
 	const key = "g00000/0000000100000001.cold"
 	for url, dir := range map[string]string{"": "/data/" + LocalDir, "dir:/other": "/other"} {
@@ -75,7 +76,8 @@ func TestACompletedMigrationIsRecordedWhenTheDiskWorksAgain(t *testing.T) {
 	})
 }
 
-// A member that has left a store may still read there, for groups of which this node has no replica.
+// A member that has left a store may still read there, for groups of which this node has no
+// replica.
 func TestAPurgeWaitsForEveryMembersMigration(t *testing.T) {
 	from, to := objstore.Location{URL: "s3://bucket/old"}, objstore.Location{URL: "s3://bucket/new"}
 	other := placement.MemberStatus{ID: "4", Reachable: true, Cold: placement.Cold{Store: to.URL, Moving: true}}

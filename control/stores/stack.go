@@ -1,8 +1,8 @@
 // Package stores opens the object stores of a server, and migrates objects when --cold changes.
 //
 // A Stack wraps each store in its layers: an observer (statistics, health and circuit breaker) and
-// the block cache. A Manager adds what a node needs: the History of its stores, the claim of the current
-// one, the migration from former ones, and their purge. In a cluster, Peers copies objects
+// the block cache. A Manager adds what a node needs: the History of its stores, the claim of the
+// current one, the migration from former ones, and their purge. In a cluster, Peers copies objects
 // between the members' disks until all of them share one store. DESIGN.md has the reasons.
 package stores
 
@@ -98,8 +98,8 @@ func (s *Stack) close() {
 	s.closers = nil
 }
 
-// open opens a store. Objects are read through the cache, and manifest documents bypass it. The store inside the data
-// directory has no documents, and needs no lock of its own.
+// open opens a store. Objects are read through the cache, and manifest documents bypass it. The
+// store inside the data directory has no documents, and needs no lock of its own.
 func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects objstore.Store, documents objstore.Conditional, err error) {
 	var store objstore.Opened
 	if l.URL == "" {
@@ -139,8 +139,9 @@ func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects obj
 	return cached, documents, nil
 }
 
-// observe wraps a store in an observer, unless it is a former store in a directory. Calls to S3 are measured here and
-// pass a circuit breaker. Calls to a directory are measured in top, where they include the other members' disks.
+// observe wraps a store in an observer, unless it is a former store in a directory. Calls to S3 are
+// measured here and pass a circuit breaker. Calls to a directory are measured in top, where they
+// include the other members' disks.
 func (s *Stack) observe(store objstore.Conditional, inS3, current bool) objstore.Conditional {
 	if !inS3 && !current {
 		return store
@@ -162,8 +163,8 @@ func (s *Stack) observe(store objstore.Conditional, inS3, current bool) objstore
 	return observer
 }
 
-// top returns the store as a node uses it. It reads and writes through store, and sends cache hints to cached.
-// Requests are counted here unless the current store counts them behind its cache.
+// top returns the store as a node uses it. It reads and writes through store, and sends cache hints
+// to cached. Requests are counted here unless the current store counts them behind its cache.
 func (s *Stack) top(store, cached objstore.Store) top {
 	if s.Calls == nil {
 		s.Calls = observed.New(store, s.options.Observe)

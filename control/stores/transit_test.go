@@ -113,7 +113,8 @@ func TestADamagedResponseIsNoLossForAMirror(t *testing.T) {
 	}
 }
 
-// A member with a directory reads an object back to push it, and Peers.open serves a directory without pushTarget.
+// A member with a directory reads an object back to push it, and Peers.open serves a directory
+// without pushTarget.
 func TestADamagedResponseBecomesNoPeersCopy(t *testing.T) {
 	theirs, content := openDirectory(t), intactObject(t)
 	store := peerstore.New(peerstore.Options{Local: &objstoretest.Noisy{Conditional: openDirectory(t), Flips: 1}, Remote: servedBy(t, theirs), Peers: onePeer})

@@ -11,8 +11,9 @@ import (
 // unclaimedTimeout limits how long a new cluster waits for an unresponsive store.
 const unclaimedTimeout = 5 * time.Second
 
-// CheckUnclaimed returns an error that wraps manifest.ErrForeign if the configured store is in S3 and has an identity. It may be
-// called before Open. It ignores store failures, because a cluster can start without its store, and the claim repeats the check.
+// CheckUnclaimed returns an error that wraps manifest.ErrForeign if the configured store is in S3
+// and has an identity. It may be called before Open. It ignores store failures, because a cluster
+// can start without its store, and the claim repeats the check.
 func (m *Manager) CheckUnclaimed(ctx context.Context) error {
 	o := &m.options
 	if o.Volatile || !o.Store.Shared() {

@@ -26,14 +26,16 @@ func (unlisted) List(context.Context, string) iter.Seq2[objstore.Object, error] 
 }
 
 // Delete implements objstore.Store. It does nothing, because a leader that does not use the store
-// forgets objects without regard to its manifest. The next leader that does collects them as orphans.
+// forgets objects without regard to its manifest. The next leader that does collects them as
+// orphans.
 func (unlisted) Delete(context.Context, string) error { return nil }
 
 // pushTarget is a shared store as other members see it when they push copies to this one.
 type pushTarget struct{ objstore.Store }
 
-// Put implements objstore.Store. An object that exists is not written again. A cold object is verified first: a
-// sender of release 0.3 has read it back from its own store, and a migration takes any object of the right size for a good copy.
+// Put implements objstore.Store. An object that exists is not written again. A cold object is
+// verified first: a sender of release 0.3 has read it back from its own store, and a migration
+// takes any object of the right size for a good copy.
 func (p pushTarget) Put(ctx context.Context, key string, parts ...[]byte) error {
 	if _, err := p.Stat(ctx, key); err == nil {
 		return nil
@@ -100,8 +102,9 @@ func (noObjects) List(context.Context, string) iter.Seq2[objstore.Object, error]
 
 var errUnclaimed = fmt.Errorf("%w: it was not reached yet to check whose it is", objstore.ErrUnavailable)
 
-// claimedStore blocks access to a store until it is known to be this node's: another cluster may have different objects under the
-// same keys. Calls wait for the first call of resolve, and then fail with objstore.ErrUnavailable until ownership is confirmed.
+// claimedStore blocks access to a store until it is known to be this node's: another cluster may
+// have different objects under the same keys. Calls wait for the first call of resolve, and then
+// fail with objstore.ErrUnavailable until ownership is confirmed.
 type claimedStore struct {
 	inner    objstore.Store
 	own      atomic.Bool
@@ -189,7 +192,8 @@ func (c *claimedStore) ReadAhead(paged bool) objstore.ReadAhead {
 	return objstore.NewReadAhead(c.inner, paged)
 }
 
-// storeTimeout is how long a read waits for the store alone. It is longer than the block cache waits for its disk.
+// storeTimeout is how long a read waits for the store alone. It is longer than the block cache
+// waits for its disk.
 const storeTimeout = 2 * ask.HedgeDelay
 
 // fallback reads objects through other servers when this one's store fails or is slow. The fault
@@ -228,7 +232,8 @@ func (f *fallback) ReadAhead(paged bool) objstore.ReadAhead {
 	return objstore.NewReadAhead(f.Store, paged)
 }
 
-// readWithFallback returns the answer of the store or of the peers, whichever comes first, or else the store's error.
+// readWithFallback returns the answer of the store or of the peers, whichever comes first, or else
+// the store's error.
 func readWithFallback[T any](ctx context.Context, f *fallback, dst []byte, read func(context.Context, objstore.Store, []byte) (T, error)) (T, error) {
 	var own, theirs T
 	var other error

@@ -8,15 +8,16 @@ import (
 	"ursula/core/stream"
 )
 
-// Bus carries packets to Hub.Receive on other servers, never on this one. It may lose them. Its methods must neither
-// block nor call the hub, and may keep the packets, which nobody modifies.
+// Bus carries packets to Hub.Receive on other servers, never on this one. It may lose them. Its
+// methods must neither block nor call the hub, and may keep the packets, which nobody modifies.
 type Bus interface {
-	// Listen asks for the packets that others pass to Send for a stream. A node learns of it before it gets a packet
-	// that is passed to Announce afterwards.
+	// Listen asks for the packets that others pass to Send for a stream. A node learns of it before
+	// it gets a packet that is passed to Announce afterwards.
 	Listen(stream.Name)
 	// Unlisten undoes Listen.
 	Unlisten(stream.Name)
-	// Send passes a packet to the servers that listen to a stream. It returns false if it has dropped the packet.
+	// Send passes a packet to the servers that listen to a stream. It returns false if it has
+	// dropped the packet.
 	Send(name stream.Name, packet []byte) bool
 	// Announce passes a packet to all servers.
 	Announce(packet []byte)
@@ -72,7 +73,8 @@ func (h *Hub) Receive(encoded []byte) {
 	}
 }
 
-// find returns the channel that a packet is about, or nil if this server does not have it. h.mu is held.
+// find returns the channel that a packet is about, or nil if this server does not have it. h.mu is
+// held.
 func (h *Hub) find(p *packet) *channel {
 	switch d := h.documents[p.key.Stream]; {
 	case d == nil:
@@ -87,7 +89,8 @@ func (h *Hub) find(p *packet) *channel {
 // probeTimeout bounds the wait for nodes that do not answer a probe.
 const probeTimeout = 500 * time.Millisecond
 
-// probe finds out when all nodes know that this server listens to a stream. Until then, they would not send it messages.
+// probe finds out when all nodes know that this server listens to a stream. Until then, they would
+// not send it messages.
 type probe struct {
 	id       uint64
 	deadline time.Time

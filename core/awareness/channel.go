@@ -12,11 +12,13 @@ const (
 	// maxChannelBytes bounds the memory of one channel's retained messages.
 	maxChannelBytes = 256 << 10
 
-	// messageOverhead estimates the memory of a retained message besides its packet, and senderOverhead that of a sender.
+	// messageOverhead estimates the memory of a retained message besides its packet, and
+	// senderOverhead that of a sender.
 	messageOverhead = 96
 	senderOverhead  = 256
 
-	// A client may send rate messages a second to a channel, with a burst of as many. Each rateUnit bytes count as a message.
+	// A client may send rate messages a second to a channel, with a burst of as many. Each rateUnit
+	// bytes count as a message.
 	rate     = 500
 	rateUnit = 1 << 10
 )
@@ -85,7 +87,8 @@ func (c *channel) key() Key { return Key{c.document.name, c.name} }
 
 // add retains a message and wakes the readers. It returns false if there is no memory for it.
 //
-// The message keeps the position that its first server gave it, unless a reader here may have passed that.
+// The message keeps the position that its first server gave it, unless a reader here may have
+// passed that.
 func (c *channel) add(s *sender, p *packet, now time.Time) bool {
 	size := p.size() + messageOverhead
 	for c.bytes+size > maxChannelBytes {

@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// deletions drops the channels of deleted streams. It follows the change feed only while the hub has channels, because
-// any follower costs each append a lookup.
+// deletions drops the channels of deleted streams. It follows the change feed only while the hub
+// has channels, because any follower costs each append a lookup.
 type deletions struct {
 	hub      *Hub
 	follower *feed.Follower // nil without a feed
@@ -57,7 +57,8 @@ func (d *deletions) Changed(e *feed.Change) {
 // Gap implements feed.Consumer. It need not do anything, because lookups are trusted only briefly.
 func (*deletions) Gap() {}
 
-// Invalidate makes the next use of a stream's channels look the stream up. Call it after a request that may have deleted it.
+// Invalidate makes the next use of a stream's channels look the stream up. Call it after a request
+// that may have deleted it.
 func (h *Hub) Invalidate(name stream.Name) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"ursula/core/stream"
 )
 
-// document is one incarnation of a stream, with its channels on this server. It is in Hub.documents while it has a
-// channel. Hub.mu guards it.
+// document is one incarnation of a stream, with its channels on this server. It is in Hub.documents
+// while it has a channel. Hub.mu guards it.
 type document struct {
 	hub      *Hub
 	name     stream.Name
@@ -30,7 +30,8 @@ func (d *document) open(client, name string, now time.Time) (*channel, error) {
 	if c == nil {
 		c = &channel{document: d, name: name, last: clock(h.now())}
 		c.claim = h.channels.Claim(client, c)
-		// Add the channel first, so that evicting the document's other channels does not drop the document.
+		// Add the channel first, so that evicting the document's other channels does not drop the
+		// document.
 		d.channels[name] = c
 		h.documents[d.name] = d
 		if !h.grow(&c.claim, 1) {

@@ -1,10 +1,12 @@
-// Package awareness keeps the awareness channels of one server: short-lived messages about a stream, such as cursors,
-// which pass from memory to memory. docs/use/presence.md describes what clients see, and DESIGN.md gives the reasons.
+// Package awareness keeps the awareness channels of one server: short-lived messages about a
+// stream, such as cursors, which pass from memory to memory. docs/use/presence.md describes what
+// clients see, and DESIGN.md gives the reasons.
 //
 // Invariants:
 //   - nothing here changes a stream. The only access to one is a lookup of whether it exists;
-//   - a channel gives each message a position above all that it has shown to any reader. So a reader that stays with
-//     one server gets each message once, unless it falls behind the retained ones;
+//   - a channel gives each message a position above all that it has shown to any reader. So a
+//     reader that stays with one server gets each message once, unless it falls behind the retained
+//     ones;
 //   - every position is valid on every server;
 //   - channels and retained messages are bounded, and charged to the clients that cause them.
 //
@@ -88,8 +90,8 @@ type Options struct {
 	channels int64 // a lower limit, for tests
 }
 
-// Hub holds the channels of one server. Its methods may be called concurrently. It runs no goroutine, and its timer
-// stops when the last channel has expired.
+// Hub holds the channels of one server. Its methods may be called concurrently. It runs no
+// goroutine, and its timer stops when the last channel has expired.
 type Hub struct {
 	head      func(context.Context, stream.Name) (stream.Info, error)
 	now       func() time.Time
@@ -121,8 +123,8 @@ func New(o Options) *Hub {
 	return h
 }
 
-// Post sends a message to the readers of a channel on all servers, and returns its position. It copies data, which must
-// have at most MaxMessage bytes.
+// Post sends a message to the readers of a channel on all servers, and returns its position. It
+// copies data, which must have at most MaxMessage bytes.
 func (h *Hub) Post(ctx context.Context, client string, key Key, data []byte) (position uint64, err error) {
 	err = h.use(ctx, client, key, trustFor, func(c *channel, now time.Time) (err error) {
 		position, err = c.post(client, data, now)
@@ -131,7 +133,8 @@ func (h *Hub) Post(ctx context.Context, client string, key Key, data []byte) (po
 	return position, err
 }
 
-// TryPost is Post for callers that must not block. It returns false, and sends nothing, if Post would block or fail.
+// TryPost is Post for callers that must not block. It returns false, and sends nothing, if Post
+// would block or fail.
 func (h *Hub) TryPost(client string, key Key, data []byte) (position uint64, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,7 +155,8 @@ func (h *Hub) Position(ctx context.Context, client string, key Key) (position ui
 	return position, err
 }
 
-// use calls do with a channel, and with h.mu held. It first looks up the stream, unless that was done within trust.
+// use calls do with a channel, and with h.mu held. It first looks up the stream, unless that was
+// done within trust.
 func (h *Hub) use(ctx context.Context, client string, key Key, trust time.Duration, do func(*channel, time.Time) error) error {
 	defer h.deletions.adjust()
 	h.mu.Lock()
@@ -201,7 +205,8 @@ func (h *Hub) lookUp(ctx context.Context, name stream.Name) (*document, error) {
 	return d, nil
 }
 
-// grow adds n to a claim. If the budget is exhausted, it first evicts the claims of larger users. h.mu is held.
+// grow adds n to a claim. If the budget is exhausted, it first evicts the claims of larger users.
+// h.mu is held.
 func (h *Hub) grow(claim *fair.Claim, n int64) bool {
 	if claim.GrowOrEvict(n) {
 		return true
@@ -236,7 +241,8 @@ func (h *Hub) sweep() {
 	}
 }
 
-// reclaim frees memory by dropping the messages older than minimalRetention, at most once per that interval. h.mu is held.
+// reclaim frees memory by dropping the messages older than minimalRetention, at most once per that
+// interval. h.mu is held.
 func (h *Hub) reclaim(now time.Time) {
 	if now.Sub(h.reclaimed) < minimalRetention {
 		return
@@ -254,7 +260,8 @@ type Stats struct {
 	Posted   stats.Counter // messages of this server's clients
 	Received stats.Counter // messages from other servers
 	Refused  stats.Counter // requests that failed with ErrLimit
-	// Dropped counts the messages that could not be sent to other servers, or arrived damaged or while memory was full.
+	// Dropped counts the messages that could not be sent to other servers, or arrived damaged or
+	// while memory was full.
 	Dropped stats.Counter
 
 	Channels int64

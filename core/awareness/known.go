@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A channel works whether or not it was created. But the Yjs protocol has Create and Delete say whether it existed, so
-// all servers remember the names that were used. They may forget one early, which changes only that answer.
+// A channel works whether or not it was created. But the Yjs protocol has Create and Delete say
+// whether it existed, so all servers remember the names that were used. They may forget one early,
+// which changes only that answer.
 const (
 	// Default is the channel that every stream has.
 	Default = "default"
@@ -37,8 +38,8 @@ func (h *Hub) Create(ctx context.Context, client string, key Key) (position uint
 	return position, known, err
 }
 
-// Delete makes all servers forget a channel and its messages. Its readers continue. It returns ErrUnknown if the channel
-// was not known.
+// Delete makes all servers forget a channel and its messages. Its readers continue. It returns
+// ErrUnknown if the channel was not known.
 func (h *Hub) Delete(ctx context.Context, client string, key Key) error {
 	return h.use(ctx, client, key, 0, func(c *channel, now time.Time) error {
 		if !c.isKnown(now) {

@@ -13,7 +13,8 @@ const (
 	Now      uint64 = math.MaxUint64 // the position after all retained messages
 )
 
-// maxSkew is how far a position from another server may be ahead of this server's clock. A later one means Now.
+// maxSkew is how far a position from another server may be ahead of this server's clock. A later
+// one means Now.
 const maxSkew = time.Minute
 
 // Read holds the parameters of Hub.Open.
@@ -33,8 +34,8 @@ type Reader struct {
 	opened  time.Time
 }
 
-// Open returns a reader, which the caller must close. Unless something fails, the reader gets the messages that are
-// posted on any server after Open has returned.
+// Open returns a reader, which the caller must close. Unless something fails, the reader gets the
+// messages that are posted on any server after Open has returned.
 func (h *Hub) Open(ctx context.Context, read Read) (*Reader, error) {
 	r := &Reader{wake: read.Wake}
 	trust := trustFor
@@ -67,12 +68,13 @@ type Batch struct {
 	Messages []Message
 	Bytes    int  // total size of the messages' data
 	More     bool // more messages follow, but exceed the limit
-	// Dropped means that the stream was deleted or the channel was evicted, so the reader gets nothing more: open another one.
+	// Dropped means that the stream was deleted or the channel was evicted, so the reader gets
+	// nothing more: open another one.
 	Dropped bool
 }
 
-// Next returns the messages after the reader's position, and advances that. They have at most limit bytes, unless the
-// first one has more.
+// Next returns the messages after the reader's position, and advances that. They have at most limit
+// bytes, unless the first one has more.
 func (r *Reader) Next(limit int) (b Batch) {
 	c := r.channel
 	c.document.hub.mu.Lock()
@@ -93,7 +95,8 @@ func (r *Reader) Next(limit int) (b Batch) {
 // Position returns where the reader is. A reader that starts there continues this one.
 func (r *Reader) Position() uint64 { return r.at }
 
-// Close ends the calls of Read.Wake. The channel keeps collecting messages for the client's next request.
+// Close ends the calls of Read.Wake. The channel keeps collecting messages for the client's next
+// request.
 func (r *Reader) Close() {
 	c := r.channel
 	c.document.hub.mu.Lock()

@@ -13,7 +13,8 @@ type sender struct {
 	channel *channel
 	client  uint64     // hash of its name, which is the same on all servers
 	claim   fair.Claim // claim on Hub.retained
-	// bytes is the size of the claim: its messages and senderOverhead; 0 while it is not in channel.senders.
+	// bytes is the size of the claim: its messages and senderOverhead; 0 while it is not in
+	// channel.senders.
 	bytes int
 	paid  time.Time // when the leaky bucket of its rate limit is empty again
 }
@@ -38,7 +39,8 @@ func (s *sender) mayPost(cost int, now time.Time) bool {
 
 func (s *sender) charge(cost int, now time.Time) { s.paid = s.paidAfter(cost, now) }
 
-// reserve claims memory for a message. If none is free, it drops old messages first, and then those of larger users.
+// reserve claims memory for a message. If none is free, it drops old messages first, and then those
+// of larger users.
 func (s *sender) reserve(size int, now time.Time) bool {
 	c, h := s.channel, s.channel.document.hub
 	if h.retained.Free() < int64(size+senderOverhead) {

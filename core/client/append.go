@@ -32,8 +32,9 @@ func (o AppendOptions) header() http.Header {
 	return h
 }
 
-// Append streams body to the server and returns the new tail. It does not retry. After an error that is not an *Error, or has a 5xx
-// status, the bytes may or may not have been stored; use a Producer to retry safely.
+// Append streams body to the server and returns the new tail. It does not retry. After an error
+// that is not an *Error, or has a 5xx status, the bytes may or may not have been stored; use a
+// Producer to retry safely.
 func (s *Stream) Append(ctx context.Context, body io.Reader, o AppendOptions) (Offset, error) {
 	h, _, err := s.roundTrip(ctx, request{
 		op: "append", method: http.MethodPost, header: o.header(), body: body,
@@ -41,8 +42,8 @@ func (s *Stream) Append(ctx context.Context, body io.Reader, o AppendOptions) (O
 	return nextOffset(h), err
 }
 
-// Producer appends to one stream exactly once and in order, even if connections break: the server deduplicates retries by epoch and
-// sequence number. It is not safe for concurrent use.
+// Producer appends to one stream exactly once and in order, even if connections break: the server
+// deduplicates retries by epoch and sequence number. It is not safe for concurrent use.
 //
 // Invariant: seq is the number of appends that the server has acknowledged in this epoch.
 type Producer struct {
@@ -66,8 +67,9 @@ func (d doubt) hasOther(body []byte) bool {
 	return d.cause != nil && (d.several || d.body != sha256.Sum256(body))
 }
 
-// Producer returns a producer that starts at sequence number 0. No two producers of a stream may share an id and an epoch. A restarted
-// producer that reuses its id must use the next epoch, which fences its predecessor (ErrFenced).
+// Producer returns a producer that starts at sequence number 0. No two producers of a stream may
+// share an id and an epoch. A restarted producer that reuses its id must use the next epoch, which
+// fences its predecessor (ErrFenced).
 func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer {
 	return &Producer{stream: s, id: id, epoch: epoch, contentType: contentType}
 }

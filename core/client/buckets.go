@@ -69,7 +69,8 @@ func (b *Buckets) Configure(ctx context.Context, name string, changes Properties
 	return p, err
 }
 
-// Create creates a bucket with these settings. It does not retry: after a lost response, a retry would find that the bucket exists.
+// Create creates a bucket with these settings. It does not retry: after a lost response, a retry
+// would find that the bucket exists.
 func (b *Buckets) Create(ctx context.Context, name string, settings Properties) error {
 	body, err := json.Marshal(settings)
 	if err != nil {
@@ -83,8 +84,8 @@ func (b *Buckets) Create(ctx context.Context, name string, settings Properties) 
 	return err
 }
 
-// Purge deletes a bucket with all its streams. The server does a part of the work with each request, and the client repeats it for as long
-// as Options.Retry allows.
+// Purge deletes a bucket with all its streams. The server does a part of the work with each
+// request, and the client repeats it for as long as Options.Retry allows.
 func (b *Buckets) Purge(ctx context.Context, name string) error {
 	attempts := 0
 	r := request{op: "purge", method: http.MethodDelete, query: url.Values{"purge": {"true"}}, confirms: noContent}
@@ -114,7 +115,8 @@ func (b *Buckets) doJSON(ctx context.Context, path string, r request, body []byt
 // BuiltIn is the bucket that every server has. Its streams are below /v1/stream/.
 const BuiltIn = "v1"
 
-// Bucket is a client of the streams in one bucket. Listing them is an Ursula extension. Its methods may be called concurrently.
+// Bucket is a client of the streams in one bucket. Listing them is an Ursula extension. Its methods
+// may be called concurrently.
 type Bucket struct {
 	name    string
 	server  string // URL
@@ -124,8 +126,8 @@ type Bucket struct {
 	attributes bool
 }
 
-// WithAttributes returns a client of the same bucket whose Streams and Watch report attributes. Watch then also reports
-// their changes.
+// WithAttributes returns a client of the same bucket whose Streams and Watch report attributes.
+// Watch then also reports their changes.
 func (b *Bucket) WithAttributes() *Bucket {
 	with := *b
 	with.attributes = true
@@ -163,8 +165,9 @@ type Listed struct {
 	CreatedMS   int64  `json:"created_at_ms"`
 	Identity    string `json:"identity,omitempty"` // see Info.Identity
 
-	// Attributes is "{}" for a stream without any. It is empty if they are unknown: without Bucket.WithAttributes, without
-	// the permission to read the stream, and from a server before 0.4.
+	// Attributes is "{}" for a stream without any. It is empty if they are unknown: without
+	// Bucket.WithAttributes, without the permission to read the stream, and from a server before
+	// 0.4.
 	Attributes JSONText `json:"attrs,omitempty"`
 }
 
@@ -193,7 +196,8 @@ func bucketURLs(server, bucket string) (root, listing string) {
 	return root, root + "streams"
 }
 
-// Stream returns the client of one of the streams. It shares the bucket's token, also after a renewal.
+// Stream returns the client of one of the streams. It shares the bucket's token, also after a
+// renewal.
 func (b *Bucket) Stream(name string) (*Stream, error) {
 	s, err := b.open(streamURL(b.server, b.name, name))
 	if err == nil {
@@ -222,7 +226,8 @@ func EscapeName(name string) string {
 // perListing is the page size of listings.
 const perListing = 1000
 
-// Streams lists the streams whose names begin with prefix, sorted by name. An error is the last element. The caller may stop early.
+// Streams lists the streams whose names begin with prefix, sorted by name. An error is the last
+// element. The caller may stop early.
 func (b *Bucket) Streams(ctx context.Context, prefix string) iter.Seq2[Listed, error] {
 	return entries[Listed](ctx, b, b.listQuery(prefix))
 }

@@ -3,15 +3,18 @@
 //
 // A Stream is the client of one URL. It guarantees:
 //
-//   - Every byte is delivered once. Pages and Tail yield data together with the offset after it, and only once the server has
-//     confirmed that offset. If the connection breaks earlier, the same bytes are requested again.
-//   - Only idempotent requests are retried. Create, Head, Close and reads are retried after a lost connection, 408, 429 or 5xx, with
-//     exponential backoff or as Retry-After specifies. A plain Append is not, because it may have been stored. A Producer's
-//     append is, because the server deduplicates it. A 501 ends the call, and so does the 429 of a full bucket unless
+//   - Every byte is delivered once. Pages and Tail yield data together with the offset after it,
+//     and only once the server has confirmed that offset. If the connection breaks earlier, the
+//     same bytes are requested again.
+//   - Only idempotent requests are retried. Create, Head, Close and reads are retried after a lost
+//     connection, 408, 429 or 5xx, with exponential backoff or as Retry-After specifies. A plain
+//     Append is not, because it may have been stored. A Producer's append is, because the server
+//     deduplicates it. A 501 ends the call, and so does the 429 of a full bucket unless
 //     Retry.Attempts sets no limit.
-//   - No call retries in silence: see Retry.OnFailure. One that runs out of attempts returns the last failure.
-//   - A status 2xx is a success only if the response is the protocol's answer to the request. Any other,
-//     such as a proxy's page, is ErrUnconfirmed and counts as a lost connection.
+//   - No call retries in silence: see Retry.OnFailure. One that runs out of attempts returns the
+//     last failure.
+//   - A status 2xx is a success only if the response is the protocol's answer to the request. Any
+//     other, such as a proxy's page, is ErrUnconfirmed and counts as a lost connection.
 //   - A response that stalls for two minutes counts as a lost connection. A live read may be idle,
 //     and the caller may take its time, for any period.
 //   - The token goes only to the origin of the stream's URL, also after a redirect. A redirect that
@@ -50,24 +53,28 @@ const (
 
 // Options adjusts a Stream. Its zero value is ready for use.
 type Options struct {
-	// HTTP sends the requests. The default is a client without an overall timeout, which would interrupt live reads.
+	// HTTP sends the requests. The default is a client without an overall timeout, which would
+	// interrupt live reads.
 	HTTP *http.Client
 	// Retry is the policy for temporary failures.
 	Retry Retry
 	// MaxBatch bounds the bytes of one page or live batch, which is held in memory whole;
 	// 0 is DefaultMaxBatch.
 	MaxBatch int64
-	// Token is the client's bearer token. The query parameter "token" of a signed URL takes precedence.
+	// Token is the client's bearer token. The query parameter "token" of a signed URL takes
+	// precedence.
 	Token string
-	// Renew returns a new token or signed URL if there is none, or the server has refused the last one with 401. That request is
-	// then sent again, unless its body is a reader that cannot be rewound. It may be nil.
+	// Renew returns a new token or signed URL if there is none, or the server has refused the last
+	// one with 401. That request is then sent again, unless its body is a reader that cannot be
+	// rewound. It may be nil.
 	Renew func(context.Context) (string, error)
 	// PageBytes asks an Ursula server for pages and live batches of at most this size, or one JSON
 	// message; 0 leaves the size to the server.
 	PageBytes int64
 }
 
-// DefaultMaxBatch is the default of Options.MaxBatch. It is far above usual page sizes, but bounds memory use.
+// DefaultMaxBatch is the default of Options.MaxBatch. It is far above usual page sizes, but bounds
+// memory use.
 const DefaultMaxBatch = 256 << 20
 
 // Stream is a client of one stream. Its methods may be called concurrently.

@@ -18,14 +18,16 @@ func (i Info) ETag() string { return i.Header.Get(headerETag) }
 type Condition struct {
 	AppendOptions
 	ETag string // ETag that the stream must have: from Head, or from the last AppendIf
-	// Sequence makes the append safe to repeat. If it is nil, the append is sent once, and an error is as in Append.
+	// Sequence makes the append safe to repeat. If it is nil, the append is sent once, and an error
+	// is as in Append.
 	Sequence *Sequence
 }
 
 // Outcome describes an append of AppendIf or of a transaction.
 type Outcome struct {
 	Next Offset `json:"stream_next_offset"`
-	// ETag is the stream's ETag after the append. It may be empty for a duplicate, or without a condition.
+	// ETag is the stream's ETag after the append. It may be empty for a duplicate, or without a
+	// condition.
 	ETag string `json:"etag"`
 	// Duplicate reports that the server already had the sequence numbers, and stored nothing.
 	Duplicate bool `json:"-"`
@@ -60,9 +62,10 @@ func (s *Stream) AppendIf(ctx context.Context, body []byte, c Condition) (o Outc
 // MaxBatchAppends is the largest number of appends in AppendBatchIf.
 const MaxBatchAppends = 512
 
-// AppendBatchIf makes several appends in one request, if the stream's ETag matches. It retries after temporary failures, so
-// ErrPrecondition may also mean that an earlier attempt has succeeded. In a JSON stream, the server skips invalid appends
-// and stores the others; the error then names the first one.
+// AppendBatchIf makes several appends in one request, if the stream's ETag matches. It retries
+// after temporary failures, so ErrPrecondition may also mean that an earlier attempt has succeeded.
+// In a JSON stream, the server skips invalid appends and stores the others; the error then names
+// the first one.
 func (s *Stream) AppendBatchIf(ctx context.Context, appends [][]byte, contentType, etag string) (o Outcome, err error) {
 	if etag == "" {
 		return o, errors.New("append: the condition has no ETag")
@@ -90,7 +93,8 @@ func (s *Stream) AppendBatchIf(ctx context.Context, appends [][]byte, contentTyp
 	return o, nil
 }
 
-// Operation is one append of a transaction. The ETag of its Condition is optional, and its Sequence must not be a range.
+// Operation is one append of a transaction. The ETag of its Condition is optional, and its Sequence
+// must not be a range.
 type Operation struct {
 	Stream string // the name after the affinity key
 	Data   []byte
@@ -114,8 +118,8 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 	return json.Marshal(fields)
 }
 
-// Transact appends to streams of one affinity key: to all or none. It retries after temporary failures only if every
-// operation has a Sequence.
+// Transact appends to streams of one affinity key: to all or none. It retries after temporary
+// failures only if every operation has a Sequence.
 func (b *Bucket) Transact(ctx context.Context, key string, operations ...Operation) ([]Outcome, error) {
 	if b.name == BuiltIn {
 		return nil, errors.New("transaction: the built-in bucket has no affinity keys")

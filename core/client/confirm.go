@@ -8,13 +8,15 @@ import (
 	"strings"
 )
 
-// A proxy may answer in the server's place with status 2xx, for example with a maintenance page. The functions of this
-// file recognise the server's answers by the least that the protocol requires of them.
+// A proxy may answer in the server's place with status 2xx, for example with a maintenance page.
+// The functions of this file recognise the server's answers by the least that the protocol requires
+// of them.
 
 // hasOffset recognises the answers to creates, appends, closes, reads and HEAD.
 func hasOffset(r *http.Response) bool { return nextOffset(r.Header) != "" }
 
-// acknowledges recognises the response to a producer's append. For a duplicate it need not have an offset.
+// acknowledges recognises the response to a producer's append. For a duplicate it need not have an
+// offset.
 func acknowledges(r *http.Response) bool {
 	return hasOffset(r) || r.Header.Get(headerProducerSeq) != "" || r.Header.Get(headerEpoch) != ""
 }

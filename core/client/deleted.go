@@ -8,8 +8,8 @@ import (
 	"net/url"
 )
 
-// DeletedStream is a deleted or expired stream that forks still read, as the server lists it. It keeps its name,
-// and counts toward its bucket's usage.
+// DeletedStream is a deleted or expired stream that forks still read, as the server lists it. It
+// keeps its name, and counts toward its bucket's usage.
 type DeletedStream struct {
 	Listed // Status is "deleted", and Size is the bytes that count
 

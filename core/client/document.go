@@ -31,7 +31,8 @@ type Document struct {
 	Closed   bool
 }
 
-// Bootstrap reads the stream's snapshot and all messages after it in one request, up to Options.MaxBatch bytes.
+// Bootstrap reads the stream's snapshot and all messages after it in one request, up to
+// Options.MaxBatch bytes.
 func (s *Stream) Bootstrap(ctx context.Context) (d Document, err error) {
 	err = s.extension("bootstrap", "").fetch(ctx, request{op: "bootstrap"}, func(h http.Header, body []byte) (err error) {
 		if d, err = parseBootstrap(h, body); err != nil {
@@ -66,7 +67,8 @@ func parseBootstrap(h http.Header, body []byte) (Document, error) {
 	}
 }
 
-// Snapshot reads the stream's snapshot. Without one the error matches ErrNotFound, and has the code "snapshot-not-found".
+// Snapshot reads the stream's snapshot. Without one the error matches ErrNotFound, and has the code
+// "snapshot-not-found".
 func (s *Stream) Snapshot(ctx context.Context) (snapshot Snapshot, err error) {
 	for { // the server's redirect would name its public URL, to which the token is not sent
 		info, err := s.Head(ctx)
@@ -89,8 +91,9 @@ func (s *Stream) Snapshot(ctx context.Context) (snapshot Snapshot, err error) {
 	}
 }
 
-// PublishSnapshot sets the stream's snapshot, and returns its digest. If replaces is not empty, the current
-// snapshot must have that digest. A newer snapshot, or another one at the same offset, is ErrConflict.
+// PublishSnapshot sets the stream's snapshot, and returns its digest. If replaces is not empty, the
+// current snapshot must have that digest. A newer snapshot, or another one at the same offset, is
+// ErrConflict.
 func (s *Stream) PublishSnapshot(ctx context.Context, snapshot Snapshot, replaces string) (digest string, err error) {
 	header := AppendOptions{ContentType: snapshot.ContentType}.header()
 	if replaces != "" {
@@ -132,7 +135,8 @@ func (s *Stream) OffsetAfter(ctx context.Context, record uint64) (after Offset, 
 // builtInRoot is the path below which the streams of the bucket BuiltIn are.
 const builtInRoot = "/v1/stream/"
 
-// extension returns the client of one of the stream's extensions, at an offset unless that is empty.
+// extension returns the client of one of the stream's extensions, at an offset unless that is
+// empty.
 func (s *Stream) extension(name string, at Offset) *Stream {
 	part, u := *s, *s.url
 	path := u.EscapedPath() + "/" + name

@@ -31,10 +31,12 @@ var (
 var (
 	// ErrProtocol is an answer that the protocol does not allow.
 	ErrProtocol = errors.New("answer breaks the protocol")
-	// ErrUnconfirmed is a status 2xx without what the protocol requires of that answer, such as a proxy's maintenance page.
-	// It is treated like a lost connection: a write may or may not have been done. It also matches ErrProtocol.
+	// ErrUnconfirmed is a status 2xx without what the protocol requires of that answer, such as a
+	// proxy's maintenance page. It is treated like a lost connection: a write may or may not have
+	// been done. It also matches ErrProtocol.
 	ErrUnconfirmed = fmt.Errorf("%w, so the outcome is unknown; a proxy may have sent it", ErrProtocol)
-	// ErrRewound means that the server returned an offset before bytes already read. It has lost them, and may store others in their place.
+	// ErrRewound means that the server returned an offset before bytes already read. It has lost
+	// them, and may store others in their place.
 	ErrRewound = errors.New("stream is shorter than what was read of it")
 	// ErrTooLarge is a page or live batch above Options.MaxBatch.
 	ErrTooLarge = errors.New("batch is too large")
@@ -91,8 +93,8 @@ func (e *Error) Is(target error) bool {
 // codeBucketFull has the status 429, but lasts until somebody makes room.
 const codeBucketFull = "bucket-full"
 
-// temporary says whether the same request may succeed a moment later. All clients agree on this, by the cases in
-// integration/client/testdata/refusals.json.
+// temporary says whether the same request may succeed a moment later. All clients agree on this, by
+// the cases in integration/client/testdata/refusals.json.
 func (e *Error) temporary() bool {
 	switch e.Status {
 	case http.StatusRequestTimeout:

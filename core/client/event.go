@@ -14,8 +14,9 @@ type event struct {
 	data []byte
 }
 
-// eventReader parses server-sent events. As the standard specifies, lines end with LF, CR or CRLF, and an incomplete final event is
-// dropped. Comments and fields other than event and data are skipped.
+// eventReader parses server-sent events. As the standard specifies, lines end with LF, CR or CRLF,
+// and an incomplete final event is dropped. Comments and fields other than event and data are
+// skipped.
 type eventReader struct {
 	in      *bufio.Reader
 	limit   int64 // bytes of one event
@@ -27,7 +28,8 @@ func newEventReader(r io.Reader, limit int64) *eventReader {
 	return &eventReader{in: bufio.NewReader(r), limit: limit}
 }
 
-// next returns the next event with data, which the caller owns. It returns io.EOF at the end of the response.
+// next returns the next event with data, which the caller owns. It returns io.EOF at the end of the
+// response.
 func (r *eventReader) next() (event, error) {
 	var e event
 	var size int64
@@ -71,7 +73,8 @@ func (e *event) field(line []byte) {
 	}
 }
 
-// readLine returns a line without its terminator, valid until the next call. A CR ends it at once, because peeking for an LF could block.
+// readLine returns a line without its terminator, valid until the next call. A CR ends it at once,
+// because peeking for an LF could block.
 func (r *eventReader) readLine() ([]byte, error) {
 	r.line = r.line[:0]
 	for {

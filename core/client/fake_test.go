@@ -32,7 +32,8 @@ func serve(t *testing.T, f *fake) *Stream {
 	t.Helper()
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
-	// Without idle connections the transport repeats nothing by itself, and requests can be counted.
+	// Without idle connections the transport repeats nothing by itself, and requests can be
+	// counted.
 	transport := &http.Transport{DisableKeepAlives: true}
 	s, err := Open(server.URL+"/stream", Options{HTTP: &http.Client{Transport: transport}})
 	if err != nil {

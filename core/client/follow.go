@@ -21,9 +21,9 @@ type Update struct {
 	Refused *Error // the stream is not followed any more; nil for a batch
 }
 
-// Follow reads up to 10,000 streams in one request, each from its offset on, and then follows them. It ends when every
-// stream is closed or refused; an error is the last element. Lost connections are replaced, and each stream resumes after its
-// last batch. The caller may stop early.
+// Follow reads up to 10,000 streams in one request, each from its offset on, and then follows them.
+// It ends when every stream is closed or refused; an error is the last element. Lost connections
+// are replaced, and each stream resumes after its last batch. The caller may stop early.
 func (b *Bucket) Follow(ctx context.Context, from map[string]Offset) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
 		if len(from) == 0 {
@@ -102,13 +102,14 @@ func (f *listFollower) handle(e event) error {
 type Change struct {
 	Listed  // the stream's new state; its last one if it is deleted
 	Deleted bool
-	// Current is set in a marker without a stream: all streams that existed when the client connected have been reported.
+	// Current is set in a marker without a stream: all streams that existed when the client
+	// connected have been reported.
 	Current bool
 }
 
-// Watch reports the streams whose names begin with prefix, and then each one that is created, grows, is closed or is deleted.
-// Changes may be coalesced, but the final state is reported, also after a lost connection. An error is the last element.
-// The caller may stop early.
+// Watch reports the streams whose names begin with prefix, and then each one that is created,
+// grows, is closed or is deleted. Changes may be coalesced, but the final state is reported, also
+// after a lost connection. An error is the last element. The caller may stop early.
 func (b *Bucket) Watch(ctx context.Context, prefix string) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		w := &prefixWatcher{known: make(map[string]Listed), yield: yield}
@@ -158,7 +159,8 @@ func (w *prefixWatcher) handle(e event) error {
 	return nil
 }
 
-// events passes events to take, reconnecting as needed, until take returns errEnd or an error is not retried.
+// events passes events to take, reconnecting as needed, until take returns errEnd or an error is
+// not retried.
 func (s *Stream) events(ctx context.Context, newRequest func() request, take func(event) error) error {
 	attempts := s.retries()
 	for {

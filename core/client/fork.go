@@ -19,25 +19,27 @@ const (
 	headerRecordNext  = "Stream-Record-Next"
 )
 
-// ForkedFrom returns the URL path of a fork's source and the fork point, as CreateOptions takes them.
-// Only Head reports them. They are empty if the stream is no fork, if the client may not read the
-// source, and from a server before release 0.8.
+// ForkedFrom returns the URL path of a fork's source and the fork point, as CreateOptions takes
+// them. Only Head reports them. They are empty if the stream is no fork, if the client may not read
+// the source, and from a server before release 0.8.
 func (i Info) ForkedFrom() (source string, at Offset) {
 	return i.Header.Get(headerForkSource), Offset(i.Header.Get(headerForkPoint))
 }
 
-// Digest returns the SHA-256 of the stream's bytes from start to Next, as "sha-256=:BASE64:". That of a
-// fork does not cover what it has inherited. Only Head reports it, and it is empty if there is none.
+// Digest returns the SHA-256 of the stream's bytes from start to Next, as "sha-256=:BASE64:". That
+// of a fork does not cover what it has inherited. Only Head reports it, and it is empty if there is
+// none.
 func (i Info) Digest() (digest string, start Offset) {
 	return i.Header.Get("Stream-Digest"), Offset(i.Header.Get("Stream-Digest-Start"))
 }
 
-// CreateFork is Create for a fork that inherits the messages 0 to record-1 of a JSON stream on the same
-// server, so that its next message has the number record. o.ForkAt must be empty. o.ForkOf is needed only
-// if the server knows the source by another path than that of its URL, as behind a proxy.
+// CreateFork is Create for a fork that inherits the messages 0 to record-1 of a JSON stream on the
+// same server, so that its next message has the number record. o.ForkAt must be empty. o.ForkOf is
+// needed only if the server knows the source by another path than that of its URL, as behind a
+// proxy.
 //
-// It can be repeated, also after the source was deleted or trimmed. If the source is replaced during the
-// call, the server refuses the fork, unless record is 0.
+// It can be repeated, also after the source was deleted or trimmed. If the source is replaced
+// during the call, the server refuses the fork, unless record is 0.
 func (s *Stream) CreateFork(ctx context.Context, source *Stream, record uint64, o CreateOptions) (info Info, created bool, err error) {
 	if o.ForkAt != "" {
 		return Info{}, false, errors.New("fork: an offset and a record exclude each other")
@@ -47,7 +49,8 @@ func (s *Stream) CreateFork(ctx context.Context, source *Stream, record uint64, 
 	}
 	at, contentType, err := source.offsetBefore(ctx, record)
 	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone) {
-		// If the fork exists, it has the source's numbers and offsets, and the server can confirm it.
+		// If the fork exists, it has the source's numbers and offsets, and the server can confirm
+		// it.
 		if own, ownType, failure := s.offsetBefore(ctx, record); failure == nil {
 			at, contentType, err = own, ownType, nil
 		}
@@ -55,7 +58,8 @@ func (s *Stream) CreateFork(ctx context.Context, source *Stream, record uint64, 
 	if err != nil {
 		return Info{}, false, fmt.Errorf("fork at message %d: %w", record, err)
 	}
-	// Every stream accepts the first offset, so only the type refuses a replacement without numbers.
+	// Every stream accepts the first offset, so only the type refuses a replacement without
+	// numbers.
 	o.ForkOf, o.ForkAt, o.ContentType = cmp.Or(o.ForkOf, source.url.EscapedPath()), at, cmp.Or(o.ContentType, contentType)
 	info, created, err = s.Create(ctx, o)
 	// An offset of release 0.1 names no incarnation, so a replacement takes it for its first.
@@ -65,7 +69,8 @@ func (s *Stream) CreateFork(ctx context.Context, source *Stream, record uint64, 
 	return info, created, err
 }
 
-// offsetBefore returns the offset at which a message begins or will begin, and the stream's content type.
+// offsetBefore returns the offset at which a message begins or will begin, and the stream's content
+// type.
 func (s *Stream) offsetBefore(ctx context.Context, record uint64) (at Offset, contentType string, err error) {
 	info, err := s.Head(ctx)
 	if err != nil {

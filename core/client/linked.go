@@ -9,9 +9,10 @@ import (
 	"strings"
 )
 
-// Linked returns the paths of the streams that begin with prefix, as the server spells them, on a server without listings. It
-// creates a subscription whose pattern links these streams, reads it, and deletes it. Its id follows from the prefix, so a
-// later call deletes one that an interrupted call has left.
+// Linked returns the paths of the streams that begin with prefix, as the server spells them, on a
+// server without listings. It creates a subscription whose pattern links these streams, reads it,
+// and deletes it. Its id follows from the prefix, so a later call deletes one that an interrupted
+// call has left.
 func (b *Bucket) Linked(ctx context.Context, prefix string) (paths []string, err error) {
 	pattern := prefix[:strings.LastIndexByte(prefix, '/')+1] + "**"
 	sum := sha256.Sum256([]byte(pattern))

@@ -15,7 +15,8 @@ type Info struct {
 	Closed      bool
 	TTL         string // seconds; empty if unset
 	ExpiresAt   string // RFC 3339; empty if unset
-	// Identity distinguishes streams that have had the same name. It is empty if the server shows none.
+	// Identity distinguishes streams that have had the same name. It is empty if the server shows
+	// none.
 	Identity string
 	Header   http.Header // all response headers
 }
@@ -44,7 +45,8 @@ type CreateOptions struct {
 	ForkOf string // URL path of the stream that this one is a fork of; empty: none
 	ForkAt Offset // where the fork diverges; empty: at the source's tail
 
-	// Identity is that of the stream; empty: the server's choice. Servers before release 0.4 ignore it, so check Info.Identity.
+	// Identity is that of the stream; empty: the server's choice. Servers before release 0.4 ignore
+	// it, so check Info.Identity.
 	Identity string
 }
 
@@ -74,8 +76,9 @@ func (o CreateOptions) header() http.Header {
 	return h
 }
 
-// Create creates the stream, and reports whether it is new. An existing stream is a success if it has the same settings, and ErrConflict
-// otherwise. After a retry, created may be false although this call created the stream.
+// Create creates the stream, and reports whether it is new. An existing stream is a success if it
+// has the same settings, and ErrConflict otherwise. After a retry, created may be false although
+// this call created the stream.
 func (s *Stream) Create(ctx context.Context, o CreateOptions) (info Info, created bool, err error) {
 	err = s.withRetries(ctx, func() error {
 		h, status, err := s.roundTrip(ctx, request{
@@ -109,7 +112,8 @@ func (s *Stream) Close(ctx context.Context) (final Offset, err error) {
 	return final, err
 }
 
-// Delete deletes the stream. It does not retry: after a lost connection the stream may or may not exist.
+// Delete deletes the stream. It does not retry: after a lost connection the stream may or may not
+// exist.
 func (s *Stream) Delete(ctx context.Context) error {
 	_, _, err := s.roundTrip(ctx, request{op: "delete", method: http.MethodDelete, confirms: noContent})
 	return err

@@ -21,17 +21,19 @@ type Batch struct {
 	Next     Offset // position after Data
 	UpToDate bool   // Data reaches the tail
 	Closed   bool   // Data reaches the end of a closed stream: nothing will follow
-	// First is the offset at which a read from Start has begun: after the data that was trimmed, if any. It is
-	// empty in other batches, and on servers other than Ursula.
+	// First is the offset at which a read from Start has begun: after the data that was trimmed, if
+	// any. It is empty in other batches, and on servers other than Ursula.
 	First Offset
-	// Offsets says that Ursula has set headers.offset in the State messages. Only Page and Pages report it.
+	// Offsets says that Ursula has set headers.offset in the State messages. Only Page and Pages
+	// report it.
 	Offsets bool
-	// Snapshot is the offset of the snapshot with which Data begins in place of trimmed updates, in a bucket with the
-	// setting yjs. Only Page and Pages report it.
+	// Snapshot is the offset of the snapshot with which Data begins in place of trimmed updates, in
+	// a bucket with the setting yjs. Only Page and Pages report it.
 	Snapshot Offset
 }
 
-// Pages reads the stream page by page, from an offset to the tail. An error is the last element. The caller may stop early.
+// Pages reads the stream page by page, from an offset to the tail. An error is the last element.
+// The caller may stop early.
 func (s *Stream) Pages(ctx context.Context, from Offset) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
 		for {
@@ -61,8 +63,8 @@ func (s *Stream) Page(ctx context.Context, from Offset, maxBytes int64) (page Ba
 // reasonTimeout limits the wait of AddReason.
 const reasonTimeout = 5 * time.Second
 
-// AddReason completes a refusal of the stream's Head, whose response has no body, with the reason that the server gives
-// for one GET. It leaves other errors as they are.
+// AddReason completes a refusal of the stream's Head, whose response has no body, with the reason
+// that the server gives for one GET. It leaves other errors as they are.
 func (s *Stream) AddReason(ctx context.Context, err error) {
 	head, ok := errors.AsType[*Error](err)
 	if !ok || head.Op != "head" {
@@ -139,8 +141,9 @@ func (s *Stream) batch(resp *http.Response) (Batch, error) {
 	return b, nil
 }
 
-// isShort reports whether a page from Ursula is truncated, which HTTP cannot detect if a proxy ends responses by closing the connection.
-// The ETag holds the page's start and end positions, and the end is a prefix of the next offset. Truncated JSON fails to parse anyway.
+// isShort reports whether a page from Ursula is truncated, which HTTP cannot detect if a proxy ends
+// responses by closing the connection. The ETag holds the page's start and end positions, and the
+// end is a prefix of the next offset. Truncated JSON fails to parse anyway.
 func isShort(h http.Header, data []byte) bool {
 	var incarnation, from, to uint64
 	_, err := fmt.Sscanf(strings.TrimPrefix(h.Get("ETag"), "W/"), `"%d:%d:%d`, &incarnation, &from, &to)
@@ -148,7 +151,8 @@ func isShort(h http.Header, data []byte) bool {
 		!strings.Contains(strings.ToLower(h.Get("Content-Type")), "json") && from+uint64(len(data)) < to
 }
 
-// checkNotRewound returns ErrRewound if to precedes from. Offsets are opaque but ordered, except for the sentinels Start and Now.
+// checkNotRewound returns ErrRewound if to precedes from. Offsets are opaque but ordered, except
+// for the sentinels Start and Now.
 func checkNotRewound(from, to Offset) error {
 	if from != Start && from != Now && to < from {
 		return fmt.Errorf("%w: read to %s, and the server goes on at %s", ErrRewound, from, to)
@@ -162,7 +166,8 @@ func IsJSON(contentType string) bool {
 	return kind == "application/json"
 }
 
-// Messages splits a JSON stream's batch into its messages, byte for byte as they were stored. They do not alias data.
+// Messages splits a JSON stream's batch into its messages, byte for byte as they were stored. They
+// do not alias data.
 func Messages(data []byte) ([]json.RawMessage, error) {
 	if len(data) == 0 {
 		return nil, nil

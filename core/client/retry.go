@@ -13,15 +13,17 @@ import (
 
 // Retry is the policy for retrying temporary failures.
 type Retry struct {
-	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative number retries until the context ends.
-	// Only then does a call wait for room in a full bucket.
+	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative
+	// number retries until the context ends. Only then does a call wait for room in a full bucket.
 	Attempts int
-	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10 s. Pauses have 20% jitter, so that
-	// clients do not all retry at once. A longer Retry-After takes precedence.
+	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10
+	// s. Pauses have 20% jitter, so that clients do not all retry at once. A longer Retry-After
+	// takes precedence.
 	First, Max time.Duration
-	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. It may be called concurrently.
-	// Without it, such failures cause one warning in slog's default logger, unless a live read reconnects at its first attempt.
-	// A wait for room in a full bucket is reported even if other failures came first.
+	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. It
+	// may be called concurrently. Without it, such failures cause one warning in slog's default
+	// logger, unless a live read reconnects at its first attempt. A wait for room in a full bucket
+	// is reported even if other failures came first.
 	OnFailure func(error)
 }
 
@@ -51,7 +53,8 @@ func (r *retries) worked() {
 	r.live = true
 }
 
-// failed sleeps before the next attempt. It returns an error instead if ctx is done, err is permanent, or the attempts are used up.
+// failed sleeps before the next attempt. It returns an error instead if ctx is done, err is
+// permanent, or the attempts are used up.
 func (r *retries) failed(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -67,8 +70,8 @@ func (r *retries) failed(ctx context.Context, err error) error {
 	return r.stream.pause(ctx, max(requestedDelay(err), next))
 }
 
-// report tells the application once why consecutive attempts fail. Live connections break routinely, so that alone is not logged.
-// A failure that is urgent is told in any case.
+// report tells the application once why consecutive attempts fail. Live connections break
+// routinely, so that alone is not logged. A failure that is urgent is told in any case.
 func (r *retries) report(ctx context.Context, err error, urgent bool) {
 	switch notify := r.stream.retry.OnFailure; {
 	case notify != nil:
@@ -81,7 +84,8 @@ func (r *retries) report(ctx context.Context, err error, urgent bool) {
 	}
 }
 
-// secrets matches the user and the query of a URL, and tokens. An error of Options.Renew or of a redirect may have them.
+// secrets matches the user and the query of a URL, and tokens. An error of Options.Renew or of a
+// redirect may have them.
 var secrets = regexp.MustCompile(`(://)[^\s/]*@|\?[^\s"]+|(token=|Bearer )[^\s"]+`)
 
 func withoutSecrets(text string) string { return secrets.ReplaceAllString(text, "$1$2") }

@@ -45,7 +45,8 @@ func (c refusalCase) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write([]byte(body))
 }
 
-// checkCase requires that calls make one attempt if the case is lasting, and otherwise all three, with the cause for the hook.
+// checkCase requires that calls make one attempt if the case is lasting, and otherwise all three,
+// with the cause for the hook.
 func checkCase(t *testing.T, c refusalCase, url string, transport http.RoundTripper) {
 	t.Helper()
 	for name, call := range map[string]func(*Stream) error{

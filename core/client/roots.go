@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// CutRoot splits the path of a URL at the first root of the protocol: /v1/stream/, its alias /v1/streams/, or
-// /v1/buckets/BUCKET/stream/. base is what a proxy has put before the root, and below is what follows it. found is
-// false for a short URL, /BUCKET/PATH. Before a /v1/stream/, the alias counts as a part of the base.
+// CutRoot splits the path of a URL at the first root of the protocol: /v1/stream/, its alias
+// /v1/streams/, or /v1/buckets/BUCKET/stream/. base is what a proxy has put before the root, and
+// below is what follows it. found is false for a short URL, /BUCKET/PATH. Before a /v1/stream/, the
+// alias counts as a part of the base.
 func CutRoot(path string) (base, bucket, below string, found bool) {
 	for i := range len(path) {
 		rest, versioned := strings.CutPrefix(path[i:], "/v1/")
@@ -25,8 +26,8 @@ func CutRoot(path string) (base, bucket, below string, found bool) {
 	return "", "", "", false
 }
 
-// streamURL returns the URL of a stream on a server. That is the short URL if the stream has one, because every
-// release serves those, and otherwise the one below the bucket's root.
+// streamURL returns the URL of a stream on a server. That is the short URL if the stream has one,
+// because every release serves those, and otherwise the one below the bucket's root.
 func streamURL(server, bucket, name string) string {
 	root, _ := bucketURLs(server, bucket)
 	if bucket != BuiltIn && bucket != "" && !HasShortURL(bucket, name) {
@@ -35,8 +36,9 @@ func streamURL(server, bucket, name string) string {
 	return root + EscapeName(name)
 }
 
-// transactionURL returns the URL of a transaction: the short one if all its streams have one. A key with a slash is
-// invalid, and stays in the short form, where the server refuses it. Below the root that URL would name a stream.
+// transactionURL returns the URL of a transaction: the short one if all its streams have one. A key
+// with a slash is invalid, and stays in the short form, where the server refuses it. Below the root
+// that URL would name a stream.
 func (b *Bucket) transactionURL(key string, operations []Operation) string {
 	root, _ := bucketURLs(b.server, b.name)
 	needsRoot := func(o Operation) bool { return !HasShortURL(b.name, key+"/"+o.Stream) }

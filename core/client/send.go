@@ -27,7 +27,8 @@ type request struct {
 	document func([]byte) bool // recognises its body instead, in doJSON
 }
 
-// send sends r once. It returns the server's answer of status 2xx, whose body the caller closes, or an error.
+// send sends r once. It returns the server's answer of status 2xx, whose body the caller closes, or
+// an error.
 func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 	u := *s.url
 	if len(r.query) > 0 {
@@ -58,7 +59,8 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 	return resp, nil
 }
 
-// do sends a request with the token, and once more with a new one if that has expired. A 401 has changed nothing.
+// do sends a request with the token, and once more with a new one if that has expired. A 401 has
+// changed nothing.
 func (s *Stream) do(req *http.Request) (*http.Response, error) {
 	if s.token.renew != nil && s.token.current() == "" {
 		// A list of streams would get 200, and a refusal for each.

@@ -54,7 +54,8 @@ func SignToken(secret []byte, p Permission) (string, error) {
 	return token, nil
 }
 
-// SignURL returns a signed URL on the server at rawURL: that of the stream, or for a prefix one that follows it with SSE.
+// SignURL returns a signed URL on the server at rawURL: that of the stream, or for a prefix one
+// that follows it with SSE.
 func SignURL(rawURL string, secret []byte, p Permission) (string, error) {
 	token, err := SignToken(secret, p)
 	if err != nil {

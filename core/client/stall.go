@@ -13,12 +13,14 @@ const stallTimeout = 2 * time.Minute
 
 var (
 	errStalled = fmt.Errorf("the server has sent nothing for %v", stallTimeout)
-	// errIdle is errStalled between two server-sent events. A server need not send heartbeats, so the stream may just be idle.
+	// errIdle is errStalled between two server-sent events. A server need not send heartbeats, so
+	// the stream may just be idle.
 	errIdle = fmt.Errorf("%w after an event", errStalled)
 )
 
-// exchange sends a request. It aborts with errStalled if the response body stalls, or the header of a read that is not live. Other
-// headers have no timeout: the server holds a live read open, and a write may be slow to upload or to commit.
+// exchange sends a request. It aborts with errStalled if the response body stalls, or the header of
+// a read that is not live. Other headers have no timeout: the server holds a live read open, and a
+// write may be slow to upload or to commit.
 func (s *Stream) exchange(req *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	body := &watchedBody{ctx: ctx, cancel: cancel, timer: time.AfterFunc(stallTimeout, func() { cancel(errStalled) })}
@@ -34,7 +36,8 @@ func (s *Stream) exchange(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// watchedBody is a response body whose timer runs only during Read, so that a slow consumer causes no timeout.
+// watchedBody is a response body whose timer runs only during Read, so that a slow consumer causes
+// no timeout.
 type watchedBody struct {
 	io.ReadCloser
 	ctx    context.Context // the request's context

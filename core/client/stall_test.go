@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// scripted returns a stream whose connections each get the next answer, and then stay open. In an answer, a bar stands for a
-// pause of a minute. It is for a synctest bubble.
+// scripted returns a stream whose connections each get the next answer, and then stay open. In an
+// answer, a bar stands for a pause of a minute. It is for a synctest bubble.
 func scripted(attempts int, answers ...string) *Stream {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		if len(answers) == 0 {

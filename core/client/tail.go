@@ -18,15 +18,17 @@ type Mode int
 
 // Modes of a live reader.
 const (
-	// Auto uses LongPoll for text/* streams, because SSE does not preserve carriage returns, and SSE for all others.
+	// Auto uses LongPoll for text/* streams, because SSE does not preserve carriage returns, and
+	// SSE for all others.
 	Auto Mode = iota
 	SSE
 	LongPoll
 )
 
-// Tail reads from an offset and then follows the stream until it is closed. If the context ends or a request fails permanently, the
-// error is the last element. After a lost connection it resumes after the last batch. An empty batch means that the reader is up to
-// date, or that the stream was closed. The caller may stop early.
+// Tail reads from an offset and then follows the stream until it is closed. If the context ends or
+// a request fails permanently, the error is the last element. After a lost connection it resumes
+// after the last batch. An empty batch means that the reader is up to date, or that the stream was
+// closed. The caller may stop early.
 func (s *Stream) Tail(ctx context.Context, from Offset, mode Mode) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
 		f := &liveReader{stream: s, at: from, retries: s.retries(), yield: func(b Batch) bool { return yield(b, nil) }}
@@ -65,8 +67,9 @@ func (f *liveReader) tail(ctx context.Context, mode Mode) error {
 	return err
 }
 
-// prepare chooses SSE or long-poll by the stream's content type, and resolves Now to an offset. That must precede the first connection:
-// if it broke, the next one would skip the bytes appended in between.
+// prepare chooses SSE or long-poll by the stream's content type, and resolves Now to an offset.
+// That must precede the first connection: if it broke, the next one would skip the bytes appended
+// in between.
 func (f *liveReader) prepare(ctx context.Context, mode Mode) (func(context.Context) error, error) {
 	info, err := f.stream.Head(ctx)
 	if err != nil {
@@ -105,8 +108,9 @@ func (f *liveReader) deliver(b Batch, cursor string, response http.Header) error
 	return nil
 }
 
-// classifyEnd returns nil if a live connection ended normally. The server may close it after any confirmed batch. A close before the
-// first is a failure, or the reader would spin. An idle connection is replaced, since it may be dead, but is not a failure.
+// classifyEnd returns nil if a live connection ended normally. The server may close it after any
+// confirmed batch. A close before the first is a failure, or the reader would spin. An idle
+// connection is replaced, since it may be dead, but is not a failure.
 func classifyEnd(err error, confirmed bool) error {
 	if errors.Is(err, io.EOF) && confirmed || errors.Is(err, errIdle) {
 		return nil
@@ -117,7 +121,8 @@ func classifyEnd(err error, confirmed bool) error {
 	return err
 }
 
-// longPoll makes one request. A 204 does not advance the reader, whatever tail it reports: bytes may have arrived as it was written.
+// longPoll makes one request. A 204 does not advance the reader, whatever tail it reports: bytes
+// may have arrived as it was written.
 func (f *liveReader) longPoll(ctx context.Context) error {
 	resp, err := f.stream.send(ctx, request{
 		op: "tail", method: http.MethodGet, query: f.query("long-poll"),

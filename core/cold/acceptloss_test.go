@@ -7,8 +7,9 @@ import (
 	"ursula/core/cold/coldobject"
 )
 
-// outdateCopy moves a stream of the last group to a new object. It returns the key of the old one, and a function that
-// takes the store back to a copy with only that object, and without the group's root.
+// outdateCopy moves a stream of the last group to a new object. It returns the key of the old one,
+// and a function that takes the store back to a copy with only that object, and without the group's
+// root.
 func (w *world) outdateCopy(t *testing.T, split bool) (key string, goBack func()) {
 	w.create("v1/a", marker)
 	w.create("v1/b", "other")
@@ -29,7 +30,8 @@ func (w *world) outdateCopy(t *testing.T, split bool) (key string, goBack func()
 	}
 }
 
-// restartOnOutdatedCopy restarts the flusher on the copy of outdateCopy, with a former store that is down.
+// restartOnOutdatedCopy restarts the flusher on the copy of outdateCopy, with a former store that
+// is down.
 func (w *world) restartOnOutdatedCopy(t *testing.T, split bool) (string, *emptyFormer) {
 	key, goBack := w.outdateCopy(t, split)
 	w.stop()
@@ -42,7 +44,8 @@ func (w *world) restartOnOutdatedCopy(t *testing.T, split bool) (string, *emptyF
 	return key, store
 }
 
-// The command times out while a former store is silent. That store later answers, but lacks the object.
+// The command times out while a former store is silent. That store later answers, but lacks the
+// object.
 func TestGateAcceptsNoLossForAnAbandonedScrub(t *testing.T) {
 	inWorlds(t, []string{"own bytes", "child's bytes", "plain scrub follows"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()
@@ -90,7 +93,8 @@ func TestGateForgetsAnAcceptedLossWithItsTerm(t *testing.T) {
 	})
 }
 
-// A plain scrub hangs, and the operator starts and interrupts one that accepts losses. The first command keeps polling.
+// A plain scrub hangs, and the operator starts and interrupts one that accepts losses. The first
+// command keeps polling.
 func TestGateAcceptsNoLossForAnEarlierScrub(t *testing.T) {
 	inWorlds(t, []string{"own bytes", "child's bytes"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()

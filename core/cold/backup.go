@@ -13,8 +13,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// backupWriter writes and deletes a group's parts of named backups. A group's part is a copy of its manifest.Root,
-// which describes its latest checkpoint.
+// backupWriter writes and deletes a group's parts of named backups. A group's part is a copy of its
+// manifest.Root, which describes its latest checkpoint.
 type backupWriter struct {
 	store       objstore.Store
 	claim       *atomic.Pointer[claim]
@@ -24,8 +24,9 @@ type backupWriter struct {
 	kick        func()
 }
 
-// due reports whether backUp has a step to take now. After a checkpoint has failed, parts wait for the next one that
-// succeeds. The part of a large group also waits until the node has room for a long job.
+// due reports whether backUp has a step to take now. After a checkpoint has failed, parts wait for
+// the next one that succeeds. The part of a large group also waits until the node has room for a
+// long job.
 func (w *backupWriter) due(r *replica) bool {
 	if r.notes.Paused(time.Now()) {
 		return false
@@ -42,18 +43,20 @@ func (w *backupWriter) due(r *replica) bool {
 // needsStep reports whether a backup's part must still be written or deleted.
 func needsStep(n BackupNote) bool { return (n.To == 0 || n.Gone) && n.Name != "" }
 
-// backUp takes the next step for each backup that has a BackupNote in the group. For a new backup, it writes the
-// group's part. For a backup that is being deleted (BackupNote.Gone), it deletes the part.
+// backUp takes the next step for each backup that has a BackupNote in the group. For a new backup,
+// it writes the group's part. For a backup that is being deleted (BackupNote.Gone), it deletes the
+// part.
 //
-// It stops if a step fails. It also stops if the Raft term has changed since this node claimed the group's root,
-// because the root must first be claimed for the new term (see rootClaimer).
+// It stops if a step fails. It also stops if the Raft term has changed since this node claimed the
+// group's root, because the root must first be claimed for the new term (see rootClaimer).
 func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 	for _, n := range r.Backups() {
 		if !needsStep(n) {
 			continue
 		}
 		if !r.inClaimedTerm() || r.backoff.unsettled {
-			// This node must claim the root for the new term before it numbers objects in that term.
+			// This node must claim the root for the new term before it numbers objects in that
+			// term.
 			return
 		}
 		if n.Gone {
@@ -62,7 +65,8 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 				return
 			}
 		} else if n.Term != r.published.term {
-			// Commit this term to the note before writing the part, so that earlier leaders cannot update the note.
+			// Commit this term to the note before writing the part, so that earlier leaders cannot
+			// update the note.
 			n.Term = r.published.term
 		} else {
 			n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID)
@@ -82,8 +86,8 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 	}
 }
 
-// noteFailed handles an error of NoteBackup. A refusal pauses only the group's backups: a full disk refuses notes, and
-// the group's deletions may be needed to free it.
+// noteFailed handles an error of NoteBackup. A refusal pauses only the group's backups: a full disk
+// refuses notes, and the group's deletions may be needed to free it.
 func (w *backupWriter) noteFailed(r *replica, err error) {
 	if r.backoff.unsettled {
 		r.commitFailed(err)
@@ -92,17 +96,18 @@ func (w *backupWriter) noteFailed(r *replica, err error) {
 	}
 }
 
-// backUpTo writes the group's part of a backup. A group numbers its cold objects in increasing order, and the first
-// result is an upper bound on the numbers of the objects that the part needs (BackupNote.To), or 0 after a failure. The
-// second result describes any objects that the part needs but that are missing from the store.
+// backUpTo writes the group's part of a backup. A group numbers its cold objects in increasing
+// order, and the first result is an upper bound on the numbers of the objects that the part needs
+// (BackupNote.To), or 0 after a failure. The second result describes any objects that the part
+// needs but that are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	if p, cp := r.published, w.checkpoints; p.done != p.begun || cp.isLong(p.root.Tables) && !cp.admitLong(r, maxLongBackups) {
 		return 0, manifest.BackupDamage{}
 	}
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
-		// A missing object holds the checkpoint's tables or metadata entries. Unlike stream data, these can be rewritten
-		// from the group's state, so write another checkpoint that does so.
+		// A missing object holds the checkpoint's tables or metadata entries. Unlike stream data,
+		// these can be rewritten from the group's state, so write another checkpoint that does so.
 		r.dropTables()
 		r.published.metadata = unknownVersion
 		missing, ok = w.checkedCheckpoint(ctx, r)
@@ -131,7 +136,8 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		if err := manifest.AdvanceBackup(ctx, w.claim.Load().roots, id, &part); err != nil {
 			return err
 		}
-		// A restore claims the roots and then lists the backups. So either it finds the part, or this check fails.
+		// A restore claims the roots and then lists the backups. So either it finds the part, or
+		// this check fails.
 		return writer.Check(ctx)
 	})
 	if err != nil {
@@ -141,13 +147,14 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	return part.To, part.BackupDamage
 }
 
-// unknownVersion is a value for published.metadata that forces the next checkpoint to write the group's metadata
-// entries. That field normally holds the version of the entries that were written last, and a checkpoint skips them if
-// they still have this version. No real version equals unknownVersion.
+// unknownVersion is a value for published.metadata that forces the next checkpoint to write the
+// group's metadata entries. That field normally holds the version of the entries that were written
+// last, and a checkpoint skips them if they still have this version. No real version equals
+// unknownVersion.
 const unknownVersion = ^uint64(0)
 
-// checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint references but that
-// are missing from the store, or on the list of damage.
+// checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint
+// references but that are missing from the store, or on the list of damage.
 func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missing []string, ok bool) {
 	if !w.checkpoints.checkpoint(ctx, r) {
 		return nil, false

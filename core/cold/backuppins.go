@@ -18,15 +18,16 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// backupPin holds the objects that one backup needs. The group's leader learns them by reading the backup.
+// backupPin holds the objects that one backup needs. The group's leader learns them by reading the
+// backup.
 type backupPin struct {
 	keys   *deletion.ObjectSet // nil until the backup has been read
 	readAt time.Time           // earliest time of the next attempt to read it
 	err    error               // why the last attempt failed
 }
 
-// backupPins knows which cold objects a group's named backups may need. The group must not delete these objects, even
-// if its state no longer references them.
+// backupPins knows which cold objects a group's named backups may need. The group must not delete
+// these objects, even if its state no longer references them.
 type backupPins struct {
 	notes []BackupNote
 	read  map[manifest.BackupID]*backupPin
@@ -35,11 +36,12 @@ type backupPins struct {
 // pinned returns the backupPins for the group's current backups.
 func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
 
-// keptBy reports whether the backup with note n may need the object with the given key. The answer depends on what is
-// known about the backup:
-//   - While the group's part of the backup (manifest.BackupPart) is not written yet, the backup may need any object.
-//   - Once the part is written, the note has an upper bound for the numbers of its objects (n.To). The backup may need
-//     any object up to that number.
+// keptBy reports whether the backup with note n may need the object with the given key. The answer
+// depends on what is known about the backup:
+//   - While the group's part of the backup (manifest.BackupPart) is not written yet, the backup may
+//     need any object.
+//   - Once the part is written, the note has an upper bound for the numbers of its objects (n.To).
+//     The backup may need any object up to that number.
 //   - Once this leader has read the backup, it knows exactly which objects are needed.
 func (p backupPins) keptBy(n BackupNote, key string) bool {
 	id, _ := coldobject.ParseAnyKey(key)
@@ -68,8 +70,9 @@ func (k *keeper) keeps(id coldobject.ID) bool {
 	return k.to == 0 || id.Object <= k.to && (k.keys == nil || k.keys.Has(id))
 }
 
-// keptObjects holds the garbage that backups keep, which can be most of a store. Each object is assigned to one backup,
-// and is not checked again until that backup is written, read or deleted. The zero value is ready for update.
+// keptObjects holds the garbage that backups keep, which can be most of a store. Each object is
+// assigned to one backup, and is not checked again until that backup is written, read or deleted.
+// The zero value is ready for update.
 type keptObjects struct {
 	keepers []*keeper
 	by      map[string]*keeper // by object key
@@ -129,8 +132,9 @@ type backupLoader struct {
 	parts    backupParts
 }
 
-// nextDue returns when the loader should next read a backup to learn which objects it needs. It returns the zero time
-// if no backup needs reading, or if l.tasks is busy: a read cannot start until the running task has finished.
+// nextDue returns when the loader should next read a backup to learn which objects it needs. It
+// returns the zero time if no backup needs reading, or if l.tasks is busy: a read cannot start
+// until the running task has finished.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
@@ -145,12 +149,14 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 
 // nextUnread returns the group's next backup to read. The second result is nil if there is none.
 //
-// Until the leader has read a backup, it keeps every object that the backup might need. Reading shows which objects the
-// backup really needs. So a backup is worth reading only while it blocks the deletion of some object.
+// Until the leader has read a backup, it keeps every object that the backup might need. Reading
+// shows which objects the backup really needs. So a backup is worth reading only while it blocks
+// the deletion of some object.
 //
-// After the leader first sees that the group's part is written, it waits for Manifest.Grace before it reads the backup.
-// During that time, a former leader that runs release 0.2 may still overwrite the part with an earlier root. If the
-// current leader had already read the part by then, it could delete objects that only the earlier root needs.
+// After the leader first sees that the group's part is written, it waits for Manifest.Grace before
+// it reads the backup. During that time, a former leader that runs release 0.2 may still overwrite
+// the part with an earlier root. If the current leader had already read the part by then, it could
+// delete objects that only the earlier root needs.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -206,15 +212,16 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted bytes. A scrub uses
-// it to find the backups whose digests still hold deleted bytes. The result is false after an error.
+// hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted
+// bytes. A scrub uses it to find the backups whose digests still hold deleted bytes. The result is
+// false after an error.
 //
-// A digest can reveal stream data. Each stream entry stores the internal state of a running SHA-256 hash, which
-// includes up to 63 of the stream's last bytes in clear text. The state argument, the group's current state, shows
-// whether those bytes have been deleted or trimmed since the backup.
+// A digest can reveal stream data. Each stream entry stores the internal state of a running SHA-256
+// hash, which includes up to 63 of the stream's last bytes in clear text. The state argument, the
+// group's current state, shows whether those bytes have been deleted or trimmed since the backup.
 //
-// Each of the part's tables is read separately. Reading them together would return only each stream's newest entry, and
-// miss the digests in older entries, which the backup still stores.
+// Each of the part's tables is read separately. Reading them together would return only each
+// stream's newest entry, and miss the digests in older entries, which the backup still stores.
 func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
 	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
 		return false
@@ -241,27 +248,32 @@ func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, gro
 
 var errIncomplete = errors.New("the store does not have all parts of the backup")
 
-// backupParts caches the parts of the most recently read backup. Each group that this node leads needs the same parts,
-// and the groups are handled one after another. Only the current background task uses the cache.
+// backupParts caches the parts of the most recently read backup. Each group that this node leads
+// needs the same parts, and the groups are handled one after another. Only the current background
+// task uses the cache.
 type backupParts struct {
 	id    manifest.BackupID
 	parts []*manifest.BackupPart
 	until time.Time
 }
 
-// partsCacheTime is how long backupParts uses its cached copy of a backup before it reads the backup again.
+// partsCacheTime is how long backupParts uses its cached copy of a backup before it reads the
+// backup again.
 const partsCacheTime = time.Minute
 
 // neededOf returns the objects that a group must keep for a backup. There are two kinds:
-//   - all objects that the group's own part of the backup needs, including objects inherited from its parent;
-//   - objects of this group that its descendants' parts need. Descendants are the groups that were split from it,
-//     directly or not.
+//   - all objects that the group's own part of the backup needs, including objects inherited from
+//     its parent;
+//   - objects of this group that its descendants' parts need. Descendants are the groups that were
+//     split from it, directly or not.
 //
-// Normally a descendant keeps such an object from being deleted, by holding a shared object reference. But when the
-// cluster is restored from the object store, that reference is dropped if no live stream uses the object. A backup may
-// still need the object then. So the group that owns the object must keep it.
+// Normally a descendant keeps such an object from being deleted, by holding a shared object
+// reference. But when the cluster is restored from the object store, that reference is dropped if
+// no live stream uses the object. A backup may still need the object then. So the group that owns
+// the object must keep it.
 //
-// The group's own part is read without the cache of tables, so that a pin and the gate's veto do not rest on the same result.
+// The group's own part is read without the cache of tables, so that a pin and the gate's veto do
+// not rest on the same result.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, tables *deletion.TableCache, n BackupNote, group uint32) (*deletion.ObjectSet, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
@@ -295,9 +307,10 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return deletion.NewObjectSet(ids), nil
 }
 
-// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots (the hash
-// partitions of stream names). A missing part must be an error, because the objects that it needs would look unneeded
-// and could be deleted. Parts can be missing during a migration to another object store, which copies them one by one.
+// load reads the parts of a backup into the cache. It fails unless the parts together cover all
+// slots (the hash partitions of stream names). A missing part must be an error, because the objects
+// that it needs would look unneeded and could be deleted. Parts can be missing during a migration
+// to another object store, which copies them one by one.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil
@@ -321,10 +334,12 @@ func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group u
 	return nil
 }
 
-// predates reports whether the backup is known to be older than a group that has no part in it. Otherwise the part may be
-// missing, although the others cover all slots: those of a split's parent and child can overlap, and a parent may have no slots.
+// predates reports whether the backup is known to be older than a group that has no part in it.
+// Otherwise the part may be missing, although the others cover all slots: those of a split's parent
+// and child can overlap, and a parent may have no slots.
 //
-// A younger group has a higher number than all parts. Its note is a copy of an ancestor's, or has the bound 1 from a restore.
+// A younger group has a higher number than all parts. Its note is a copy of an ancestor's, or has
+// the bound 1 from a restore.
 func (c *backupParts) predates(n BackupNote, group uint32) bool {
 	inherited := slices.ContainsFunc(c.parts, func(p *manifest.BackupPart) bool { return p.To == n.To })
 	return (inherited || n.To == 1) && c.parts[len(c.parts)-1].Root.Group < group
@@ -339,10 +354,12 @@ func (c *backupParts) part(group uint32) *manifest.BackupPart {
 	return nil
 }
 
-// mayShare reports whether the group of one root (descendant) might reference cold objects of the group of another (ancestor).
+// mayShare reports whether the group of one root (descendant) might reference cold objects of the
+// group of another (ancestor).
 //
-// A group can reference only its own objects and those of the groups that it was split from, directly or not. mayShare
-// estimates this ancestry from the groups' ids and slots. It errs towards true.
+// A group can reference only its own objects and those of the groups that it was split from,
+// directly or not. mayShare estimates this ancestry from the groups' ids and slots. It errs towards
+// true.
 func mayShare(store *manifest.StoreIdentity, descendant, ancestor *manifest.Root) bool {
 	if descendant.Group <= ancestor.Group || int(descendant.Group) < store.Groups {
 		return false

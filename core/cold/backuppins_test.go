@@ -56,8 +56,8 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// With rotating backups there is always one backup. A deleted stream must leave with the last one that has it, also if its
-// object is shared between the groups of a split.
+// With rotating backups there is always one backup. A deleted stream must leave with the last one
+// that has it, also if its object is shared between the groups of a split.
 func TestRotatingBackupsReleaseDeletedStreams(t *testing.T) {
 	for splits := range 3 {
 		synctest.Test(t, func(t *testing.T) {
@@ -95,7 +95,8 @@ func TestRotatingBackupsReleaseDeletedStreams(t *testing.T) {
 	}
 }
 
-// While a store moves, parts of a backup may arrive late. A part that is not there must not count as one that needs nothing.
+// While a store moves, parts of a backup may arrive late. A part that is not there must not count
+// as one that needs nothing.
 func TestABackupThatCannotBeReadKeepsItsObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

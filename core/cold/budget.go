@@ -8,11 +8,12 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// ErrOverBudget means that the node's hot bytes have reached the reject watermark. The append can be retried after a
-// flush.
+// ErrOverBudget means that the node's hot bytes have reached the reject watermark. The append can
+// be retried after a flush.
 var ErrOverBudget = errors.New("hot byte budget is exhausted (--hot-bytes)")
 
-// Watermarks are the thresholds of hot (in-memory) bytes for flushing, evicting and rejecting appends.
+// Watermarks are the thresholds of hot (in-memory) bytes for flushing, evicting and rejecting
+// appends.
 type Watermarks struct {
 	Flush  int64 // above this many unflushed bytes, the node flushes to the object store
 	Evict  int64 // above this many hot bytes, flushed ones are dropped from memory
@@ -64,7 +65,8 @@ func (m Watermarks) within(limit int64) Watermarks {
 	return Watermarks{int64(share * float64(m.Flush)), int64(share * float64(m.Evict)), limit}
 }
 
-// targets returns the watermarks for flushing and evicting, lowered to leave space for the bytes announced by Expect.
+// targets returns the watermarks for flushing and evicting, lowered to leave space for the bytes
+// announced by Expect.
 func (b *Budget) targets() Watermarks {
 	m := b.Watermarks()
 	if evict := max(m.Reject-b.expected.Load(), m.Reject/8); evict < m.Evict {
@@ -76,8 +78,8 @@ func (b *Budget) targets() Watermarks {
 // minLimit keeps a Limit from making a node flush every append.
 const minLimit = 64 << 10
 
-// Limit makes the node flush and evict as if its reject watermark were at most bytes, for the sake of a replica with
-// less memory. It does not affect Admit.
+// Limit makes the node flush and evict as if its reject watermark were at most bytes, for the sake
+// of a replica with less memory. It does not affect Admit.
 func (b *Budget) Limit(bytes int64) {
 	bytes = min(max(bytes, minLimit), b.configured.Reject)
 	if b.limit.Swap(bytes) > bytes {
@@ -85,7 +87,8 @@ func (b *Budget) Limit(bytes int64) {
 	}
 }
 
-// Expect makes the node flush and evict to leave space for the given number of bytes, until done is called.
+// Expect makes the node flush and evict to leave space for the given number of bytes, until done is
+// called.
 func (b *Budget) Expect(bytes int64) (done func()) {
 	b.expected.Add(bytes)
 	b.recheck()
@@ -120,9 +123,9 @@ func (b *Budget) checkFull() {
 
 // Admit returns ErrOverBudget if n more hot bytes would exceed the reject watermark.
 //
-// Admit reserves nothing: bytes count only once they are passed to Add. Concurrent appends could therefore each pass
-// the check, and exceed the watermark together. To prevent that, the caller should include in n the bytes that were
-// admitted earlier and are not added yet.
+// Admit reserves nothing: bytes count only once they are passed to Add. Concurrent appends could
+// therefore each pass the check, and exceed the watermark together. To prevent that, the caller
+// should include in n the bytes that were admitted earlier and are not added yet.
 func (b *Budget) Admit(n int64) error {
 	if b.hot.Load()+n > b.configured.Reject {
 		return ErrOverBudget
@@ -133,12 +136,13 @@ func (b *Budget) Admit(n int64) error {
 // Wake returns a channel that is signaled when the flusher should check the budget.
 func (b *Budget) Wake() <-chan struct{} { return b.wake }
 
-// alarmAt arranges to wake the flusher when b.grown reaches the given value. That counter sums all increases of the hot
-// bytes, and never falls.
+// alarmAt arranges to wake the flusher when b.grown reaches the given value. That counter sums all
+// increases of the hot bytes, and never falls.
 //
-// The flusher must wake when either the hot bytes or the unflushed bytes reach their watermark. Neither rises faster
-// than b.grown, so an alarm on b.grown is never late. An alarm on the hot bytes could be late. For example, if
-// evictions free as much as appends add, the hot bytes stay level while the unflushed bytes rise.
+// The flusher must wake when either the hot bytes or the unflushed bytes reach their watermark.
+// Neither rises faster than b.grown, so an alarm on b.grown is never late. An alarm on the hot
+// bytes could be late. For example, if evictions free as much as appends add, the hot bytes stay
+// level while the unflushed bytes rise.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

@@ -16,7 +16,8 @@ import (
 	"ursula/core/stream"
 )
 
-// checkpointer writes the checkpoint of a group whose manifest.Root this node has claimed (see rootClaimer).
+// checkpointer writes the checkpoint of a group whose manifest.Root this node has claimed (see
+// rootClaimer).
 type checkpointer struct {
 	options  *Options
 	store    objstore.Store
@@ -45,14 +46,15 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 	}
 }
 
-// A job is long if it writes or reads a table of several objects. These are the most long jobs that a node runs at a time.
+// A job is long if it writes or reads a table of several objects. These are the most long jobs that
+// a node runs at a time.
 const (
 	maxLong        = maxPublishing - 1 // leaves a slot for the checkpoints of other groups
 	maxLongBackups = maxLong - 1       // keeps a split from waiting for a backup of all groups
 )
 
-// admitLong reports whether a group's job may do long work, given a limit on long jobs. If so, the job counts as long until
-// it ends.
+// admitLong reports whether a group's job may do long work, given a limit on long jobs. If so, the
+// job counts as long until it ends.
 func (cp *checkpointer) admitLong(r *replica, limit int) bool {
 	if !r.publishing.long && cp.long < limit {
 		r.publishing.long = true
@@ -69,9 +71,10 @@ type checkpointPlan struct {
 	postponed bool        // a rewrite or a merge is left to a later checkpoint
 }
 
-// plan plans a group's next checkpoint. Until a long rewrite or merge has ended, the store gets none of the group's
-// changes, and an interruption loses all of its work. So if the changes can be written without it, they go first, and it
-// follows in a checkpoint of its own (resumes), once the node has no other long job.
+// plan plans a group's next checkpoint. Until a long rewrite or merge has ended, the store gets
+// none of the group's changes, and an interruption loses all of its work. So if the changes can be
+// written without it, they go first, and it follows in a checkpoint of its own (resumes), once the
+// node has no other long job.
 func (cp *checkpointer) plan(r *replica, resumes bool) checkpointPlan {
 	p, tables := r.published, r.published.root.Tables
 	if age := cp.now().Sub(time.UnixMilli(p.root.Full)); len(tables) > 1 && age.Abs() > cp.manifest.Rewrite {
@@ -87,9 +90,9 @@ func (cp *checkpointer) plan(r *replica, resumes bool) checkpointPlan {
 	return plan
 }
 
-// checkpoint writes a group's changes since the last checkpoint: it uploads the unflushed bytes and the changed stream
-// entries as cold objects, then writes the root that references them. It reports whether the manifest is now up to
-// date. Only the group's publishing job may call it.
+// checkpoint writes a group's changes since the last checkpoint: it uploads the unflushed bytes and
+// the changed stream entries as cold objects, then writes the root that references them. It reports
+// whether the manifest is now up to date. Only the group's publishing job may call it.
 func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	p := r.published
 	resumes := p.postponed && !r.isFinal()
@@ -114,7 +117,8 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 		return false
 	}
 	plan, failed := cp.plan(r, resumes), p.failures > 0
-	// Nothing may wait between these two calls: a recovery prefers every replica that is beyond the root's index.
+	// Nothing may wait between these two calls: a recovery prefers every replica that is beyond the
+	// root's index.
 	applied := r.Applied()
 	cut := r.Cut(plan.base)
 	defer cut.Release()
@@ -138,8 +142,8 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// write uploads a cut, replaces the root, and reports whether that succeeded. The caller holds r.storing, and write
-// calls endStoring once the cut's bytes are committed.
+// write uploads a cut, replaces the root, and reports whether that succeeded. The caller holds
+// r.storing, and write calls endStoring once the cut's bytes are committed.
 func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, applied uint64, plan checkpointPlan, endStoring func()) bool {
 	p, kept := r.published, plan.kept
 	tables, merged, full := p.root.Tables[:kept:kept], p.root.Tables[kept:], p.root.Full
@@ -229,8 +233,9 @@ func unswept(r *replica, cut *stream.Cut) []uint64 {
 // has a new object, as S3 does after versioning is enabled, and only an operator deletes a backup.
 const lossChecks = 3
 
-// saveRoot saves the stored root as a backup if the cut, or a new child's root, needs a missing object that the stored root does
-// not need. The store may have been rolled back, and the stored root may then be the only reference to the surviving bytes.
+// saveRoot saves the stored root as a backup if the cut, or a new child's root, needs a missing
+// object that the stored root does not need. The store may have been rolled back, and the stored
+// root may then be the only reference to the surviving bytes.
 func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cut) error {
 	m, p := manifestOf(cp.options, cp.claim.Load()), r.published
 	endangered, dropsSlots := false, cp.dropsSlots(r, cut)
@@ -264,11 +269,12 @@ func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cu
 	return nil
 }
 
-// extentOverhead is about how many bytes an index or a flush command takes for a range, besides the stream's name.
+// extentOverhead is about how many bytes an index or a flush command takes for a range, besides the
+// stream's name.
 const extentOverhead = 32
 
-// layout packs stream ranges into a sequence of cold objects. An object is full when its payload or its list of ranges
-// reaches the target size.
+// layout packs stream ranges into a sequence of cold objects. An object is full when its payload or
+// its list of ranges reaches the target size.
 type layout struct {
 	uploads *uploader
 	replica *replica
@@ -279,9 +285,9 @@ type layout struct {
 	filled  []draft // earlier objects that are not uploaded yet
 }
 
-// add packs a stream's unflushed bytes into cold objects, and returns where it put them. It uploads as many full
-// objects at a time as a flush does. Otherwise a load that flushes keep up with would make each checkpoint longer than
-// the last.
+// add packs a stream's unflushed bytes into cold objects, and returns where it put them. It uploads
+// as many full objects at a time as a flush does. Otherwise a load that flushes keep up with would
+// make each checkpoint longer than the last.
 func (l *layout) add(ctx context.Context, s *stream.Changed) (extents []stream.Extent, err error) {
 	most := l.uploads.objectBytes
 	for from := uint64(0); ; {
@@ -323,8 +329,8 @@ func (l *layout) endObject() {
 	}
 }
 
-// store uploads the objects that are filled or being filled, and commits the locations of their stream ranges to the
-// group's state.
+// store uploads the objects that are filled or being filled, and commits the locations of their
+// stream ranges to the group's state.
 func (l *layout) store(ctx context.Context) error {
 	l.endObject()
 	drafts := l.filled
@@ -332,7 +338,8 @@ func (l *layout) store(ctx context.Context) error {
 	return l.storeDrafts(ctx, drafts...)
 }
 
-// errTermEnded ends a checkpoint whose next object may have a number of a later term, for which the root is not claimed.
+// errTermEnded ends a checkpoint whose next object may have a number of a later term, for which the
+// root is not claimed.
 var errTermEnded = errors.New("the term of the checkpoint has ended")
 
 func (l *layout) storeDrafts(ctx context.Context, drafts ...draft) error {
@@ -348,8 +355,8 @@ func (l *layout) storeDrafts(ctx context.Context, drafts ...draft) error {
 	return l.uploads.await(ctx, r, l.uploads.begin(ctx, r.ID(), drafts))
 }
 
-// storeMetadata uploads the checkpoint's metadata entries as one object, and returns that object's number, or 0 if
-// there are no entries.
+// storeMetadata uploads the checkpoint's metadata entries as one object, and returns that object's
+// number, or 0 if there are no entries.
 func (cp *checkpointer) storeMetadata(ctx context.Context, r *replica, cut *stream.Cut) (uint64, error) {
 	data := cut.Metadata()
 	if len(data) == 0 {
@@ -403,19 +410,21 @@ func (cp *checkpointer) dropsSlots(r *replica, cut *stream.Cut) bool {
 	return len(cut.MovedSlots()) > 0 && store.ShareOf(r.ID(), cut.Claim()) != store.ShareOf(r.ID(), r.published.root.Share)
 }
 
-// mayPublish reports whether a group may write its next root. A group that was split (the parent) may have to wait. Its
-// next root will omit the streams that moved to the child. Until the child writes a root, the parent's old root is the
-// only checkpoint of those streams. So the parent waits until both hold:
+// mayPublish reports whether a group may write its next root. A group that was split (the parent)
+// may have to wait. Its next root will omit the streams that moved to the child. Until the child
+// writes a root, the parent's old root is the only checkpoint of those streams. So the parent waits
+// until both hold:
 //   - the child has its own root;
-//   - the store's status document (manifest.Heartbeat) lists the child, so that readers can find that root. The final
-//     checkpoint at shutdown does not wait for this.
+//   - the store's status document (manifest.Heartbeat) lists the child, so that readers can find
+//     that root. The final checkpoint at shutdown does not wait for this.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	if !cp.dropsSlots(r, cut) {
 		return true
 	}
 	c := cp.claim.Load()
 	if r.isFinal() {
-		// On shutdown there may be no further heartbeat; the children's roots suffice for a restore.
+		// On shutdown there may be no further heartbeat; the children's roots suffice for a
+		// restore.
 		return !slices.ContainsFunc(cut.MovedSlots(), func(g stream.MovedSlots) bool {
 			child, err := manifest.ReadRoot(ctx, c.roots, g.Group)
 			return err != nil || child.Epoch != c.store.Epoch || child.Applied == 0

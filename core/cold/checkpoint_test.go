@@ -57,7 +57,8 @@ type world struct {
 	silent    atomic.Bool     // askChild fails
 	stalled   atomic.Bool     // askChild times out
 
-	// writing is held while written changes, because a store's hook may write from the flusher's goroutine.
+	// writing is held while written changes, because a store's hook may write from the flusher's
+	// goroutine.
 	writing sync.Mutex
 	written map[stream.Name]*written
 }
@@ -177,7 +178,8 @@ func (w *world) delete(name stream.Name) {
 	delete(w.written, name)
 }
 
-// cut publishes a snapshot of a stream after its newest record, and deletes what lies before the last half of that.
+// cut publishes a snapshot of a stream after its newest record, and deletes what lies before the
+// last half of that.
 func (w *world) cut(name stream.Name) {
 	s, g := w.written[name], w.of(name)
 	var info stream.Info
@@ -309,7 +311,8 @@ func (w *world) checkPublished(t tester) {
 	w.check(t, there...)
 }
 
-// awaitCheckpoint returns soon after the next checkpoint, which must be written within the given time.
+// awaitCheckpoint returns soon after the next checkpoint, which must be written within the given
+// time.
 func (w *world) awaitCheckpoint(t *testing.T, within time.Duration) {
 	t.Helper()
 	for began, before := time.Now(), w.flusher.Stats().Checkpoints; w.flusher.Stats().Checkpoints == before; pass(100 * time.Millisecond) {
@@ -473,7 +476,8 @@ func (w *world) conclude(t *testing.T, random *rand.Rand) {
 	}
 }
 
-// createManyStreams makes the group's full table larger than a block, so that later tables are merged without it.
+// createManyStreams makes the group's full table larger than a block, so that later tables are
+// merged without it.
 func (w *world) createManyStreams(t *testing.T) {
 	for i := range 1500 {
 		w.create(stream.Name(fmt.Sprintf("v1/idle%076d", i)), "")
@@ -619,7 +623,8 @@ func (s *failsOnce) Put(ctx context.Context, key string, parts ...[]byte) error 
 	return s.Store.Put(ctx, key, parts...)
 }
 
-// Many streams with few bytes each must not exceed the limit of an object's index, or make a huge command.
+// Many streams with few bytes each must not exceed the limit of an object's index, or make a huge
+// command.
 func TestACheckpointLimitsTheNamesInAnObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -16,8 +16,8 @@ import (
 	"ursula/core/objstore/dirstore"
 )
 
-// claimLosingStore fails listings of metadata until the first deletion, so that a scan for orphans is pending then. After
-// that deletion it calls deleted, and fails reads of roots for a second.
+// claimLosingStore fails listings of metadata until the first deletion, so that a scan for orphans
+// is pending then. After that deletion it calls deleted, and fails reads of roots for a second.
 type claimLosingStore struct {
 	*dirstore.Store
 	deleted     func()
@@ -50,7 +50,8 @@ func (s *claimLosingStore) Read(ctx context.Context, key string, limit int64) ([
 	return s.Store.Read(ctx, key, limit)
 }
 
-// Flushes run between deletions. One of a new term claims the root again, and drops the old claim if that fails.
+// Flushes run between deletions. One of a new term claims the root again, and drops the old claim
+// if that fails.
 func TestASweepThatLosesItsClaimScansLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

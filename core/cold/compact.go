@@ -16,22 +16,25 @@ import (
 	"ursula/core/stream"
 )
 
-// idlePlanInterval is the interval between compaction plans for a group whose state does not change. It can be long,
-// because a new plan for an unchanged state rarely finds anything to compact.
+// idlePlanInterval is the interval between compaction plans for a group whose state does not
+// change. It can be long, because a new plan for an unchanged state rarely finds anything to
+// compact.
 const idlePlanInterval = time.Hour
 
-// Compaction holds the settings for compacting cold objects in a store without a manifest. If Options.Manifest is set,
-// these settings are ignored, and compaction uses the checkpoint interval.
+// Compaction holds the settings for compacting cold objects in a store without a manifest. If
+// Options.Manifest is set, these settings are ignored, and compaction uses the checkpoint interval.
 type Compaction struct {
-	// Interval is the time between compaction plans for a group that changes; 0 means DefaultInterval.
+	// Interval is the time between compaction plans for a group that changes; 0 means
+	// DefaultInterval.
 	Interval time.Duration
-	// Shared means that other nodes also read the objects, and Reader.Pin does not cover their reads.
+	// Shared means that other nodes also read the objects, and Reader.Pin does not cover their
+	// reads.
 	Shared bool
 }
 
-// movedGrace is the longest time for which an object's deletion is delayed after compaction has copied its ranges
-// elsewhere (see keepMoved). Followers and edge servers may still be about to read the old object. The delay
-// applies only to a store without a manifest.
+// movedGrace is the longest time for which an object's deletion is delayed after compaction has
+// copied its ranges elsewhere (see keepMoved). Followers and edge servers may still be about to
+// read the old object. The delay applies only to a store without a manifest.
 const movedGrace = time.Minute
 
 func compactionOf(o *Options) Compaction {
@@ -44,8 +47,8 @@ func compactionOf(o *Options) Compaction {
 	return Compaction{}
 }
 
-// compactor copies live ranges into new objects, from objects that are small, sparse (mostly unused) or stale (holding
-// deleted bytes).
+// compactor copies live ranges into new objects, from objects that are small, sparse (mostly
+// unused) or stale (holding deleted bytes).
 type compactor struct {
 	settings    Compaction // the zero value disables compaction
 	schedule    erasureSchedule
@@ -67,7 +70,8 @@ type compactor struct {
 // compactionState is the compactor's state for one group.
 type compactionState struct {
 	due time.Time // when to plan the next compaction
-	// planned is the applied log index when a plan last found nothing to compact; 0 if the group has no log.
+	// planned is the applied log index when a plan last found nothing to compact; 0 if the group
+	// has no log.
 	planned     uint64
 	plannedAt   time.Time
 	joinsAt     time.Time // plans before this time do not search for ranges to join
@@ -75,7 +79,8 @@ type compactionState struct {
 	plainSizes  plainSizes
 }
 
-// nextDue returns when the next compaction is due, or the zero time if there is none or a task is running.
+// nextDue returns when the next compaction is due, or the zero time if there is none or a task is
+// running.
 func (c *compactor) nextDue(now time.Time) (at time.Time) {
 	if r := c.nextToCompact(now); r != nil && !c.tasks.busy() {
 		at = r.compaction.due
@@ -83,7 +88,8 @@ func (c *compactor) nextDue(now time.Time) (at time.Time) {
 	return at
 }
 
-// nextToCompact returns the group with the earliest compaction deadline among those that can be compacted now, or nil.
+// nextToCompact returns the group with the earliest compaction deadline among those that can be
+// compacted now, or nil.
 func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	if c.settings.Interval == 0 {
 		return nil
@@ -97,13 +103,14 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	return next
 }
 
-// mayStore reports whether this node leads a group, and has claimed its root in this term if there is a manifest.
+// mayStore reports whether this node leads a group, and has claimed its root in this term if there
+// is a manifest.
 func (c *compactor) mayStore(r *replica) bool {
 	return r.inClaimedTerm() || !c.hasManifest && r.Leads()
 }
 
-// frozenGroup is an immutable view of a group's state, for use by a background task. It includes a Pin, so that the
-// objects which this state references are not deleted while the task reads them.
+// frozenGroup is an immutable view of a group's state, for use by a background task. It includes a
+// Pin, so that the objects which this state references are not deleted while the task reads them.
 type frozenGroup struct {
 	at      time.Time
 	applied uint64 // the state includes at least the commands up to this log index
@@ -111,9 +118,9 @@ type frozenGroup struct {
 	state   *stream.Snapshot
 }
 
-// beginCompaction starts a background task for the group whose compaction is most overdue, if there is one. A group's
-// objects are searched for deleted bytes before they are compacted. So if objects are still waiting for that search,
-// the task searches them. Otherwise the task compacts.
+// beginCompaction starts a background task for the group whose compaction is most overdue, if there
+// is one. A group's objects are searched for deleted bytes before they are compacted. So if objects
+// are still waiting for that search, the task searches them. Otherwise the task compacts.
 func (c *compactor) beginCompaction(ctx context.Context) {
 	now := time.Now()
 	r := c.nextToCompact(now)
@@ -130,8 +137,9 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 	}
 }
 
-// whenFree locks r.storing, and then calls a function that must release it. If it has to wait, it does so as the current
-// task. Merely trying again later would not do, because a busy group is always flushing.
+// whenFree locks r.storing, and then calls a function that must release it. If it has to wait, it
+// does so as the current task. Merely trying again later would not do, because a busy group is
+// always flushing.
 func (c *compactor) whenFree(ctx context.Context, r *replica, then func()) {
 	if r.storing.tryLock() {
 		then()
@@ -166,11 +174,13 @@ func (c *compactor) beginTask(ctx context.Context, r *replica) {
 	c.copyRanges(ctx, r, l)
 }
 
-// copyRanges starts a background task that plans a group's next compacted object and reads the ranges for it.
+// copyRanges starts a background task that plans a group's next compacted object and reads the
+// ranges for it.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examination.planning()
 	if !c.hasManifest {
-		// With a manifest, objects also hold checkpoint tables, which Plan would take for unused bytes.
+		// With a manifest, objects also hold checkpoint tables, which Plan would take for unused
+		// bytes.
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
 	var ranges []coldobject.Range
@@ -233,12 +243,13 @@ func (c *compactor) plan(ctx context.Context, group uint32, state *stream.Snapsh
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// limitToDiskSpace shortens a compaction plan to fit the free space on the local disk. Moving a range takes disk space,
-// because the stream's entry is rewritten in the stream index.
+// limitToDiskSpace shortens a compaction plan to fit the free space on the local disk. Moving a
+// range takes disk space, because the stream's entry is rewritten in the stream index.
 //
-// A shortened plan creates a small object, which the next compaction would copy again. That cost is justified only to
-// remove deleted bytes. So a plan is shortened only if it copies from stale objects, and at least one of its copies
-// fits. For any other plan that does not fit, the error is errNoDiskSpace.
+// A shortened plan creates a small object, which the next compaction would copy again. That cost is
+// justified only to remove deleted bytes. So a plan is shortened only if it copies from stale
+// objects, and at least one of its copies fits. For any other plan that does not fit, the error is
+// errNoDiskSpace.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -282,9 +293,9 @@ func (c *compactor) nextObject(r *replica, sources []uint64) uint64 {
 
 // putRanges packs and uploads a compaction's object in the background, then commits it.
 //
-// The group's state accepts objects only in increasing order of their numbers. It would reject this object if a flush
-// with a higher number were committed first. So the caller must hold r.storing, which putRanges releases after
-// the commit.
+// The group's state accepts objects only in increasing order of their numbers. It would reject this
+// object if a flush with a higher number were committed first. So the caller must hold r.storing,
+// which putRanges releases after the commit.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
 	id, size := coldobject.ID{Group: r.ID(), Object: c.nextObject(r, sources)}, int64(0)
 	for _, each := range ranges {
@@ -314,11 +325,11 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 	})
 }
 
-// keepMoved delays the deletion of the objects that a compaction has copied from. Other nodes may still be reading
-// them, and this node's pins do not cover those reads.
+// keepMoved delays the deletion of the objects that a compaction has copied from. Other nodes may
+// still be reading them, and this node's pins do not cover those reads.
 //
-// It does nothing unless Compaction.Shared says that other nodes read the store. Shared is never set for a store with a
-// manifest, where Manifest.Grace delays every deletion anyway.
+// It does nothing unless Compaction.Shared says that other nodes read the store. Shared is never
+// set for a store with a manifest, where Manifest.Grace delays every deletion anyway.
 func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	now := time.Now()
 	maps.DeleteFunc(r.sweep.moved, func(_ uint64, until time.Time) bool { return until.Before(now) })
@@ -330,8 +341,8 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	}
 }
 
-// commitRanges commits the new locations of the copied ranges. Then it wakes the flusher, so that the next compaction
-// can start.
+// commitRanges commits the new locations of the copied ranges. Then it wakes the flusher, so that
+// the next compaction can start.
 func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream.Flush) {
 	if err := r.Commit(ctx, command); err != nil {
 		r.commitFailed(err)
@@ -349,9 +360,10 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 	c.kick()
 }
 
-// pauseCompaction postpones a group's next compaction by c.settings.Interval. There is one exception: if err reports a
-// damaged or missing object, it excludes that object from compaction and lets the compactor retry at once. An object that
-// fails for another reason is postponed, so that it does not stop the compaction of the others.
+// pauseCompaction postpones a group's next compaction by c.settings.Interval. There is one
+// exception: if err reports a damaged or missing object, it excludes that object from compaction
+// and lets the compactor retry at once. An object that fails for another reason is postponed, so
+// that it does not stop the compaction of the others.
 func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) {
 	bad := (*unreadable)(nil)
 	switch {

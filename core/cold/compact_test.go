@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// places returns how many ranges a stream has in the cold store, and in how many objects all streams
-// are.
+// places returns how many ranges a stream has in the cold store, and in how many objects all
+// streams are.
 func (w *world) places(name stream.Name) (ranges, objects int) {
 	state := w.group.Freeze()
 	all := map[uint64]bool{}

@@ -15,16 +15,18 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxGap decides whether a compaction reads two ranges of an object with one request. It does so only if at most this
-// many bytes are between them. Those bytes are read and discarded.
+// maxGap decides whether a compaction reads two ranges of an object with one request. It does so
+// only if at most this many bytes are between them. Those bytes are read and discarded.
 const maxGap = 256 << 10
 
-// maxCopied bounds the bytes and record ends of a compacted object. A plan counts only the bytes, and the ends of tiny records take
-// as much again. The limit keeps the index below coldobject.MaxIndex, and the object below the 80 MiB that mirrors accept.
+// maxCopied bounds the bytes and record ends of a compacted object. A plan counts only the bytes,
+// and the ends of tiny records take as much again. The limit keeps the index below
+// coldobject.MaxIndex, and the object below the 80 MiB that mirrors accept.
 const maxCopied = 72 << 20
 
-// piece is a flushed range of a stream that a compaction reads from an old object. Adjacent pieces of a stream become
-// one range in the new object. (This type is unrelated to the pieces in which a read response is sent.)
+// piece is a flushed range of a stream that a compaction reads from an old object. Adjacent pieces
+// of a stream become one range in the new object. (This type is unrelated to the pieces in which a
+// read response is sent.)
 type piece struct {
 	copied   int // index of the new object's range that the piece belongs to
 	nth      int // position among that range's pieces
@@ -36,7 +38,8 @@ type piece struct {
 
 func (p *piece) end() uint64 { return p.offset + p.to - p.from }
 
-// source reads the cold objects of one group directly from the store, without the caches of the node's Reader.
+// source reads the cold objects of one group directly from the store, without the caches of the
+// node's Reader.
 type source struct {
 	store objstore.Store
 	group uint32
@@ -105,8 +108,9 @@ func (s waitingStore) Get(ctx context.Context, key string, dst []byte, offset in
 	return s.Store.Get(ctx, key, dst, offset)
 }
 
-// read reads the stream bytes that a compaction plan copies, and returns them as the ranges of the new object. It leaves out
-// the end of the plan if the bytes and their record ends exceed limit. It is called once.
+// read reads the stream bytes that a compaction plan copies, and returns them as the ranges of the
+// new object. It leaves out the end of the plan if the bytes and their record ends exceed limit. It
+// is called once.
 func (c *copier) read(ctx context.Context, plan []compaction.Copy, limit int) ([]coldobject.Range, error) {
 	c.blocks, c.freed, c.store = coldobject.NewReader(), sync.NewCond(&c.turn), waitingStore{c.store, &c.turn}
 	ranges, pieces := layOut(pacer.From(ctx), plan)
@@ -141,7 +145,8 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy, limit int) ([
 
 // layOut prepares the reads for a compaction plan, and returns two lists:
 //   - The ranges of the new object. Each has a buffer for its bytes, which is not filled yet.
-//   - The pieces to read from the old objects (see piece). Each points to the part of a buffer that it will fill.
+//   - The pieces to read from the old objects (see piece). Each points to the part of a buffer that
+//     it will fill.
 func layOut(job *pacer.Job, plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
 	for i, c := range plan {
 		job.Yield()
@@ -166,7 +171,8 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	for _, p := range pieces {
 		r := &ranges[p.copied]
 		e, ok := index.Find(r.Name, p.offset)
-		// e may start before p, if the stream was trimmed after the object was written. A repair may have replaced either end.
+		// e may start before p, if the stream was trimmed after the object was written. A repair
+		// may have replaced either end.
 		if !ok || e.From > p.from || e.To < p.to || e.Offset+p.from-e.From != p.offset {
 			return fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
 		}
@@ -181,8 +187,8 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	return nil
 }
 
-// piecesInRequest returns how many pieces, counted from the start of the slice, can be read with one request. It is at
-// least 1. The pieces must be in the same object, and sorted by offset.
+// piecesInRequest returns how many pieces, counted from the start of the slice, can be read with
+// one request. It is at least 1. The pieces must be in the same object, and sorted by offset.
 func piecesInRequest(pieces []piece) int {
 	n := 1
 	for n < len(pieces) && pieces[n].offset <= pieces[n-1].end()+maxGap && pieces[n].end() <= pieces[0].offset+coldobject.MaxRead {
@@ -191,9 +197,10 @@ func piecesInRequest(pieces []piece) int {
 	return n
 }
 
-// readAround is like readPieces, but tolerates damage in blocks that no piece needs. Such blocks are read too if they
-// are between the pieces of one request. So if a request finds damage, readAround splits the list of pieces in two and
-// reads each half separately, recursively. It reports damage only if a single piece cannot be read.
+// readAround is like readPieces, but tolerates damage in blocks that no piece needs. Such blocks
+// are read too if they are between the pieces of one request. So if a request finds damage,
+// readAround splits the list of pieces in two and reads each half separately, recursively. It
+// reports damage only if a single piece cannot be read.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
 	if len(pieces) == 1 || !IsLost(err) {
@@ -206,7 +213,8 @@ func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) 
 	return c.readAround(ctx, object, pieces[half:])
 }
 
-// readPieces reads the given pieces with one request. A single piece that exceeds coldobject.MaxRead takes several.
+// readPieces reads the given pieces with one request. A single piece that exceeds
+// coldobject.MaxRead takes several.
 func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) error {
 	for at, end := pieces[0].offset, pieces[len(pieces)-1].end(); at < end; {
 		length := min(end-at, coldobject.MaxRead)
@@ -237,8 +245,8 @@ func (c *copier) withBuffer(size int, use func([]byte) error) error {
 	return use(make([]byte, size))
 }
 
-// scatter copies part, which holds an object's bytes from the logical offset at, into the buffer of each piece that
-// overlaps those bytes. It returns the pieces that are still incomplete.
+// scatter copies part, which holds an object's bytes from the logical offset at, into the buffer of
+// each piece that overlaps those bytes. It returns the pieces that are still incomplete.
 func scatter(part []byte, at uint64, pieces []piece) []piece {
 	end := at + uint64(len(part))
 	for len(pieces) > 0 {

@@ -13,7 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// The end of a record takes a byte in an object's index, so a plan of tiny records makes an object of twice its size.
+// The end of a record takes a byte in an object's index, so a plan of tiny records makes an object
+// of twice its size.
 func TestACopyOfTinyRecordsStaysWithinItsLimit(t *testing.T) {
 	const size = 1000 // size of each old object, in records of one byte
 	store, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "cold"})

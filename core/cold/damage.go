@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Damage identifies a cold object that is damaged or missing. For a damaged object, it also says which part could not
-// be read.
+// Damage identifies a cold object that is damaged or missing. For a damaged object, it also says
+// which part could not be read.
 type Damage struct {
 	Key    string `json:"key"`
 	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
@@ -28,8 +28,8 @@ type Damage struct {
 // Missing reports whether the object was absent, rather than damaged.
 func (d Damage) Missing() bool { return d == Damage{Key: d.Key} }
 
-// report passes the object that an error proves to be damaged on to the list of damage (see TakeDamage). Missing objects
-// need no report, because the store tells the auditor of each.
+// report passes the object that an error proves to be damaged on to the list of damage (see
+// TakeDamage). Missing objects need no report, because the store tells the auditor of each.
 func (r *Reader) report(err error) {
 	if corrupt, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
 		if id, ok := coldobject.ParseKey(corrupt.Object); ok {
@@ -38,7 +38,8 @@ func (r *Reader) report(err error) {
 	}
 }
 
-// corruptKeys returns the sorted keys of the objects that the notes describe as damaged. Listings find the missing ones.
+// corruptKeys returns the sorted keys of the objects that the notes describe as damaged. Listings
+// find the missing ones.
 func corruptKeys(notes []DamageNote) (keys []string) {
 	for _, n := range notes {
 		if !n.Missing() && n.Member == "" {
@@ -51,8 +52,9 @@ func corruptKeys(notes []DamageNote) (keys []string) {
 // checkStep is how many bytes Check reads at a time while it looks for the damaged part.
 const checkStep = 1 << 20
 
-// Check repeats the read that found the damage, bypassing caches. It returns the damage as it is now, and the error of
-// that read: nil if it works again, and one that IsLost accepts if it proves the damage.
+// Check repeats the read that found the damage, bypassing caches. It returns the damage as it is
+// now, and the error of that read: nil if it works again, and one that IsLost accepts if it proves
+// the damage.
 func (d Damage) Check(ctx context.Context, store objstore.Store) (Damage, error) {
 	now, err := d.read(objstore.ReadOnce(ctx), objstore.Source{Store: store, Key: d.Key})
 	if d.Anywhere && errors.Is(err, objstore.ErrNotFound) {
@@ -115,15 +117,18 @@ func readIndex(ctx context.Context, source objstore.Source, id coldobject.ID, si
 const (
 	// DamageNotes is the key prefix of the metadata entries that form the list of damage.
 	DamageNotes = "damage/"
-	// MaxDamageNotes limits a group's part of the list. A group whose part is full may have further damage.
+	// MaxDamageNotes limits a group's part of the list. A group whose part is full may have further
+	// damage.
 	MaxDamageNotes = 1024
 )
 
-// DamageNote is an entry in the list of damage: proof that an object which a group needs cannot be read. The list is
-// in the groups' replicated state, so it reaches every leader. Package audit writes it.
+// DamageNote is an entry in the list of damage: proof that an object which a group needs cannot be
+// read. The list is in the groups' replicated state, so it reaches every leader. Package audit
+// writes it.
 type DamageNote struct {
 	Damage
-	// Member is set if each member keeps its own copies. The note then says only that this member has no good one.
+	// Member is set if each member keeps its own copies. The note then says only that this member
+	// has no good one.
 	Member string `json:"member,omitempty"`
 
 	Group   uint32 `json:"-"` // the group whose state has the note
@@ -142,7 +147,8 @@ func (n DamageNote) Add() *stream.Command {
 	return n.set(value)
 }
 
-// Remove returns the command that removes the note. It fails if the note has changed since it was read.
+// Remove returns the command that removes the note. It fails if the note has changed since it was
+// read.
 func (n DamageNote) Remove() *stream.Command { return n.set(nil) }
 
 func (n DamageNote) set(value []byte) *stream.Command {
@@ -159,8 +165,8 @@ func ReadDamageNote(group uint32, value []byte, version uint64) (DamageNote, err
 	return n, err
 }
 
-// DamageReader is DamageIn for one group, with a cache: the Flusher needs the list in each iteration of its loop. It is
-// safe for concurrent use.
+// DamageReader is DamageIn for one group, with a cache: the Flusher needs the list in each
+// iteration of its loop. It is safe for concurrent use.
 type DamageReader struct {
 	mu       sync.Mutex
 	versions []uint64 // versions of the entries, as of the last call
@@ -171,7 +177,8 @@ type DamageReader struct {
 func (r *DamageReader) Notes(group uint32, m *stream.Machine) []DamageNote {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// An entry that is set gets a version above all earlier ones, so the same versions mean the same entries.
+	// An entry that is set gets a version above all earlier ones, so the same versions mean the
+	// same entries.
 	known, versions, changed := r.versions, r.versions[:0], false
 	m.EachMetadata(DamageNotes, func(_ string, _ []byte, version uint64) bool {
 		changed = changed || len(versions) == len(known) || known[len(versions)] != version
@@ -184,7 +191,8 @@ func (r *DamageReader) Notes(group uint32, m *stream.Machine) []DamageNote {
 	return r.notes
 }
 
-// DamageIn returns a group's part of the list of damage, sorted by key. It skips notes that it cannot decode.
+// DamageIn returns a group's part of the list of damage, sorted by key. It skips notes that it
+// cannot decode.
 func DamageIn(group uint32, m *stream.Machine) (notes []DamageNote) {
 	m.EachMetadata(DamageNotes, func(_ string, value []byte, version uint64) bool {
 		if n, err := ReadDamageNote(group, value, version); err == nil {

@@ -226,7 +226,8 @@ func TestARottenBackupIsNoOtherCopy(t *testing.T) {
 	})
 }
 
-// rotAfterTwoBackups damages a stream, and returns the keys of its copies in the backups monday and tuesday.
+// rotAfterTwoBackups damages a stream, and returns the keys of its copies in the backups monday and
+// tuesday.
 func (w *world) rotAfterTwoBackups(t *testing.T) (places []string) {
 	w.create("v1/victim", marker)
 	w.create("v1/monday", "x")

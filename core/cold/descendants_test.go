@@ -28,8 +28,8 @@ func (w *world) askChild(ctx context.Context, _, child uint32) ([]cold.DamageNot
 	return nil, nil, errors.New("no leader")
 }
 
-// returnShared has a descendant copy the stream v1/victim out of an object of the first group, which
-// it returns the key of. The object is still within its grace period.
+// returnShared has a descendant copy the stream v1/victim out of an object of the first group,
+// which it returns the key of. The object is still within its grace period.
 func (w *world) returnShared(t *testing.T, splits int) (key string) {
 	w.create("v1/victim", marker)
 	w.create("v1/gone", "x")

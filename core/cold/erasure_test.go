@@ -98,8 +98,8 @@ func (a *archive) deleteNext(n int) {
 	a.streams = a.streams[n:]
 }
 
-// poll checks the deadline for the objects that the root has needed since the last poll. It returns the size of the
-// store, and the objects with stream bytes that the root has dropped.
+// poll checks the deadline for the objects that the root has needed since the last poll. It returns
+// the size of the store, and the objects with stream bytes that the root has dropped.
 func (a *archive) poll(t *testing.T) (stored int64, dropped []liveObject) {
 	t.Helper()
 	root, err := manifest.ReadRoot(t.Context(), a.store, 0)

@@ -107,7 +107,8 @@ func (w *world) live(t tester, s *steps) {
 	w.stop = n.run(t)
 }
 
-// history has flushes, checkpoints, compactions, snapshots and retention, two backups, and deletions of everything.
+// history has flushes, checkpoints, compactions, snapshots and retention, two backups, and
+// deletions of everything.
 func (w *world) history() {
 	for i := range 30 {
 		w.create("v1/a", "begin")

@@ -18,7 +18,8 @@ func (s slowDeletes) Delete(ctx context.Context, key string) error {
 	return s.Store.Delete(ctx, key)
 }
 
-// duringASweep calls test when the flusher has begun to delete many objects of another group, one each second.
+// duringASweep calls test when the flusher has begun to delete many objects of another group, one
+// each second.
 func duringASweep(t *testing.T, before, test func(t *testing.T, n *node, g *fakeGroup)) {
 	bubble(t, func(t *testing.T, n *node, g *fakeGroup) {
 		n.flusher = cold.NewFlusher(cold.Options{Store: slowDeletes{n.store}, Reader: n.reader, Budget: n.budget, ObjectBytes: 100_000})

@@ -17,27 +17,30 @@ import (
 const maxExamined = 64
 
 // examination holds the progress and results of the search of a group's cold objects for deleted
-// bytes, so that compaction can remove them. It runs once a day, and normally covers a subset of the objects (see
-// erasureSchedule).
+// bytes, so that compaction can remove them. It runs once a day, and normally covers a subset of
+// the objects (see erasureSchedule).
 type examination struct {
 	day   int64    // day of the last examination, in days since 1970; 0 before the first
 	term  uint64   // term in which the last examination began
 	left  []uint64 // objects still to examine today
 	marks compaction.Marks
-	// failed are the objects whose reads have failed without proof of damage. They are left out until the other work is done.
+	// failed are the objects whose reads have failed without proof of damage. They are left out
+	// until the other work is done.
 	failed []uint64
 	missed outage // the next examination also covers the windows that began in it
 	all    bool   // the next examination covers all objects, not only that day's subset
-	// clean means that the examination is done, and compaction has no readable stale object left to copy live bytes from.
+	// clean means that the examination is done, and compaction has no readable stale object left to
+	// copy live bytes from.
 	clean bool
 }
 
-// outage is a range of days, both included, on which a group may have had no leader. The zero value means none.
+// outage is a range of days, both included, on which a group may have had no leader. The zero value
+// means none.
 type outage struct{ from, to int64 }
 
-// due reports whether a new search of the group's objects for deleted bytes should start. That is the case if a new day
-// has begun since the last search, or after examineAll or examineMissed. The first search does not depend on this
-// method; it starts with the group's first compaction.
+// due reports whether a new search of the group's objects for deleted bytes should start. That is
+// the case if a new day has begun since the last search, or after examineAll or examineMissed. The
+// first search does not depend on this method; it starts with the group's first compaction.
 func (e *examination) due(now time.Time) bool {
 	return e.all || e.missed != outage{} || e.day != 0 && e.day != dayOf(now)
 }
@@ -47,12 +50,12 @@ func (r *replica) examineMissed(o outage) {
 	r.compaction.examination.missed, r.compaction.due = o, time.Time{}
 }
 
-// examineAll schedules a search for deleted bytes in all of the group's objects. The search starts as soon as this node
-// leads the group.
+// examineAll schedules a search for deleted bytes in all of the group's objects. The search starts
+// as soon as this node leads the group.
 func (r *replica) examineAll() { r.compaction.examination.all, r.compaction.due = true, time.Time{} }
 
-// tables returns the cold objects that hold the tables of the group's latest checkpoint. It returns nil if this node
-// has not claimed the root that describes that checkpoint (see rootClaimer).
+// tables returns the cold objects that hold the tables of the group's latest checkpoint. It returns
+// nil if this node has not claimed the root that describes that checkpoint (see rootClaimer).
 func (r *replica) tables() []uint64 {
 	if r.published == nil {
 		return nil
@@ -60,7 +63,8 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// firstDay returns the day on which the oldest window began that the given day's examination covers.
+// firstDay returns the day on which the oldest window began that the given day's examination
+// covers.
 func (e *examination) firstDay(s erasureSchedule, day int64, term uint64) int64 {
 	first := day - s.window + 1
 	if e.day != 0 && e.term == term {
@@ -121,8 +125,9 @@ func (e *examination) planning() compaction.Marks {
 	return marks
 }
 
-// examine starts a background task that checks the next batch of objects, and records which of them are stale. An
-// object is stale if it holds deleted or trimmed bytes, or if it holds a table that the root no longer references.
+// examine starts a background task that checks the next batch of objects, and records which of them
+// are stale. An object is stale if it holds deleted or trimmed bytes, or if it holds a table that
+// the root no longer references.
 func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	tables, from := r.tables(), source{c.store, r.ID()}
 	objects := r.compaction.examination.left[:min(len(r.compaction.examination.left), maxExamined)]
@@ -166,9 +171,9 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint table that is no longer in use.
-// Only the root knows which tables are in use; the group's state does not. So the caller sets hasTable if the current
-// root references a table in this object.
+// isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint table that is
+// no longer in use. Only the root knows which tables are in use; the group's state does not. So the
+// caller sets hasTable if the current root references a table in this object.
 func isStale(job *pacer.Job, index *coldobject.Index, state *stream.Snapshot, object uint64, hasTable bool) bool {
 	var bytes int64
 	for _, e := range index.Entries() {

@@ -16,23 +16,24 @@ import (
 )
 
 const (
-	// finalAtOnce limits how many groups write their final checkpoint concurrently. Each of them holds one object in
-	// memory.
+	// finalAtOnce limits how many groups write their final checkpoint concurrently. Each of them
+	// holds one object in memory.
 	finalAtOnce = 8
-	// finalAttempts limits the attempts at one group's final checkpoint. Without a limit, a failing store would keep
-	// the node retrying for all the time that a shutdown is allowed to take.
+	// finalAttempts limits the attempts at one group's final checkpoint. Without a limit, a failing
+	// store would keep the node retrying for all the time that a shutdown is allowed to take.
 	finalAttempts = 4
 )
 
 var errUnverified = errors.New("the object store has not answered since this node started")
 
-// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. The terms map selects
-// the groups: those that this node has led, and for which it knows of no newer leader. It maps each group to the Raft
-// term in which this node led it.
+// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned.
+// The terms map selects the groups: those that this node has led, and for which it knows of no
+// newer leader. It maps each group to the Raft term in which this node led it.
 //
-// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final checkpoint's
-// manifest.Root may reference objects that the group's state does not know. The next leader deletes those objects as
-// orphans, but only after it has replaced that root with its own checkpoint.
+// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final
+// checkpoint's manifest.Root may reference objects that the group's state does not know. The next
+// leader deletes those objects as orphans, but only after it has replaced that root with its own
+// checkpoint.
 func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	if f.options.Manifest == nil || len(terms) == 0 {
 		return nil
@@ -65,9 +66,9 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	return nil
 }
 
-// finish writes the final checkpoint of one group. It returns true if that succeeded or a later leader has taken over.
-// It creates its own checkpointer, because groups finish concurrently and a checkpointer is not safe for concurrent
-// use.
+// finish writes the final checkpoint of one group. It returns true if that succeeded or a later
+// leader has taken over. It creates its own checkpointer, because groups finish concurrently and a
+// checkpointer is not safe for concurrent use.
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	o, count := f.options, new(FlushStats)
 	// Write one object at a time; see finalAtOnce.
@@ -97,8 +98,9 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	return false
 }
 
-// stoppedGroup wraps a group for its final checkpoint, while this node is stopping and may have no quorum. The Commit
-// method therefore proposes nothing to Raft, and only remembers the number of the uploaded object, for markFinal.
+// stoppedGroup wraps a group for its final checkpoint, while this node is stopping and may have no
+// quorum. The Commit method therefore proposes nothing to Raft, and only remembers the number of
+// the uploaded object, for markFinal.
 type stoppedGroup struct {
 	Group
 	term    uint64
@@ -128,16 +130,17 @@ func (r *replica) isFinal() bool {
 	return stopped
 }
 
-// markFinal adjusts the root of a node's final checkpoint, which the node writes while it stops. It sets next.Stopped.
-// For any other checkpoint it does nothing.
+// markFinal adjusts the root of a node's final checkpoint, which the node writes while it stops. It
+// sets next.Stopped. For any other checkpoint it does nothing.
 //
-// It also prevents data loss if the next leader runs release 0.2. A final root may reference stream data in objects
-// that were never committed through Raft. The next leader deletes those objects as orphans, so it must first replace
-// this root with a new checkpoint. But a leader on release 0.2 writes no checkpoint if the group's state is at the
-// root's log index.
+// It also prevents data loss if the next leader runs release 0.2. A final root may reference stream
+// data in objects that were never committed through Raft. The next leader deletes those objects as
+// orphans, so it must first replace this root with a new checkpoint. But a leader on release 0.2
+// writes no checkpoint if the group's state is at the root's log index.
 //
-// So if the root references such uncommitted data, markFinal lowers the root's log index by one. The root then looks
-// outdated, and the next leader replaces it. markFinal never lowers the index below that of the previous root.
+// So if the root references such uncommitted data, markFinal lowers the root's log index by one.
+// The root then looks outdated, and the next leader replaces it. markFinal never lowers the index
+// below that of the previous root.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

@@ -1,16 +1,18 @@
 // Package cold moves a node's older stream data to an object store and reads it back.
 //
 // It has three parts:
-//   - The Budget counts the stream bytes in memory, and wakes the Flusher when they approach one of three watermarks.
-//   - The Flusher packs unflushed bytes into cold objects, uploads them, and commits their locations to the group's
-//     state. It also evicts flushed bytes from memory, compacts small objects into large ones, and deletes unreferenced
-//     objects.
-//   - The Reader fetches the ranges that a read needs, while a Pin keeps their objects from being deleted.
+//   - The Budget counts the stream bytes in memory, and wakes the Flusher when they approach one of
+//     three watermarks.
+//   - The Flusher packs unflushed bytes into cold objects, uploads them, and commits their
+//     locations to the group's state. It also evicts flushed bytes from memory, compacts small
+//     objects into large ones, and deletes unreferenced objects.
+//   - The Reader fetches the ranges that a read needs, while a Pin keeps their objects from being
+//     deleted.
 //
-// Invariants: bytes leave memory only after the group's state has recorded their location; an object is never deleted
-// while a state refers to it, a pending proposal may add a reference to it, or a Pin may need it; no job of a group
-// starts while one of its proposals has an unknown outcome; a failing object store stops flushes, but does not stop
-// appends below the reject watermark.
+// Invariants: bytes leave memory only after the group's state has recorded their location; an
+// object is never deleted while a state refers to it, a pending proposal may add a reference to it,
+// or a Pin may need it; no job of a group starts while one of its proposals has an unknown outcome;
+// a failing object store stops flushes, but does not stop appends below the reject watermark.
 //
 // The package does not know Raft, HTTP, or how a group is implemented: it sees
 // groups through Group and the store through objstore.Store. DESIGN.md beside
@@ -57,36 +59,41 @@ type Options struct {
 	Manifest    *Manifest   // if nil, no checkpoints are written, only cold objects
 	Compact     *Compaction // ignored if Manifest is set; if both are nil, compaction is off
 	ObjectBytes int64       // target payload size of an object; 0 means DefaultObjectBytes
-	// ScanEvery is the interval between scans for orphans (uncommitted objects); 0 means DefaultScanEvery.
+	// ScanEvery is the interval between scans for orphans (uncommitted objects); 0 means
+	// DefaultScanEvery.
 	ScanEvery time.Duration
 
-	// EraseWithin is the time within which deleted bytes leave the objects that a group needs. It must be between
-	// MinEraseWithin and MaxEraseWithin; 0 means DefaultEraseWithin.
+	// EraseWithin is the time within which deleted bytes leave the objects that a group needs. It
+	// must be between MinEraseWithin and MaxEraseWithin; 0 means DefaultEraseWithin.
 	EraseWithin time.Duration
-	// Compress reports whether a group's new objects may be compressed. It must return false as long as any node or
-	// edge that reads the objects might run a release that cannot decompress them. If the field is nil, no objects are
-	// compressed. The function must not block, and may be called concurrently.
+	// Compress reports whether a group's new objects may be compressed. It must return false as
+	// long as any node or edge that reads the objects might run a release that cannot decompress
+	// them. If the field is nil, no objects are compressed. The function must not block, and may be
+	// called concurrently.
 	Compress func(group uint32) bool
-	// Movable returns how many of a group's flushed ranges a compaction may move to a new object now. The limit
-	// protects the node's disk: each move rewrites the stream's entry in the stream index, which takes space. Nil means
-	// no limit. It may be called concurrently.
+	// Movable returns how many of a group's flushed ranges a compaction may move to a new object
+	// now. The limit protects the node's disk: each move rewrites the stream's entry in the stream
+	// index, which takes space. Nil means no limit. It may be called concurrently.
 	Movable func(group uint32) int
-	// CompactedBytes returns the most stream bytes that a compaction of a group may copy into one object, which it holds
-	// in memory. It also bounds the objects that all flushes and checkpoints together upload at a time. Nil means
-	// compaction.MaxBytes. It may be called concurrently.
+	// CompactedBytes returns the most stream bytes that a compaction of a group may copy into one
+	// object, which it holds in memory. It also bounds the objects that all flushes and checkpoints
+	// together upload at a time. Nil means compaction.MaxBytes. It may be called concurrently.
 	CompactedBytes func(group uint32) int
-	// ScrubDigests removes trimmed bytes from the digests of a group's streams. A digest can hold such bytes, because
-	// its SHA-256 state buffers up to 63 of the stream's last bytes in clear text. If a stream's digest still holds
-	// trimmed bytes afterwards, ScrubDigests passes the stream's name to the callback named left. ScrubDigests runs on
-	// a background goroutine, and may be nil.
+	// ScrubDigests removes trimmed bytes from the digests of a group's streams. A digest can hold
+	// such bytes, because its SHA-256 state buffers up to 63 of the stream's last bytes in clear
+	// text. If a stream's digest still holds trimmed bytes afterwards, ScrubDigests passes the
+	// stream's name to the callback named left. ScrubDigests runs on a background goroutine, and
+	// may be nil.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
-	// Groups returns the number of groups in the cluster. It may be nil, and may be called concurrently.
+	// Groups returns the number of groups in the cluster. It may be nil, and may be called
+	// concurrently.
 	Groups func() int
 	// AskChild returns the damage that a parent's child has listed, and the child's own children,
-	// wherever its replicas are. It may be called concurrently. If it is nil, only the damage of this
-	// node's replicas protects objects.
+	// wherever its replicas are. It may be called concurrently. If it is nil, only the damage of
+	// this node's replicas protects objects.
 	AskChild func(ctx context.Context, parent, child uint32) (damage []DamageNote, children []uint32, err error)
-	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
+	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables
+	// tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
 }
 
@@ -118,9 +125,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Flusher runs a node's jobs that change the object store, such as flushes, checkpoints, compaction and deletions. Run
-// schedules them all. Flushes and checkpoints have their own goroutines (see jobRunner), and so has eviction. The
-// Flusher's other methods may be called concurrently with Run.
+// Flusher runs a node's jobs that change the object store, such as flushes, checkpoints, compaction
+// and deletions. Run schedules them all. Flushes and checkpoints have their own goroutines (see
+// jobRunner), and so has eviction. The Flusher's other methods may be called concurrently with Run.
 type Flusher struct {
 	options  Options               // defaults are filled in
 	claim    atomic.Pointer[claim] // nil until the store is verified to belong to this cluster
@@ -230,27 +237,29 @@ func (f *Flusher) Add(g Group) {
 	f.Kick()
 }
 
-// Remove unregisters a group. A call to the group that is in progress may finish after Remove returns.
+// Remove unregisters a group. A call to the group that is in progress may finish after Remove
+// returns.
 func (f *Flusher) Remove(group uint32) {
 	f.replicas.remove(group)
 	f.Kick()
 }
 
-// Claimed notifies the flusher that the object store belongs to this cluster. With a manifest, the flusher uploads
-// nothing before this call.
+// Claimed notifies the flusher that the object store belongs to this cluster. With a manifest, the
+// flusher uploads nothing before this call.
 func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.StoreIdentity) {
 	f.claim.Store(&claim{roots, store})
 	f.Kick()
 }
 
-// Kick wakes the flusher. Call it when this node gains or loses the leadership of a group, when a replica has applied a
-// flush, and when a group has new garbage to delete. It never blocks.
+// Kick wakes the flusher. Call it when this node gains or loses the leadership of a group, when a
+// replica has applied a flush, and when a group has new garbage to delete. It never blocks.
 func (f *Flusher) Kick() {
 	dirty.Wake(f.kick)
 	f.options.Budget.checkFull()
 }
 
-// HasLongJob reports whether a group's checkpoint or backup is at work on a table of several objects. It never blocks.
+// HasLongJob reports whether a group's checkpoint or backup is at work on a table of several
+// objects. It never blocks.
 func (f *Flusher) HasLongJob(group uint32) (has bool) {
 	if f.publisher != nil {
 		_, has = f.publisher.checkpoints.longJobs.Load(group)
@@ -258,7 +267,8 @@ func (f *Flusher) HasLongJob(group uint32) (has bool) {
 	return has
 }
 
-// Retry ends all backoffs. Call it when the object store or a quorum has probably recovered. It never blocks.
+// Retry ends all backoffs. Call it when the object store or a quorum has probably recovered. It
+// never blocks.
 func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 
 // Run runs the jobs until ctx is done. It returns after their current steps have finished.
@@ -302,9 +312,9 @@ func (f *Flusher) abandon() {
 	}
 }
 
-// advanceTask drives the flusher's background tasks, which run one at a time. If there is a current task, advanceTask
-// checks whether it has ended, and if so handles its result. If there is none, advanceTask starts the next task that is
-// due. Reading a backup has priority over compaction.
+// advanceTask drives the flusher's background tasks, which run one at a time. If there is a current
+// task, advanceTask checks whether it has ended, and if so handles its result. If there is none,
+// advanceTask starts the next task that is due. Reading a backup has priority over compaction.
 func (f *Flusher) advanceTask(ctx context.Context) {
 	if f.tasks.busy() {
 		f.tasks.poll()
@@ -313,7 +323,8 @@ func (f *Flusher) advanceTask(ctx context.Context) {
 	}
 }
 
-// wait returns when there may be something to do, after a round of the jobs that began at the given time.
+// wait returns when there may be something to do, after a round of the jobs that began at the given
+// time.
 func (f *Flusher) wait(ctx context.Context, began time.Time) {
 	timer := time.NewTimer(time.Until(f.nextTimer(began)))
 	defer timer.Stop()
@@ -333,8 +344,8 @@ func (f *Flusher) wait(ctx context.Context, began time.Time) {
 	}
 }
 
-// nextTimer returns the earliest time at which a backoff ends or a job is due. A backoff that has ended since the round
-// began counts too, because the round may have skipped a job for it.
+// nextTimer returns the earliest time at which a backoff ends or a job is due. A backoff that has
+// ended since the round began counts too, because the round may have skipped a job for it.
 func (f *Flusher) nextTimer(began time.Time) time.Time {
 	now := time.Now()
 	next := f.sweeper.nextDue(now)
@@ -380,14 +391,16 @@ type FlushStats struct {
 	ObjectBytes  stats.Counter // total size of those objects
 	StreamBytes  stats.Counter // stream bytes in them
 	EvictedBytes stats.Counter // memory freed
-	// CommitFailures counts the flushes and deletions whose commit failed or has an unknown outcome.
+	// CommitFailures counts the flushes and deletions whose commit failed or has an unknown
+	// outcome.
 	CommitFailures stats.Counter
 	Checkpoints    stats.Counter // checkpoints written to the manifest
 	Compactions    stats.Counter // objects written by compaction
 	CompactedBytes stats.Counter // stream bytes in the objects written by compaction
 	Deleted        stats.Counter // objects deleted as garbage
 	Orphans        stats.Counter // objects deleted as orphans
-	// Overdue is a gauge of the objects that were due for deletion after the sweeper's last turn; see sweeper.measure.
+	// Overdue is a gauge of the objects that were due for deletion after the sweeper's last turn;
+	// see sweeper.measure.
 	Overdue stats.Counter
 
 	// These gauges are about the groups that this node leads; see inspector.measure.

@@ -23,8 +23,9 @@ const (
 	minFindingsAge, maxFindingsAge = 20 * time.Second, 30 * time.Minute
 )
 
-// inspector schedules the inspections that the groups' deletion gates depend on (deletion.Inspector). They run in the
-// background, separately from compactions, which would delay them.
+// inspector schedules the inspections that the groups' deletion gates depend on
+// (deletion.Inspector). They run in the background, separately from compactions, which would delay
+// them.
 type inspector struct {
 	options  *Options
 	claim    *atomic.Pointer[claim]
@@ -173,7 +174,8 @@ func (in *inspector) nextDue(now time.Time) (next time.Time) {
 	return next
 }
 
-// maxAge returns how long a group's findings allow deletions. They expire early once a read has met damage.
+// maxAge returns how long a group's findings allow deletions. They expire early once a read has met
+// damage.
 func (in *inspector) maxAge(r *replica) time.Duration {
 	if r.inspection.damaged != in.options.Reader.Damaged() {
 		return minFindingsAge
@@ -181,7 +183,8 @@ func (in *inspector) maxAge(r *replica) time.Duration {
 	return min(max(in.options.Manifest.Grace/2, minFindingsAge), maxFindingsAge)
 }
 
-// cleared returns those keys that recent findings allow to delete, and asks for an inspection of the others.
+// cleared returns those keys that recent findings allow to delete, and asks for an inspection of
+// the others.
 func (in *inspector) cleared(r *replica, keys []string) []string {
 	if in.options.Manifest == nil {
 		return keys
@@ -196,7 +199,8 @@ func (in *inspector) cleared(r *replica, keys []string) []string {
 	return keys
 }
 
-// renew is called after deletions. It asks for the next inspection in time, so that they do not pause under load.
+// renew is called after deletions. It asks for the next inspection in time, so that they do not
+// pause under load.
 func (in *inspector) renew(r *replica) {
 	if s := &r.inspection; in.options.Manifest != nil && !s.running && time.Since(s.at) > in.maxAge(r)/2 {
 		s.wanted, s.deleting = true, true
@@ -319,7 +323,8 @@ func (in *inspector) postpone(s *inspectionState, p *published, vetoes map[strin
 	}
 }
 
-// adopt commits a BackupNote for each backup created by deletion.Manifest.SaveRoots. From then on it is like any other backup.
+// adopt commits a BackupNote for each backup created by deletion.Manifest.SaveRoots. From then on
+// it is like any other backup.
 func (in *inspector) adopt(ctx context.Context, r *replica) {
 	for id, b := range r.gate.Findings().Backups {
 		if _, noted := r.inspection.backups[id]; noted || !deletion.IsSaved(id) || b.To == 0 || r.backoff.unsettled {
@@ -333,7 +338,8 @@ func (in *inspector) adopt(ctx context.Context, r *replica) {
 	r.inspection.pause.Succeed()
 }
 
-// measure sets the gauges. A backup counts as complete if it has all parts, and is undamaged in all groups that this node has inspected.
+// measure sets the gauges. A backup counts as complete if it has all parts, and is undamaged in all
+// groups that this node has inspected.
 func (in *inspector) measure() {
 	var missing, groups int
 	var newest int64

@@ -33,7 +33,8 @@ func inWorlds(t *testing.T, variants []string, test func(t *testing.T, w *world,
 	}
 }
 
-// stored creates a stream in a checkpoint of its own, and returns the key of an object that has only bytes of it.
+// stored creates a stream in a checkpoint of its own, and returns the key of an object that has
+// only bytes of it.
 func (w *world) stored(t *testing.T, name stream.Name) string {
 	text := "bytes of " + string(name)
 	w.create(name, text+string(record(1, 15_000)))

@@ -12,8 +12,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// NeededBy returns the keys of all objects that a root needs: those that hold its tables, its metadata entries and its
-// streams' bytes. It has to read the root's tables.
+// NeededBy returns the keys of all objects that a root needs: those that hold its tables, its
+// metadata entries and its streams' bytes. It has to read the root's tables.
 func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
 	numbers, err := deletion.StreamObjects(ctx, objects, root)
 	if err != nil {
@@ -29,9 +29,9 @@ func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) 
 	return keys, nil
 }
 
-// Inventory finds the objects that a root needs but the store lacks. It lists each group's objects only once, and
-// caches that listing. So check only roots that were written before the Inventory's first use. A later root may need
-// objects that were uploaded after the listing.
+// Inventory finds the objects that a root needs but the store lacks. It lists each group's objects
+// only once, and caches that listing. So check only roots that were written before the Inventory's
+// first use. A later root may need objects that were uploaded after the listing.
 type Inventory struct {
 	objects objstore.Store
 	listed  map[string]bool // key prefixes that have been listed
@@ -60,13 +60,14 @@ func (v *Inventory) exclude(ctx context.Context, notes []DamageNote) error {
 	return nil
 }
 
-// Missing returns the sorted keys of the objects that a root needs and the store lacks. It works in two steps:
-//  1. It checks the objects that hold the root's tables and metadata entries (root.Keys). If some are missing, it
-//     returns those, and skips step 2.
+// Missing returns the sorted keys of the objects that a root needs and the store lacks. It works in
+// two steps:
+//  1. It checks the objects that hold the root's tables and metadata entries (root.Keys). If some
+//     are missing, it returns those, and skips step 2.
 //  2. It reads the tables to learn which objects hold stream data, and checks those objects.
 //
-// If a table is damaged, step 2 is impossible and the root is unusable. Missing then returns all of root.Keys, although
-// those objects exist.
+// If a table is damaged, step 2 is impossible and the root is unusable. Missing then returns all of
+// root.Keys, although those objects exist.
 func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
 	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
@@ -83,12 +84,13 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 	return v.absent(ctx, slices.Sorted(maps.Keys(needed)))
 }
 
-// absent returns those of the given keys that are missing from the store. It lists the store, because one request per
-// object would stall the flusher.
+// absent returns those of the given keys that are missing from the store. It lists the store,
+// because one request per object would stall the flusher.
 //
-// A listing can omit an object that is being migrated between stores. So if the listing lacks a key, absent checks that
-// key with Stat. One confirmed loss already makes the checked root unusable. So once Stat has confirmed that an object
-// is missing, absent stops calling Stat, and trusts the listing for the remaining keys.
+// A listing can omit an object that is being migrated between stores. So if the listing lacks a
+// key, absent checks that key with Stat. One confirmed loss already makes the checked root
+// unusable. So once Stat has confirmed that an object is missing, absent stops calling Stat, and
+// trusts the listing for the remaining keys.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

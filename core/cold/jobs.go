@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// mutex is a lock that is granted in the order of the requests, so no job starves. Any goroutine may unlock it.
+// mutex is a lock that is granted in the order of the requests, so no job starves. Any goroutine
+// may unlock it.
 type mutex chan struct{}
 
 func newMutex() mutex { return make(mutex, 1) }
@@ -35,8 +36,9 @@ func (m mutex) await(ctx context.Context) error {
 
 // jobRunner runs flushes and checkpoints concurrently with each other and with Flusher.Run.
 //
-// One lock protects all state of the Flusher. Run and each job hold it, except while they wait for something slow. So all
-// code that uses that state may assume the lock, and the state changes behind its back only in a call of unlocked.
+// One lock protects all state of the Flusher. Run and each job hold it, except while they wait for
+// something slow. So all code that uses that state may assume the lock, and the state changes
+// behind its back only in a call of unlocked.
 type jobRunner struct {
 	mu      mutex
 	running sync.WaitGroup

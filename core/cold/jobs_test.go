@@ -16,7 +16,8 @@ import (
 	"ursula/core/stream"
 )
 
-// meteredStore counts the uploads that are in flight. An upload takes 100 ms, or tableTime if it has a part of a table.
+// meteredStore counts the uploads that are in flight. An upload takes 100 ms, or tableTime if it
+// has a part of a table.
 type meteredStore struct {
 	objstore.Store
 	tableTime time.Duration
@@ -72,7 +73,8 @@ func (s *meteredStore) Put(ctx context.Context, key string, parts ...[]byte) (er
 	return s.Store.Put(ctx, key, parts...)
 }
 
-// meter gives the world a flusher with a meteredStore, which does not compress and has the given memory for uploads.
+// meter gives the world a flusher with a meteredStore, which does not compress and has the given
+// memory for uploads.
 func (w *world) meter(t *testing.T, tableTime time.Duration, memory int, others ...*machineGroup) *meteredStore {
 	w.stop()
 	s := &meteredStore{Store: w.store, tableTime: tableTime, groups: make(map[uint32]int)}
@@ -138,7 +140,8 @@ func awaitTable(t *testing.T, s *meteredStore) {
 	}
 }
 
-// The table takes several minutes. Meanwhile a failed commit causes a fence, and so a scan for orphans.
+// The table takes several minutes. Meanwhile a failed commit causes a fence, and so a scan for
+// orphans.
 func TestAllGroupsGoOnDuringAFullCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, full := largeWorld(t)
@@ -177,7 +180,8 @@ func TestAllGroupsGoOnDuringAFullCheckpoint(t *testing.T) {
 	})
 }
 
-// The next root needs an object that was flushed while the full table was written, and that the store has lost.
+// The next root needs an object that was flushed while the full table was written, and that the
+// store has lost.
 func TestALossDuringAFullCheckpointSavesItsRoot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := largeWorld(t)

@@ -10,7 +10,8 @@ import (
 	"ursula/core/cold/manifest"
 )
 
-// Each round of the flusher goes through published.unneeded, so the garbage that backups keep must not be there.
+// Each round of the flusher goes through published.unneeded, so the garbage that backups keep must
+// not be there.
 func TestKeptGarbageIsSetAsideUntilItsBackupGoes(t *testing.T) {
 	const days, perDay = 30, 100
 	p, pins := &published{unneeded: map[string]time.Time{}}, backupPins{read: map[manifest.BackupID]*backupPin{}}

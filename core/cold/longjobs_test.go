@@ -17,8 +17,8 @@ import (
 	"ursula/core/stream"
 )
 
-// lingeringStore takes minutes for a part of a table, even if the upload is canceled. It counts the objects that are
-// put in a term for which the root is not claimed.
+// lingeringStore takes minutes for a part of a table, even if the upload is canceled. It counts the
+// objects that are put in a term for which the root is not claimed.
 type lingeringStore struct {
 	*dirstore.Store
 	lingers   atomic.Bool
@@ -36,7 +36,8 @@ func (s *lingeringStore) Put(ctx context.Context, key string, parts ...[]byte) e
 	return s.Store.Put(ctx, key, parts...)
 }
 
-// watchedGroup counts the flusher's rounds. Each takes a moment, so that virtual time passes even if they never end.
+// watchedGroup counts the flusher's rounds. Each takes a moment, so that virtual time passes even
+// if they never end.
 type watchedGroup struct {
 	*machineGroup
 	rounds atomic.Int32

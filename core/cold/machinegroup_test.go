@@ -95,7 +95,8 @@ func (g *machineGroup) recommit(commit func(*stream.Command) (applied bool, err 
 	g.view(func(*stream.Machine) { g.commit = commit })
 }
 
-// stallAt stalls the log at the next proposal that is selected, as if the batcher had given up on it.
+// stallAt stalls the log at the next proposal that is selected, as if the batcher had given up on
+// it.
 func (g *machineGroup) stallAt(selects func(*stream.Command) bool) {
 	g.view(func(*stream.Machine) { g.stall = selects })
 }
@@ -250,7 +251,8 @@ func (g *machineGroup) NoteBackup(_ context.Context, n cold.BackupNote) error {
 	}})
 }
 
-// inherited says that a backup was made before the group was: the group that it came of has its part.
+// inherited says that a backup was made before the group was: the group that it came of has its
+// part.
 func (g *machineGroup) inherited(n cold.BackupNote) bool {
 	return n.To != 0 && n.To>>stream.ObjectTermShift <= g.made
 }

@@ -30,8 +30,8 @@ func (f *Flusher) Leader(ctx context.Context, group uint32) (Group, error) {
 	return nil, ErrNotLeader
 }
 
-// request has Run start a job, and waits for it. A job that has started goes on if ctx ends, since a canceled proposal
-// would pause its group.
+// request has Run start a job, and waits for it. A job that has started goes on if ctx ends, since
+// a canceled proposal would pause its group.
 func (f *Flusher) request(ctx context.Context, job func(context.Context) error) error {
 	done := make(chan error, 1)
 	select {
@@ -74,8 +74,9 @@ type Move struct {
 	Sources   []uint64          // the objects that have the ranges now
 }
 
-// Move stores ranges in a new object and commits it, as a compaction does. The state ignores the ranges that have
-// changed meanwhile, so the caller must look at it again. After an error the outcome is unknown, and m may still be in use.
+// Move stores ranges in a new object and commits it, as a compaction does. The state ignores the
+// ranges that have changed meanwhile, so the caller must look at it again. After an error the
+// outcome is unknown, and m may still be in use.
 func (f *Flusher) Move(ctx context.Context, group uint32, m Move) error {
 	return f.requestAsLeader(ctx, group, func(ctx context.Context, r *replica) error { return f.compactor.move(ctx, r, m) })
 }
@@ -112,8 +113,8 @@ func (c *compactor) move(ctx context.Context, r *replica, m Move) error {
 	return c.uploads.commit(ctx, r, command)
 }
 
-// Recovered tells this node that an object has been put back. Its caches forget the object, and compaction no longer
-// skips it.
+// Recovered tells this node that an object has been put back. Its caches forget the object, and
+// compaction no longer skips it.
 func (f *Flusher) Recovered(ctx context.Context, key string) error {
 	objstore.Forget(f.options.Store, key)
 	id, ok := coldobject.ParseKey(key)
@@ -136,14 +137,15 @@ func (f *Flusher) Recovered(ctx context.Context, key string) error {
 
 const (
 	renewPoll = 20 * time.Millisecond
-	// renewPatience is how long a step of Renew may wait while the group has no checkpoint or inspection under way. A
-	// split's parent waits for a heartbeat.
+	// renewPatience is how long a step of Renew may wait while the group has no checkpoint or
+	// inspection under way. A split's parent waits for a heartbeat.
 	renewPatience = 30 * time.Second
 )
 
-// Renew makes the store describe a group as it is now, and updates the group's hold. It claims the root again, since an
-// idle group never notices that its root is gone, and waits for a checkpoint and an inspection. If rewrite is set, the
-// checkpoint needs no earlier table or metadata object. Without a manifest Renew does nothing.
+// Renew makes the store describe a group as it is now, and updates the group's hold. It claims the
+// root again, since an idle group never notices that its root is gone, and waits for a checkpoint
+// and an inspection. If rewrite is set, the checkpoint needs no earlier table or metadata object.
+// Without a manifest Renew does nothing.
 func (f *Flusher) Renew(ctx context.Context, group uint32, rewrite bool) error {
 	if f.publisher == nil {
 		return nil

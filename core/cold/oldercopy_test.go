@@ -127,7 +127,8 @@ func TestGateLimitsTheBackupsOfIncompleteRoots(t *testing.T) {
 	})
 }
 
-// The parent lacks nothing, and no root of its child says that an orphan has the only bytes of a stream.
+// The parent lacks nothing, and no root of its child says that an orphan has the only bytes of a
+// stream.
 func TestGateKeepsTheBytesOfAChildWithoutARoot(t *testing.T) {
 	variants := []string{
 		"before the split", "before the split, in use", "root lost", "root lost, in use", "both roots lost", "root lost, whole",
@@ -215,7 +216,8 @@ func (s *emptyFormer) List(ctx context.Context, prefix string) iter.Seq2[objstor
 	return partlyMoved{s.Store, nil, s.down.Load()}.List(ctx, prefix)
 }
 
-// What a parent has learned about its child says nothing about a later loss, for which the child saves no root.
+// What a parent has learned about its child says nothing about a later loss, for which the child
+// saves no root.
 func TestGateChecksAChildAgainAfterALaterLoss(t *testing.T) {
 	inWorlds(t, []string{"found intact", "loss accepted", "loss undone"}, func(t *testing.T, w *world, earlier string) {
 		defer w.beat(t)()

@@ -9,13 +9,16 @@ import (
 )
 
 const (
-	// While jobs are paced, a checkpoint starts early by 1/leadDivisor of its interval, so that it still finishes in time.
+	// While jobs are paced, a checkpoint starts early by 1/leadDivisor of its interval, so that it
+	// still finishes in time.
 	leadDivisor = 64
-	// Jobs run at full speed once memory is 1/memoryDivisor of the way from their watermark to the reject watermark.
+	// Jobs run at full speed once memory is 1/memoryDivisor of the way from their watermark to the
+	// reject watermark.
 	memoryDivisor = 8
 )
 
-// pace paces the Flusher's jobs. They can wait for each other, so all have the urgency of the most urgent one.
+// pace paces the Flusher's jobs. They can wait for each other, so all have the urgency of the most
+// urgent one.
 type pace struct {
 	pacer  *pacer.Pacer
 	budget *Budget
@@ -31,8 +34,8 @@ func (p *pace) begin(ctx context.Context, k pacer.Kind, size int64) (context.Con
 	return pacer.With(ctx, job), job
 }
 
-// update records the node's unflushed bytes, which were counted when Budget.grown had the given value, and the deadlines of the
-// groups' checkpoints.
+// update records the node's unflushed bytes, which were counted when Budget.grown had the given
+// value, and the deadlines of the groups' checkpoints.
 func (p *pace) update(unflushed, grown int64, groups []*replica) {
 	p.flushed.Store(grown - unflushed)
 	var next *time.Time
@@ -51,7 +54,8 @@ func (p *pace) update(unflushed, grown int64, groups []*replica) {
 	p.deadline.Store(next)
 }
 
-// urgency reaches 1 long before an append could be rejected, and p.lead/2 before a checkpoint is due.
+// urgency reaches 1 long before an append could be rejected, and p.lead/2 before a checkpoint is
+// due.
 func (p *pace) urgency() float64 {
 	if p.budget.expected.Load() > 0 { // a large write is waiting for memory
 		return 1
@@ -67,8 +71,9 @@ func (p *pace) urgency() float64 {
 	return urgency
 }
 
-// start returns when a group's next checkpoint starts. All groups of all nodes begin their intervals together. To
-// stagger them under load, each group starts one checkpoint per term early, by its own offset.
+// start returns when a group's next checkpoint starts. All groups of all nodes begin their
+// intervals together. To stagger them under load, each group starts one checkpoint per term early,
+// by its own offset.
 func (p *pace) start(r *replica) time.Time {
 	switch due := r.published.due; {
 	case !r.published.periodic || !p.pacer.Active():

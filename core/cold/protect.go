@@ -13,14 +13,16 @@ import (
 // protectionRetry is how long an object that may repair damage is kept before it is examined again.
 const protectionRetry = 5 * time.Minute
 
-// protection is what a leader remembers about the objects that it keeps because they may repair damage.
+// protection is what a leader remembers about the objects that it keeps because they may repair
+// damage.
 type protection struct {
 	term     uint64          // term in which the losses were accepted
 	accepted []string        // keys of damaged objects that an operator has given up
 	kept     map[string]bool // by key; at most the group's garbage and orphans
 }
 
-// listed returns the sorted keys of the objects on a group's list of damage that the group references.
+// listed returns the sorted keys of the objects on a group's list of damage that the group
+// references.
 func listed(g Group) (keys []string) {
 	for _, n := range g.Damage() {
 		if id, ok := coldobject.ParseKey(n.Key); ok && g.Refers(id.In(g.ID())) {
@@ -30,8 +32,8 @@ func listed(g Group) (keys []string) {
 	return keys
 }
 
-// heirs returns the node's replicas whose streams may have older copies in the group's objects: the group's own, and those
-// of the groups that may have been split from it.
+// heirs returns the node's replicas whose streams may have older copies in the group's objects: the
+// group's own, and those of the groups that may have been split from it.
 func (r *replica) heirs() []Group {
 	heirs := []Group{r.Group}
 	for _, other := range r.set.all {
@@ -42,8 +44,8 @@ func (r *replica) heirs() []Group {
 	return heirs
 }
 
-// damaged returns the sorted keys of the listed objects of the group, its heirs and its descendants on other nodes, except
-// those whose loss is accepted.
+// damaged returns the sorted keys of the listed objects of the group, its heirs and its descendants
+// on other nodes, except those whose loss is accepted.
 func (r *replica) damaged() []string {
 	keys := r.remoteDamage()
 	for _, g := range r.heirs() {
@@ -71,9 +73,9 @@ func (r *replica) acceptDamage() {
 	r.protection = protection{term: r.Term(), accepted: append(r.protection.accepted, keys...)}
 }
 
-// protects reports whether an unreferenced object must stay, because it may have bytes that the group or an heir otherwise has
-// only in a damaged object. If so, it postpones the object's deletion. It calls the store only while there is damage.
-// The caller has checked r.knowsDamage.
+// protects reports whether an unreferenced object must stay, because it may have bytes that the
+// group or an heir otherwise has only in a damaged object. If so, it postpones the object's
+// deletion. It calls the store only while there is damage. The caller has checked r.knowsDamage.
 func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	id, ok := coldobject.ParseKey(key)
 	keys := r.damaged()
@@ -85,7 +87,8 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	}
 	object := id.In(r.ID())
 	keep := len(r.Damage()) >= MaxDamageNotes && len(r.protection.accepted) == 0
-	// Another node's notes have no ranges, so they protect the bytes of every stream that has moved.
+	// Another node's notes have no ranges, so they protect the bytes of every stream that has
+	// moved.
 	remote := slices.ContainsFunc(r.remoteDamage(), func(key string) bool {
 		_, found := slices.BinarySearch(keys, key)
 		return found
@@ -144,7 +147,8 @@ type stake struct {
 	state   *stream.Snapshot
 }
 
-// stakeOf returns a group's share of the damaged objects with the given sorted keys. It does not set the state.
+// stakeOf returns a group's share of the damaged objects with the given sorted keys. It does not
+// set the state.
 func stakeOf(g Group, keys []string, id coldobject.ID) stake {
 	at := stake{damaged: make(map[uint64]bool)}
 	for _, key := range listed(g) {
@@ -157,8 +161,8 @@ func stakeOf(g Group, keys []string, id coldobject.ID) stake {
 	return at
 }
 
-// mayRepair reports whether an object's index has a range that the state locates in one of the damaged objects. older
-// says whether the object is older than one of those.
+// mayRepair reports whether an object's index has a range that the state locates in one of the
+// damaged objects. older says whether the object is older than one of those.
 func mayRepair(index *coldobject.Index, state *stream.Snapshot, damaged map[uint64]bool, older bool) bool {
 	shared := older && state.SharedObjects() > 0
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {

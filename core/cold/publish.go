@@ -7,7 +7,8 @@ import (
 	"ursula/core/base/pacer"
 )
 
-// maxPublishing is the most groups whose checkpoints or backups a node writes at a time. Each buffers a part of a table.
+// maxPublishing is the most groups whose checkpoints or backups a node writes at a time. Each
+// buffers a part of a table.
 const maxPublishing = 4
 
 // publisher schedules the checkpoints and backups of the groups that this node leads.
@@ -30,10 +31,12 @@ type publishing struct {
 	long   bool      // see checkpointer.admitLong
 }
 
-// publish claims roots, and starts the checkpoints and backups that are due, in one round over all groups.
+// publish claims roots, and starts the checkpoints and backups that are due, in one round over all
+// groups.
 //
-// The next round begins after the last group that got a job or failed its claim. Otherwise the last groups might never
-// get a checkpoint, if the first ones took all jobs, or paused all uploads by failing.
+// The next round begins after the last group that got a job or failed its claim. Otherwise the last
+// groups might never get a checkpoint, if the first ones took all jobs, or paused all uploads by
+// failing.
 func (p *publisher) publish(ctx context.Context) {
 	first, began := p.first, time.Now()
 	for i := range p.replicas.all {
@@ -59,10 +62,11 @@ func (p *publisher) publish(ctx context.Context) {
 	}
 }
 
-// start starts a group's job if it has work and the node has room for it, and reports whether it did.
+// start starts a group's job if it has work and the node has room for it, and reports whether it
+// did.
 //
-// The job writes the checkpoint if that is due, and then takes the next steps of the backups. In the other order, a backup
-// that keeps failing would stop the checkpoints.
+// The job writes the checkpoint if that is due, and then takes the next steps of the backups. In
+// the other order, a backup that keeps failing would stop the checkpoints.
 func (p *publisher) start(ctx context.Context, r *replica) bool {
 	due := !time.Now().Before(p.pace.start(r)) || r.Urgent() || r.published.postponed && p.checkpoints.long == 0
 	if p.running == maxPublishing || !due && !p.backups.due(r) {
@@ -107,8 +111,9 @@ func (p *publisher) checkpoint(ctx context.Context, r *replica) {
 	p.checkpoints.checkpoint(ctx, r)
 }
 
-// nextDue returns when the next checkpoint is due, or the zero time if there is none. It ignores groups that cannot
-// write a checkpoint now (see replica.canPublish). The end of a job wakes the flusher.
+// nextDue returns when the next checkpoint is due, or the zero time if there is none. It ignores
+// groups that cannot write a checkpoint now (see replica.canPublish). The end of a job wakes the
+// flusher.
 func (p *publisher) nextDue(now time.Time) (next time.Time) {
 	for _, r := range p.replicas.all {
 		if p.running < maxPublishing && r.publishing == nil && r.canPublish(now) && !p.uploads.putsBlocked(r, now) {

@@ -20,23 +20,26 @@ const (
 	DefaultRewrite  = 24 * time.Hour
 )
 
-// Manifest configures the checkpoints that a Flusher writes to the object store. They allow groups to be read and
-// rebuilt without their nodes.
+// Manifest configures the checkpoints that a Flusher writes to the object store. They allow groups
+// to be read and rebuilt without their nodes.
 type Manifest struct {
 	// Interval is the time between checkpoints of a group that changes; 0 means DefaultInterval.
 	Interval time.Duration
-	// Grace is how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace.
+	// Grace is how long unreferenced objects are kept for readers of older roots; 0 means
+	// DefaultGrace.
 	Grace time.Duration
-	// Rewrite limits the age of a root's full table: its first table, which has all streams, whereas later tables have
-	// only changes. Once that table is older, a checkpoint replaces all the root's tables with one new full table,
-	// provided that streams have changed since. 0 means DefaultRewrite.
+	// Rewrite limits the age of a root's full table: its first table, which has all streams,
+	// whereas later tables have only changes. Once that table is older, a checkpoint replaces all
+	// the root's tables with one new full table, provided that streams have changed since. 0 means
+	// DefaultRewrite.
 	//
-	// Rewriting removes the old entries of deleted streams from the store. Those entries still contain deleted data,
-	// because a stream's digest holds up to 63 of its bytes in clear text.
+	// Rewriting removes the old entries of deleted streams from the store. Those entries still
+	// contain deleted data, because a stream's digest holds up to 63 of its bytes in clear text.
 	Rewrite time.Duration
 
-	// Outdated is called when this node leads a group whose state in the object store is newer than the node's own, or
-	// has diverged from it. Either the node's disk was rolled back, or the store was restored. The node must then stop.
+	// Outdated is called when this node leads a group whose state in the object store is newer than
+	// the node's own, or has diverged from it. Either the node's disk was rolled back, or the store
+	// was restored. The node must then stop.
 	Outdated func(error)
 }
 
@@ -52,31 +55,37 @@ func (m *Manifest) orDefault() *Manifest {
 	return &filled
 }
 
-// published is what a group's leader tracks after it has claimed the group's root (see rootClaimer): the root in the
-// object store, when the next checkpoint is due, and which objects are waiting for deletion. It is valid for one term.
+// published is what a group's leader tracks after it has claimed the group's root (see
+// rootClaimer): the root in the object store, when the next checkpoint is due, and which objects
+// are waiting for deletion. It is valid for one term.
 type published struct {
 	writer   *manifest.Writer
 	term     uint64
 	root     manifest.Root
 	metadata uint64      // version of the metadata entries in the root (see Cut.MetadataVersion)
 	base     stream.Base // the checkpoint that the next, incremental one builds on
-	// current means that this leader wrote the root or found it up to date, so the root names no uncommitted stream data.
+	// current means that this leader wrote the root or found it up to date, so the root names no
+	// uncommitted stream data.
 	current bool
 
 	due time.Time // the latest start of the next checkpoint
-	// periodic means that due is an interval after the last checkpoint, so the next one may start early (see pace.start).
+	// periodic means that due is an interval after the last checkpoint, so the next one may start
+	// early (see pace.start).
 	periodic  bool
 	staggered bool // a checkpoint has started early
 	failures  int  // checkpoints that have failed in a row
-	// postponed means that the last checkpoint has left out a rewrite, which is due once the node has no long job.
+	// postponed means that the last checkpoint has left out a rewrite, which is due once the node
+	// has no long job.
 	postponed bool
 
 	begun   int    // number of checkpoints that have begun
 	sampled uint64 // applied log index at which hasRottenTable last read the tables
-	// done and doneFull are the values of begun for the last successful checkpoint and the last successful full one.
+	// done and doneFull are the values of begun for the last successful checkpoint and the last
+	// successful full one.
 	done, doneFull int
 
-	// unproposed holds the keys of the running checkpoint's table and metadata objects, which are never proposed to Raft.
+	// unproposed holds the keys of the running checkpoint's table and metadata objects, which are
+	// never proposed to Raft.
 	unproposed []string
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
 	kept       keptObjects          // objects that were due for deletion, but that a backup keeps
@@ -84,22 +93,23 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// retry makes the next checkpoint due after a backoff, unless it is due sooner. Call it when a checkpoint has failed.
+// retry makes the next checkpoint due after a backoff, unless it is due sooner. Call it when a
+// checkpoint has failed.
 func (p *published) retry() {
 	p.failures++
 	pause := backoff.Schedule{}.Pause(p.failures)
 	p.due, p.periodic = earlier(p.due, time.Now().Add(pause)), false
 }
 
-// checkpointPoll is how often a checkpoint checks whether it may start: after a split, or while the node has too many
-// long jobs.
+// checkpointPoll is how often a checkpoint checks whether it may start: after a split, or while the
+// node has too many long jobs.
 const checkpointPoll = time.Second
 
 // poll makes the next checkpoint due soon. Call it when a checkpoint has to wait.
 func (p *published) poll() { p.due, p.periodic = time.Now().Add(checkpointPoll), false }
 
-// abandon is like retry, for a checkpoint that has not tried to write its root. No root names its tables, so they may be
-// deleted at the given time.
+// abandon is like retry, for a checkpoint that has not tried to write its root. No root names its
+// tables, so they may be deleted at the given time.
 func (p *published) abandon(deleteAt time.Time) {
 	for _, key := range p.unproposed {
 		p.release(key, deleteAt)
@@ -108,13 +118,14 @@ func (p *published) abandon(deleteAt time.Time) {
 	p.retry()
 }
 
-// advance records that a new root was written from cut, a frozen view of the group's state. It also schedules these
-// objects for deletion at the time deleteAt:
+// advance records that a new root was written from cut, a frozen view of the group's state. It also
+// schedules these objects for deletion at the time deleteAt:
 //   - the given garbage, which the cut must list;
-//   - the objects that hold the tables or metadata entries of the previous root, or that the checkpoint has replaced.
+//   - the objects that hold the tables or metadata entries of the previous root, or that the
+//     checkpoint has replaced.
 //
-// One object can hold both a table and stream bytes, and a new root can reuse older tables. So advance skips any of
-// these objects that the new root or a stream in the cut still needs.
+// One object can hold both a table and stream bytes, and a new root can reuse older tables. So
+// advance skips any of these objects that the new root or a stream in the cut still needs.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, garbage []uint64, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -138,9 +149,10 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, garbage []uint6
 
 // releaseGarbage schedules the deletion of the given garbage, which the cut must list.
 //
-// Call it instead of advance when a checkpoint finds that no stream has changed, and so writes no new root. The stored
-// root then describes the same streams as the cut, so none of the root's streams has bytes in a garbage object. But such
-// an object may still hold one of the root's tables. releaseGarbage skips those objects.
+// Call it instead of advance when a checkpoint finds that no stream has changed, and so writes no
+// new root. The stored root then describes the same streams as the cut, so none of the root's
+// streams has bytes in a garbage object. But such an object may still hold one of the root's
+// tables. releaseGarbage skips those objects.
 func (p *published) releaseGarbage(garbage []uint64, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range garbage {
@@ -150,10 +162,12 @@ func (p *published) releaseGarbage(garbage []uint64, deleteAt time.Time) {
 	}
 }
 
-// orphan schedules the deletion of an object that looks like an orphan, because the group's state does not know it.
+// orphan schedules the deletion of an object that looks like an orphan, because the group's state
+// does not know it.
 //
-// It does nothing if the object holds tables or metadata entries of the root, or of the running checkpoint. An object
-// without stream bytes is never committed through Raft, so the state does not know it even while a root needs it.
+// It does nothing if the object holds tables or metadata entries of the root, or of the running
+// checkpoint. An object without stream bytes is never committed through Raft, so the state does not
+// know it even while a root needs it.
 func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) && !slices.Contains(p.unproposed, key) {
 		p.release(key, deleteAt)
@@ -176,8 +190,8 @@ func tablesOf(r *manifest.Root) (objects []uint64) {
 	return objects
 }
 
-// deletable returns up to limit keys of objects whose grace period has ended and that no backup needs. It moves those
-// that a backup needs to p.kept, so that later calls skip them.
+// deletable returns up to limit keys of objects whose grace period has ended and that no backup
+// needs. It moves those that a backup needs to p.kept, so that later calls skip them.
 func (p *published) deletable(now time.Time, pinned backupPins, limit int) (keys []string) {
 	for _, key := range p.kept.update(pinned) {
 		p.unneeded[key] = now

@@ -55,23 +55,24 @@ func (r *Reader) Pin(group uint32) *Pin {
 	return &Pin{reader: r, group: group, era: r.pins.enter(group)}
 }
 
-// Pin represents a read in progress; see Reader.Pin. Its group only says whose deletions wait: a location names its own
-// object. Its methods may be called concurrently, but not after Release.
+// Pin represents a read in progress; see Reader.Pin. Its group only says whose deletions wait: a
+// location names its own object. Its methods may be called concurrently, but not after Release.
 type Pin struct {
 	reader *Reader
 	group  uint32
 	era    *era
 }
 
-// Release ends the read and allows deletions again. The Bytes that ReadSpan returned stay valid until their own
-// Release.
+// Release ends the read and allows deletions again. The Bytes that ReadSpan returned stay valid
+// until their own Release.
 func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 
-// ReadSpan reads and verifies length bytes from a location in a read plan. The length must not exceed
-// coldobject.MaxRead.
+// ReadSpan reads and verifies length bytes from a location in a read plan. The length must not
+// exceed coldobject.MaxRead.
 //
-// On failure, the error is a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store.
-// objstore.ErrNotFound usually means that the read plan is outdated, so the caller should make a new plan.
+// On failure, the error is a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the
+// object store. objstore.ErrNotFound usually means that the read plan is outdated, so the caller
+// should make a new plan.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, id, size := p.reader, coldobject.At(at), uint64(max(length, 0))
 	if size > coldobject.MaxRead {
@@ -90,11 +91,12 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	return &Bytes{Parts: parts, buf: buf, pool: &r.buffers}, nil
 }
 
-// RecordEnds returns the positions in (from, to] at which records of the named stream end. The stream's bytes between
-// from and to must be in one cold object, whose index RecordEnds reads. The argument named "at" gives that object, and
-// the offset in it at which those bytes begin.
+// RecordEnds returns the positions in (from, to] at which records of the named stream end. The
+// stream's bytes between from and to must be in one cold object, whose index RecordEnds reads. The
+// argument named "at" gives that object, and the offset in it at which those bytes begin.
 //
-// RecordEnds returns ErrNoRange if the object does not hold all of those bytes. Other errors are as for ReadSpan.
+// RecordEnds returns ErrNoRange if the object does not hold all of those bytes. Other errors are as
+// for ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := coldobject.At(at)
 	index, err := p.reader.index(ctx, id)
@@ -108,9 +110,9 @@ func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, 
 	return e.Ends(from, to), nil
 }
 
-// index returns a cold object's index, from the cache if possible. If several reads miss the cache at the same time,
-// each loads the index itself. That is rare, and a shared load would fail for all of them if one read's context were
-// canceled.
+// index returns a cold object's index, from the cache if possible. If several reads miss the cache
+// at the same time, each loads the index itself. That is rare, and a shared load would fail for all
+// of them if one read's context were canceled.
 func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index, error) {
 	if index, ok := r.indexes.Get(id); ok {
 		return index, nil
@@ -147,8 +149,8 @@ type Bytes struct {
 	pool *buffer.Pool
 }
 
-// Release returns the buffer to the pool. A second call does nothing. If Release is never called, the garbage collector
-// frees the buffer.
+// Release returns the buffer to the pool. A second call does nothing. If Release is never called,
+// the garbage collector frees the buffer.
 func (b *Bytes) Release() {
 	if b.buf != nil {
 		b.pool.Put(b.buf)
@@ -156,18 +158,18 @@ func (b *Bytes) Release() {
 	}
 }
 
-// pins counts each group's reads in progress. Before the sweeper deletes objects, it calls retire to wait for the reads
-// that began earlier, and so may still use those objects.
+// pins counts each group's reads in progress. Before the sweeper deletes objects, it calls retire
+// to wait for the reads that began earlier, and so may still use those objects.
 //
-// Later reads must not prolong that wait. So each call of retire starts a new counter, called an era, for the reads
-// that begin after it.
+// Later reads must not prolong that wait. So each call of retire starts a new counter, called an
+// era, for the reads that begin after it.
 type pins struct {
 	mu     sync.Mutex
 	groups map[uint32][]*era // oldest first; new reads are counted in the last one
 }
 
-// era counts the unfinished reads that began in one interval of time. Each call of pins.retire begins a new interval,
-// so that its caller can wait for the earlier reads only.
+// era counts the unfinished reads that began in one interval of time. Each call of pins.retire
+// begins a new interval, so that its caller can wait for the earlier reads only.
 type era struct {
 	readers int
 	drained chan struct{} // closed when all reads of this and earlier eras have ended
@@ -176,8 +178,8 @@ type era struct {
 
 func newPins() *pins { return &pins{groups: make(map[uint32][]*era)} }
 
-// enter registers a read of the group's objects that begins now, by counting it in the group's newest era (see pins).
-// It returns that era. Pass it to leave when the read ends.
+// enter registers a read of the group's objects that begins now, by counting it in the group's
+// newest era (see pins). It returns that era. Pass it to leave when the read ends.
 func (p *pins) enter(group uint32) *era {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -195,8 +197,8 @@ func (p *pins) leave(group uint32, e *era) {
 	p.settle(group)
 }
 
-// retire returns a channel that is closed when all of the group's reads that are now in progress have ended. The notify
-// callback runs at that moment too. It must not block or call methods of p.
+// retire returns a channel that is closed when all of the group's reads that are now in progress
+// have ended. The notify callback runs at that moment too. It must not block or call methods of p.
 func (p *pins) retire(group uint32, notify func()) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -216,9 +218,9 @@ func (p *pins) open(group uint32) *era {
 	return eras[len(eras)-1]
 }
 
-// settle removes the group's eras that have no readers left, and notifies the caller of retire that waits for each. It
-// starts with the oldest era, and stops at the first that still has readers. The newest era always stays, because it
-// counts new reads.
+// settle removes the group's eras that have no readers left, and notifies the caller of retire that
+// waits for each. It starts with the oldest era, and stops at the first that still has readers. The
+// newest era always stays, because it counts new reads.
 func (p *pins) settle(group uint32) {
 	eras := p.groups[group]
 	for len(eras) > 1 && eras[0].readers == 0 {
@@ -262,7 +264,8 @@ func (c *ReadStats) index(err error) {
 // maxDamage limits the number of Damage values that a Reader keeps between calls of TakeDamage.
 const maxDamage = 64
 
-// damageLog counts reads of damaged objects, and remembers where they failed until TakeDamage is called.
+// damageLog counts reads of damaged objects, and remembers where they failed until TakeDamage is
+// called.
 type damageLog struct {
 	mu    sync.Mutex
 	reads int64
@@ -293,9 +296,10 @@ func (r *Reader) Damaged() int64 {
 	return r.damage.reads
 }
 
-// CountMissing adds a read to the count that Damaged returns. Call it when a read found its object missing although the
-// read plan was up to date. The Reader cannot count such reads itself: an outdated plan also leads to a missing object,
-// which is harmless, and only the caller can tell the two apart.
+// CountMissing adds a read to the count that Damaged returns. Call it when a read found its object
+// missing although the read plan was up to date. The Reader cannot count such reads itself: an
+// outdated plan also leads to a missing object, which is harmless, and only the caller can tell the
+// two apart.
 func (r *Reader) CountMissing() {
 	r.damage.mu.Lock()
 	defer r.damage.mu.Unlock()

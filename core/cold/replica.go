@@ -13,8 +13,8 @@ import (
 	"ursula/core/cold/deletion"
 )
 
-// replica is what a Flusher remembers about one group for its background jobs: flushes, checkpoints, compactions,
-// sweeps and scrubs. The lock of its jobRunner protects it.
+// replica is what a Flusher remembers about one group for its background jobs: flushes,
+// checkpoints, compactions, sweeps and scrubs. The lock of its jobRunner protects it.
 type replica struct {
 	Group
 	log   *slog.Logger
@@ -23,10 +23,12 @@ type replica struct {
 	jobs  *jobRunner
 	set   *replicaSet // the set that contains this replica
 
-	// storing is held from the choice of an object's ranges and number until its commit. The state accepts objects only
-	// in the order of their numbers, and each unflushed byte only once. Flusher.Run never waits for this lock.
+	// storing is held from the choice of an object's ranges and number until its commit. The state
+	// accepts objects only in the order of their numbers, and each unflushed byte only once.
+	// Flusher.Run never waits for this lock.
 	storing mutex
-	// publishing is the job that writes a checkpoint or a backup, or nil. While it runs, only it changes r.published.
+	// publishing is the job that writes a checkpoint or a backup, or nil. While it runs, only it
+	// changes r.published.
 	publishing *publishing
 
 	backoff    groupBackoff     // pauses the group's jobs after a failed proposal
@@ -36,7 +38,8 @@ type replica struct {
 	published  *published       // nil unless this node has claimed the root (see rootClaimer)
 	// lastClaim is the previous value of published, from a failed write until the next claim.
 	lastClaim *published
-	// rewriteTables means that a checkpoint must soon rewrite all stream entries, e.g. to drop deleted bytes.
+	// rewriteTables means that a checkpoint must soon rewrite all stream entries, e.g. to drop
+	// deleted bytes.
 	rewriteTables bool
 
 	sweep       sweepState
@@ -68,15 +71,16 @@ func (r *replica) endStoring() {
 	r.jobs.kick()
 }
 
-// inClaimedTerm reports whether this node still leads in the term for which it has claimed the group's root. If so, all
-// object numbers that were drawn since the claim belong to that term.
+// inClaimedTerm reports whether this node still leads in the term for which it has claimed the
+// group's root. If so, all object numbers that were drawn since the claim belong to that term.
 func (r *replica) inClaimedTerm() bool { return r.published != nil && r.published.term == r.Term() }
 
-// awaitsClaim reports whether the group's root cannot be claimed yet, because a job still uses the former claim.
+// awaitsClaim reports whether the group's root cannot be claimed yet, because a job still uses the
+// former claim.
 func (r *replica) awaitsClaim() bool { return r.publishing != nil && !r.inClaimedTerm() }
 
-// commitFailed records that a command for the group could not be built or committed. It starts or extends the backoff
-// that pauses the group's background jobs.
+// commitFailed records that a command for the group could not be built or committed. It starts or
+// extends the backoff that pauses the group's background jobs.
 func (r *replica) commitFailed(err error) {
 	r.count.CommitFailures.Add(1)
 	if r.backoff.Fail(time.Now()) {
@@ -84,9 +88,10 @@ func (r *replica) commitFailed(err error) {
 	}
 }
 
-// putFailed records a failed write to the object store, and pauses the group's uploads. The group's first failure in a
-// row pauses all uploads too, because the store is probably down. Later ones do not: the store may deny only this group's
-// keys, and the group would then take every attempt from the others.
+// putFailed records a failed write to the object store, and pauses the group's uploads. The group's
+// first failure in a row pauses all uploads too, because the store is probably down. Later ones do
+// not: the store may deny only this group's keys, and the group would then take every attempt from
+// the others.
 func (r *replica) putFailed(ctx context.Context, all *storeBackoff, op string, err error) {
 	if ctx.Err() != nil {
 		return
@@ -101,11 +106,13 @@ func (r *replica) putFailed(ctx context.Context, all *storeBackoff, op string, e
 	}
 }
 
-// canPublish reports whether this node has claimed the group's root in the current term, and the group is not paused
-// after a failure (see groupBackoff). The claim of an earlier term stays until its job has ended.
+// canPublish reports whether this node has claimed the group's root in the current term, and the
+// group is not paused after a failure (see groupBackoff). The claim of an earlier term stays until
+// its job has ended.
 func (r *replica) canPublish(now time.Time) bool { return r.inClaimedTerm() && !r.backoff.Closed(now) }
 
-// replicaSet holds the groups of a Flusher. Any goroutine may call the methods named add, remove and known.
+// replicaSet holds the groups of a Flusher. Any goroutine may call the methods named add, remove
+// and known.
 type replicaSet struct {
 	options *Options
 	count   *FlushStats
@@ -131,7 +138,8 @@ func (s *replicaSet) remove(group uint32) {
 	s.dirty = true
 }
 
-// known returns the groups that are registered now, sorted by ID. Unlike s.all, it may be used from any goroutine.
+// known returns the groups that are registered now, sorted by ID. Unlike s.all, it may be used from
+// any goroutine.
 func (s *replicaSet) known() (groups []Group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,8 +149,8 @@ func (s *replicaSet) known() (groups []Group) {
 	return groups
 }
 
-// refresh updates s.all after groups were added or removed. A group that is still registered keeps its replica value,
-// and thus the progress of its background jobs.
+// refresh updates s.all after groups were added or removed. A group that is still registered keeps
+// its replica value, and thus the progress of its background jobs.
 func (s *replicaSet) refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,12 +14,12 @@ import (
 	"ursula/core/stream"
 )
 
-// scrubPause is how long a scrub waits before it tries an unfinished step again. It is also the grace period of
-// unreferenced objects during a scrub (see shortenGrace).
+// scrubPause is how long a scrub waits before it tries an unfinished step again. It is also the
+// grace period of unreferenced objects during a scrub (see shortenGrace).
 const scrubPause = time.Second
 
-// scrubber runs the scrubs of the groups that this node leads. It does little work itself: it makes checkpoints,
-// compactions and deletions due early, and waits for them.
+// scrubber runs the scrubs of the groups that this node leads. It does little work itself: it makes
+// checkpoints, compactions and deletions due early, and waits for them.
 type scrubber struct {
 	store       objstore.Store
 	requests    *scrubRequests
@@ -33,11 +33,12 @@ type scrubber struct {
 	reclaim func(context.Context)
 }
 
-// scrub holds the progress of one group's scrub, which runs on the group's leader. A scrub removes deleted bytes from
-// the object store at once.
+// scrub holds the progress of one group's scrub, which runs on the group's leader. A scrub removes
+// deleted bytes from the object store at once.
 //
-// Several background jobs are needed to remove such bytes: checkpoints, the search for stale objects, compaction, and
-// the deletion of objects. On their normal schedule they would take days, so a scrub triggers them immediately.
+// Several background jobs are needed to remove such bytes: checkpoints, the search for stale
+// objects, compaction, and the deletion of objects. On their normal schedule they would take days,
+// so a scrub triggers them immediately.
 type scrub struct {
 	report    ScrubReport
 	term      uint64
@@ -52,8 +53,8 @@ type scrub struct {
 	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
 }
 
-// scrubStep runs one step of a scrub. If the step is complete, ok is true, and next is the following step, or nil after
-// the last one. If ok is false, the same step is run again later.
+// scrubStep runs one step of a scrub. If the step is complete, ok is true, and next is the
+// following step, or nil after the last one. If ok is false, the same step is run again later.
 type scrubStep func(ctx context.Context, r *replica) (next scrubStep, ok bool)
 
 // scrub advances the scrubs of all groups as far as possible without waiting.
@@ -99,22 +100,23 @@ func (sc *scrubber) nextDue(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// wait is for a step that cannot finish yet, which ends with "return s.wait(what)". It records in the scrub's report
-// what the step is waiting for. Its results tell the scrubber to run the same step again later.
+// wait is for a step that cannot finish yet, which ends with "return s.wait(what)". It records in
+// the scrub's report what the step is waiting for. Its results tell the scrubber to run the same
+// step again later.
 func (s *scrub) wait(what string) (scrubStep, bool) {
 	s.report.Waiting = what
 	return nil, false
 }
 
-// fail is like wait, for a step that has failed. The report shows the error as the reason for waiting, and the step is
-// not run again until scrubPause has passed.
+// fail is like wait, for a step that has failed. The report shows the error as the reason for
+// waiting, and the step is not run again until scrubPause has passed.
 func (s *scrub) fail(err error) (scrubStep, bool) {
 	s.retryAt = time.Now().Add(scrubPause)
 	return s.wait(err.Error())
 }
 
-// busy returns the reason why the group cannot upload and commit a cold object now, as text for the scrub's report. It
-// returns "" if the group can.
+// busy returns the reason why the group cannot upload and commit a cold object now, as text for the
+// scrub's report. It returns "" if the group can.
 func (sc *scrubber) busy(r *replica) string {
 	switch now := time.Now(); {
 	case sc.uploads.putsBlocked(r, now):
@@ -125,15 +127,16 @@ func (sc *scrubber) busy(r *replica) string {
 	return ""
 }
 
-// beginScrub is the scrub step that follows scrubDigests. It writes a checkpoint with all stream entries in one new
-// table, because the tables of earlier checkpoints may still have the entries of deleted streams. It also schedules a
-// search for deleted bytes in all of the group's objects.
+// beginScrub is the scrub step that follows scrubDigests. It writes a checkpoint with all stream
+// entries in one new table, because the tables of earlier checkpoints may still have the entries of
+// deleted streams. It also schedules a search for deleted bytes in all of the group's objects.
 func (sc *scrubber) beginScrub(_ context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	// The checkpoint and the search leave the bytes of retained streams. So the report must list those streams first: a later
-	// list would miss one whose last fork or grace period has ended in between.
+	// The checkpoint and the search leave the bytes of retained streams. So the report must list
+	// those streams first: a later list would miss one whose last fork or grace period has ended in
+	// between.
 	state := r.Freeze()
 	err := r.scrub.report.describeStreams(state)
 	state.Release()
@@ -146,8 +149,8 @@ func (sc *scrubber) beginScrub(_ context.Context, r *replica) (scrubStep, bool) 
 	}), true
 }
 
-// awaitCheckpoint returns a step that makes a checkpoint due, with all entries if full is set. It goes on to next when
-// such a checkpoint has begun after this call, and succeeded.
+// awaitCheckpoint returns a step that makes a checkpoint due, with all entries if full is set. It
+// goes on to next when such a checkpoint has begun after this call, and succeeded.
 func (sc *scrubber) awaitCheckpoint(r *replica, full bool, next scrubStep) scrubStep {
 	if sc.checkpoints == nil {
 		return next
@@ -172,9 +175,10 @@ func (sc *scrubber) awaitCheckpoint(r *replica, full bool, next scrubStep) scrub
 	}
 }
 
-// awaitCopies is the scrub step that waits for compaction to empty the stale objects, which hold deleted bytes. An
-// object is empty once its live bytes have been copied to a new one. An unreadable object cannot be copied, so the step
-// does not wait for it. It is listed in ScrubReport.Damaged instead.
+// awaitCopies is the scrub step that waits for compaction to empty the stale objects, which hold
+// deleted bytes. An object is empty once its live bytes have been copied to a new one. An
+// unreadable object cannot be copied, so the step does not wait for it. It is listed in
+// ScrubReport.Damaged instead.
 func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool) {
 	if r.compaction.examination.all || !r.compaction.examination.clean {
 		if soon := time.Now().Add(scrubPause); r.compaction.due.After(soon) {
@@ -185,16 +189,18 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 	return sc.releaseCopied, true
 }
 
-// releaseCopied is the scrub step that prepares the deletion of the stale objects, after compaction has copied their
-// live bytes elsewhere. The latest checkpoint still references those objects, which blocks their deletion. So this step
-// writes a new checkpoint. It also schedules a scan for orphans (uploads that were never committed).
+// releaseCopied is the scrub step that prepares the deletion of the stale objects, after compaction
+// has copied their live bytes elsewhere. The latest checkpoint still references those objects,
+// which blocks their deletion. So this step writes a new checkpoint. It also schedules a scan for
+// orphans (uploads that were never committed).
 func (sc *scrubber) releaseCopied(_ context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	// Fill in the report before the checkpoint is written, because a group split from this one may drop its reference
-	// to an object at any time. If it does so before the report, the checkpoint lists the object as garbage. Otherwise
-	// the report counts the reference. In the opposite order, both could miss the object.
+	// Fill in the report before the checkpoint is written, because a group split from this one may
+	// drop its reference to an object at any time. If it does so before the report, the checkpoint
+	// lists the object as garbage. Otherwise the report counts the reference. In the opposite
+	// order, both could miss the object.
 	state := r.Freeze()
 	r.scrub.report.describeObjects(state, r.compaction.examination.marks.Unreadable)
 	state.Release()
@@ -205,9 +211,9 @@ func (sc *scrubber) releaseCopied(_ context.Context, r *replica) (scrubStep, boo
 	}), true
 }
 
-// shortenGrace is the scrub step that shortens the grace period of all unreferenced objects, so that they may be
-// deleted one second (scrubPause) from now. It first waits until the sweeper has scanned the store, so that orphans are
-// included.
+// shortenGrace is the scrub step that shortens the grace period of all unreferenced objects, so
+// that they may be deleted one second (scrubPause) from now. It first waits until the sweeper has
+// scanned the store, so that orphans are included.
 func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, soon := r.scrub, time.Now().Add(scrubPause)
 	s.accepting = sc.requests.acceptsLoss(s.report.ticket)
@@ -251,8 +257,9 @@ func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bo
 	return sc.awaitDeletions, true
 }
 
-// awaitDeletions is the scrub step that waits until the sweeper has deleted the objects in r.scrub.unneeded, which no
-// stream references any more. Objects that a backup still needs cannot be deleted, so the step does not wait for those.
+// awaitDeletions is the scrub step that waits until the sweeper has deleted the objects in
+// r.scrub.unneeded, which no stream references any more. Objects that a backup still needs cannot
+// be deleted, so the step does not wait for those.
 func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bool) {
 	deleting := cmp.Or(r.descendants.failure(), "deleting objects")
 	s, garbage := r.scrub, make(map[string]bool)
@@ -310,12 +317,13 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	return sc.findBackupsByObjects, true
 }
 
-// findBackupsByObjects is the scrub step that reports which backups keep deleted stream bytes in the store. Some
-// objects could not be deleted because backups need them. This step reads the list of stream ranges in each such object
-// (coldobject.Index). If an object holds deleted stream bytes, the backups that need it are added to the scrub's
-// report.
+// findBackupsByObjects is the scrub step that reports which backups keep deleted stream bytes in
+// the store. Some objects could not be deleted because backups need them. This step reads the list
+// of stream ranges in each such object (coldobject.Index). If an object holds deleted stream bytes,
+// the backups that need it are added to the scrub's report.
 //
-// This step looks only at stream data. The next one, findBackupsByTables, checks the backups' manifest tables.
+// This step looks only at stream data. The next one, findBackupsByTables, checks the backups'
+// manifest tables.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {
@@ -343,8 +351,9 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 	return s.wait("reading the objects of backups")
 }
 
-// withDeletedBytes selects from keys the objects that hold deleted or trimmed stream bytes, according to the given copy
-// of the group's state. It also selects damaged objects, because their content is unknown.
+// withDeletedBytes selects from keys the objects that hold deleted or trimmed stream bytes,
+// according to the given copy of the group's state. It also selects damaged objects, because their
+// content is unknown.
 func withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)

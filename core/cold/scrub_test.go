@@ -54,7 +54,8 @@ func (w *world) withoutManifest(t *testing.T, objectBytes int64) {
 	w.stop = (&node{flusher: w.flusher}).run(t)
 }
 
-// mix writes deleted and trimmed markers into objects that also have live bytes. Only a small part of a range is trimmed.
+// mix writes deleted and trimmed markers into objects that also have live bytes. Only a small part
+// of a range is trimmed.
 func (w *world) mix(t *testing.T) {
 	for _, name := range []stream.Name{"v1/gone", "v1/trimmed"} {
 		w.create(name, marker)
@@ -103,7 +104,8 @@ func TestDeletedAndTrimmedBytesLeaveEveryStore(t *testing.T) {
 	}
 }
 
-// Without a manifest, objects lie on the nodes' disks. One that is mostly dead does not wait for its day.
+// Without a manifest, objects lie on the nodes' disks. One that is mostly dead does not wait for
+// its day.
 func TestASparseObjectIsRewrittenSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -207,7 +209,8 @@ func TestAScrubBlamesOnlyBackupsWithDeletedBytes(t *testing.T) {
 	})
 }
 
-// The backup needs no object with the stream's bytes, but its first table still has the entry that the second one deletes.
+// The backup needs no object with the stream's bytes, but its first table still has the entry that
+// the second one deletes.
 func TestAScrubBlamesABackupWithDeletedBytesInADigest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -224,7 +227,8 @@ func TestAScrubBlamesABackupWithDeletedBytesInADigest(t *testing.T) {
 	})
 }
 
-// Scrubs at random moments of a random history lose nothing, and the last one leaves only ranges of live streams.
+// Scrubs at random moments of a random history lose nothing, and the last one leaves only ranges of
+// live streams.
 func TestSeedsOfScrubs(t *testing.T) {
 	histories.Run(t, 25, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
@@ -305,7 +309,8 @@ func TestAScrubEndsInAGroupWithoutALog(t *testing.T) {
 	})
 }
 
-// The search for deleted bytes passes over a stream that a fork still reads. If the fork goes afterwards, the bytes are still there.
+// The search for deleted bytes passes over a stream that a fork still reads. If the fork goes
+// afterwards, the bytes are still there.
 func TestAScrubReportsAStreamThatIsReleasedAfterItsSearch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -328,7 +333,8 @@ func TestAScrubReportsAStreamThatIsReleasedAfterItsSearch(t *testing.T) {
 	})
 }
 
-// A plan that is empty because the index cannot be read does not show that all live bytes are copied.
+// A plan that is empty because the index cannot be read does not show that all live bytes are
+// copied.
 func TestAScrubOutlastsADamagedIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -357,8 +363,8 @@ func TestAScrubOutlastsADamagedIndex(t *testing.T) {
 	})
 }
 
-// planning is a group that calls freeze for the state from which a scrub plans its first compaction. That is the second state after
-// the scrub's fence; the first is for the search.
+// planning is a group that calls freeze for the state from which a scrub plans its first
+// compaction. That is the second state after the scrub's fence; the first is for the search.
 type planning struct {
 	*machineGroup
 	freeze func() *stream.Snapshot

@@ -8,9 +8,10 @@ import (
 	"ursula/core/stream"
 )
 
-// scrubDigests is the scrub step that removes trimmed bytes from the digests of the group's streams. A digest can hold
-// such bytes, because SHA-256 buffers up to 63 bytes of input in clear text. The step cannot remove them while any
-// member runs a release without support for that. The scrub's report then lists the streams that still hold such bytes.
+// scrubDigests is the scrub step that removes trimmed bytes from the digests of the group's
+// streams. A digest can hold such bytes, because SHA-256 buffers up to 63 bytes of input in clear
+// text. The step cannot remove them while any member runs a release without support for that. The
+// scrub's report then lists the streams that still hold such bytes.
 func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	if s.digestsScrubbed || sc.digests == nil {
@@ -30,10 +31,10 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// findBackupsByTables is the scrub step that reports which backups still hold deleted bytes in their manifest tables. A
-// table has no stream data, but each of its stream entries has a digest. That digest holds up to 63 of the stream's
-// last bytes in clear text. The previous step, findBackupsByObjects, looks only at stream data, and so can miss such a
-// backup.
+// findBackupsByTables is the scrub step that reports which backups still hold deleted bytes in
+// their manifest tables. A table has no stream data, but each of its stream entries has a digest.
+// That digest holds up to 63 of the stream's last bytes in clear text. The previous step,
+// findBackupsByObjects, looks only at stream data, and so can miss such a backup.
 func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {

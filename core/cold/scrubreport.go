@@ -8,8 +8,9 @@ import (
 	"ursula/core/stream"
 )
 
-// ScrubReport describes the progress of a group's scrub. A scrub cannot always remove all deleted bytes. Forked,
-// Expired, Digests, Damaged, Backups and Shared each describe the bytes that remain for one reason.
+// ScrubReport describes the progress of a group's scrub. A scrub cannot always remove all deleted
+// bytes. Forked, Expired, Digests, Damaged, Backups and Shared each describe the bytes that remain
+// for one reason.
 type ScrubReport struct {
 	Group   uint32
 	Done    bool
@@ -17,14 +18,18 @@ type ScrubReport struct {
 
 	Forked  Sample // deleted or trimmed streams whose bytes are kept for their forks
 	Expired Sample // expired streams whose bytes are kept until their grace period ends
-	// Digests lists the streams whose SHA-256 state keeps trimmed bytes, which some member's release cannot remove.
+	// Digests lists the streams whose SHA-256 state keeps trimmed bytes, which some member's
+	// release cannot remove.
 	Digests Sample
-	// Damaged lists the keys of objects that cannot be read, and so cannot be rewritten without the deleted bytes.
+	// Damaged lists the keys of objects that cannot be read, and so cannot be rewritten without the
+	// deleted bytes.
 	Damaged Sample
 	Backups []string // names of the backups that keep objects with deleted bytes
-	// Shared counts the references to this group's objects by groups split from it; they block deletion.
+	// Shared counts the references to this group's objects by groups split from it; they block
+	// deletion.
 	Shared int
-	// Held means that the group keeps objects, because others are missing or damaged; Damaged is not empty then.
+	// Held means that the group keeps objects, because others are missing or damaged; Damaged is
+	// not empty then.
 	Held bool
 
 	ticket uint64

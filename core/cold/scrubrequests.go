@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// scrubLease is how long a scrub request stays active after the last call of Scrub or Scrubbed. If this node becomes
-// the leader of another group during that time, it scrubs that group too.
+// scrubLease is how long a scrub request stays active after the last call of Scrub or Scrubbed. If
+// this node becomes the leader of another group during that time, it scrubs that group too.
 const scrubLease = time.Minute
 
-// scrubRequests is the state that the callers of Scrub, Scrubbed and CatchUp share with the goroutine of Flusher.Run. The
-// callers leave their requests in it, and that goroutine leaves its progress reports.
+// scrubRequests is the state that the callers of Scrub, Scrubbed and CatchUp share with the
+// goroutine of Flusher.Run. The callers leave their requests in it, and that goroutine leaves its
+// progress reports.
 type scrubRequests struct {
 	mu      sync.Mutex
 	ticket  uint64 // sequence number of the newest request
@@ -21,13 +22,14 @@ type scrubRequests struct {
 	reports map[uint32]ScrubReport
 
 	accepting bool // the newest request is from ScrubAcceptingLoss
-	// polled is when the newest request was made or last polled. The until field, in contrast, is also extended by earlier requests.
+	// polled is when the newest request was made or last polled. The until field, in contrast, is
+	// also extended by earlier requests.
 	polled time.Time
 }
 
-// Scrub requests the removal of all deleted bytes from the objects of the groups that this node leads, without the
-// usual grace period before objects are deleted. It returns at once. The ticket identifies the request in calls of
-// Scrubbed.
+// Scrub requests the removal of all deleted bytes from the objects of the groups that this node
+// leads, without the usual grace period before objects are deleted. It returns at once. The ticket
+// identifies the request in calls of Scrubbed.
 func (f *Flusher) Scrub() (ticket uint64) { return f.requestScrub(false) }
 
 func (f *Flusher) requestScrub(acceptLoss bool) (ticket uint64) {
@@ -41,11 +43,11 @@ func (f *Flusher) requestScrub(acceptLoss bool) (ticket uint64) {
 	return s.ticket
 }
 
-// Scrubbed reports the progress of the request for which Scrub returned the given ticket. The result has one report for
-// each group whose scrub began after that call of Scrub, sorted by group.
+// Scrubbed reports the progress of the request for which Scrub returned the given ticket. The
+// result has one report for each group whose scrub began after that call of Scrub, sorted by group.
 //
-// Each call of Scrubbed keeps the request active for another scrubLease. So while the caller keeps polling, this node
-// also scrubs the groups that it begins to lead.
+// Each call of Scrubbed keeps the request active for another scrubLease. So while the caller keeps
+// polling, this node also scrubs the groups that it begins to lead.
 func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	defer f.Kick()
 	s := &f.scrubs
@@ -63,8 +65,9 @@ func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	return reports
 }
 
-// CatchUp schedules the searches for deleted bytes that were due since the given time. Call it if the node may have been
-// down since then. A group's search starts as soon as this node leads the group. CatchUp never blocks.
+// CatchUp schedules the searches for deleted bytes that were due since the given time. Call it if
+// the node may have been down since then. A group's search starts as soon as this node leads the
+// group. CatchUp never blocks.
 func (f *Flusher) CatchUp(since time.Time) {
 	defer f.Kick()
 	f.scrubs.mu.Lock()
@@ -72,8 +75,8 @@ func (f *Flusher) CatchUp(since time.Time) {
 	f.scrubs.missed = outage{dayOf(since), dayOf(f.options.Now())}
 }
 
-// wanted returns the pending requests. The ticket is that of the active scrub request, or 0 if there is none. The
-// outage is zero unless CatchUp was called since the previous call of wanted.
+// wanted returns the pending requests. The ticket is that of the active scrub request, or 0 if
+// there is none. The outage is zero unless CatchUp was called since the previous call of wanted.
 func (s *scrubRequests) wanted(now time.Time) (ticket uint64, missed outage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,11 +96,12 @@ func (s *scrubRequests) note(r ScrubReport) {
 	s.reports[r.Group] = r
 }
 
-// ScrubAcceptingLoss is like Scrub, but also ends the holds of the groups (see deletion.Gate.AcceptLoss).
+// ScrubAcceptingLoss is like Scrub, but also ends the holds of the groups (see
+// deletion.Gate.AcceptLoss).
 func (f *Flusher) ScrubAcceptingLoss() (ticket uint64) { return f.requestScrub(true) }
 
-// acceptsLoss reports whether a ticket is that of the active request, and from ScrubAcceptingLoss. A scrub can outlive its
-// command by days, and must not accept what is missing by then.
+// acceptsLoss reports whether a ticket is that of the active request, and from ScrubAcceptingLoss.
+// A scrub can outlive its command by days, and must not accept what is missing by then.
 func (s *scrubRequests) acceptsLoss(ticket uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,8 +23,8 @@ func (w *world) awaitStall(t *testing.T) {
 	}
 }
 
-// If the next checkpoint began before the flush is applied, the state would ignore that checkpoint's range, and take
-// the object that the root names for garbage.
+// If the next checkpoint began before the flush is applied, the state would ignore that
+// checkpoint's range, and take the object that the root names for garbage.
 func TestALateFlushLeavesTheRootIntact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -49,7 +49,8 @@ func TestALateFlushLeavesTheRootIntact(t *testing.T) {
 	})
 }
 
-// If the part were written again before the note is applied, the note would have the bound of the replaced part.
+// If the part were written again before the note is applied, the note would have the bound of the
+// replaced part.
 func TestALateNoteKeepsTheObjectsOfItsBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -42,9 +42,9 @@ func (w *world) succeed() {
 	}
 }
 
-// maySplit reports whether routing.Splitter would begin a split of a group: the heartbeat must list the group's children, and
-// the group itself if it is a child. A parent's root relies on this. It takes a listed child as proof that readers can find all
-// slots that the child got.
+// maySplit reports whether routing.Splitter would begin a split of a group: the heartbeat must list
+// the group's children, and the group itself if it is a child. A parent's root relies on this. It
+// takes a listed child as proof that readers can find all slots that the child got.
 func (w *world) maySplit(t *testing.T, g *machineGroup) (may bool) {
 	t.Helper()
 	h, _, err := manifest.ReadHeartbeat(t.Context(), w.store)
@@ -58,7 +58,8 @@ func (w *world) maySplit(t *testing.T, g *machineGroup) (may bool) {
 	return may
 }
 
-// splitSoon splits a group as soon as it may. It gives up after a minute, since a group that is not listed may have no leader.
+// splitSoon splits a group as soon as it may. It gives up after a minute, since a group that is not
+// listed may have no leader.
 func (w *world) splitSoon(t *testing.T, g *machineGroup, all bool) {
 	t.Helper()
 	for range 60 {
@@ -122,7 +123,8 @@ func (w *world) beat(t *testing.T) (stop func()) {
 	return func() { close(end) }
 }
 
-// checkOld reads a stream that was always there, as a reader does who has nothing but the object store.
+// checkOld reads a stream that was always there, as a reader does who has nothing but the object
+// store.
 func (w *world) checkOld(t *testing.T) {
 	t.Helper()
 	name := stream.Name("v1/old")

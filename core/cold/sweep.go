@@ -14,13 +14,15 @@ import (
 	"ursula/core/stream"
 )
 
-// These limits make the groups take turns. sweepTurn shares the time between the sweeper and the other jobs.
+// These limits make the groups take turns. sweepTurn shares the time between the sweeper and the
+// other jobs.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
 )
 
-// sweeper deletes garbage (objects that are no longer referenced) and orphans (uploads that were never committed).
+// sweeper deletes garbage (objects that are no longer referenced) and orphans (uploads that were
+// never committed).
 type sweeper struct {
 	store     objstore.Store
 	manifest  *Manifest // nil if the store has no manifest
@@ -35,12 +37,13 @@ type sweeper struct {
 
 	violations *invariants.Violations
 
-	// puts and deletes are the backoffs for failed uploads and failed deletions. They are separate because deletions
-	// must continue when uploads fail on a full store.
+	// puts and deletes are the backoffs for failed uploads and failed deletions. They are separate
+	// because deletions must continue when uploads fail on a full store.
 	puts    *storeBackoff
 	deletes storeBackoff
 	scanAt  time.Time // time of the next scan for orphans
-	// turn is a round-robin counter, so that after a failure the next sweep begins with the next group.
+	// turn is a round-robin counter, so that after a failure the next sweep begins with the next
+	// group.
 	turn int
 }
 
@@ -50,12 +53,14 @@ type sweepState struct {
 	scanned bool   // this leader has scanned for orphans
 	scans   int    // number of scans by this leader
 	fenced  uint64 // object number committed by the last call of replica.fence
-	// moved holds the earliest deletion time of each object that compaction has emptied. It is used only without a manifest.
+	// moved holds the earliest deletion time of each object that compaction has emptied. It is used
+	// only without a manifest.
 	moved map[uint64]time.Time
 }
 
-// retired is a batch of garbage that has been selected for deletion. Reads that began before the selection may still
-// use its objects, so the deletion waits until they have ended. The drained channel is closed then.
+// retired is a batch of garbage that has been selected for deletion. Reads that began before the
+// selection may still use its objects, so the deletion waits until they have ended. The drained
+// channel is closed then.
 type retired struct {
 	keys    []string // object keys
 	drained <-chan struct{}
@@ -83,8 +88,8 @@ func (s *sweeper) sweep(ctx context.Context) {
 	}
 }
 
-// measure counts the objects that are still due for deletion, up to maxGarbage for each group. It returns how many of
-// them are merely deferred, for example until a read or an inspection ends.
+// measure counts the objects that are still due for deletion, up to maxGarbage for each group. It
+// returns how many of them are merely deferred, for example until a read or an inspection ends.
 func (s *sweeper) measure() (deferred int) {
 	overdue := 0
 	for _, r := range s.replicas.all {
@@ -100,8 +105,8 @@ func (s *sweeper) measure() (deferred int) {
 	return deferred
 }
 
-// nextDue returns when the sweeper next has work: at the next scan for orphans, or when an unreferenced object's grace
-// period ends, whichever is earlier.
+// nextDue returns when the sweeper next has work: at the next scan for orphans, or when an
+// unreferenced object's grace period ends, whichever is earlier.
 func (s *sweeper) nextDue(now time.Time) time.Time {
 	next := s.scanAt
 	for _, r := range s.replicas.all {
@@ -118,12 +123,14 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 	return next
 }
 
-// sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
+// sweepOne deletes garbage and orphans of one group, and reports whether it called the object
+// store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	// With a manifest, scan needs r.published, which is non-nil only while this node holds its claim on the group's
-	// root (see rootClaimer). The caller has checked r.published, but it may be nil by now: other jobs run
-	// during deletions, and this node may give up the claim if one fails.
+	// With a manifest, scan needs r.published, which is non-nil only while this node holds its
+	// claim on the group's root (see rootClaimer). The caller has checked r.published, but it may
+	// be nil by now: other jobs run during deletions, and this node may give up the claim if one
+	// fails.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -136,19 +143,21 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 
 // resetScans schedules another scan for orphans in each group.
 //
-// If the store has a manifest, resetScans skips the groups that this leader has already scanned twice, because listing
-// such a store costs money. The second scan is needed because a former leader's uploads can arrive after the first.
+// If the store has a manifest, resetScans skips the groups that this leader has already scanned
+// twice, because listing such a store costs money. The second scan is needed because a former
+// leader's uploads can arrive after the first.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
 	}
 }
 
-// collect selects a batch of garbage and deletes it, and reports whether it called the object store. If reads in
-// progress may still use the batch, collect deletes nothing yet. A later call then continues with the same batch.
+// collect selects a batch of garbage and deletes it, and reports whether it called the object
+// store. If reads in progress may still use the batch, collect deletes nothing yet. A later call
+// then continues with the same batch.
 //
-// collect first deletes the objects from the store, and only then removes them from the group's garbage list. So after
-// a crash, that list still has every object that remains to be deleted.
+// collect first deletes the objects from the store, and only then removes them from the group's
+// garbage list. So after a crash, that list still has every object that remains to be deleted.
 func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	if r.descendants.pause.Paused(time.Now()) {
 		r.sweep.retired = nil // the findings that cleared the batch may expire meanwhile
@@ -194,8 +203,8 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// forget runs after the objects in r.sweep.retired have been deleted from the store. It proposes a command that removes
-// them from the garbage list in the group's state.
+// forget runs after the objects in r.sweep.retired have been deleted from the store. It proposes a
+// command that removes them from the garbage list in the group's state.
 func (s *sweeper) forget(ctx context.Context, r *replica) {
 	garbage, deleted := sortedGarbage(r), []uint64(nil)
 	for _, key := range r.sweep.retired.keys {
@@ -219,9 +228,10 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 	s.kick() // there may be more garbage
 }
 
-// retire selects the next batch of garbage to delete, stores it in r.sweep.retired, and reports whether there is one.
-// Reads that are now in progress may still use these objects. So the batch must not be deleted until its drained
-// channel is closed, which signals that those reads have ended.
+// retire selects the next batch of garbage to delete, stores it in r.sweep.retired, and reports
+// whether there is one. Reads that are now in progress may still use these objects. So the batch
+// must not be deleted until its drained channel is closed, which signals that those reads have
+// ended.
 func (s *sweeper) retire(r *replica) bool {
 	keys := s.inspector.cleared(r, s.deletable(r))
 	if len(keys) == 0 {
@@ -231,15 +241,16 @@ func (s *sweeper) retire(r *replica) bool {
 	return true
 }
 
-// shuffled shuffles keys in place. A batch stops at its first failure, and an undeletable object must not block the others forever.
+// shuffled shuffles keys in place. A batch stops at its first failure, and an undeletable object
+// must not block the others forever.
 func shuffled(keys []string) []string {
 	rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 	return keys
 }
 
-// deletable returns the keys of up to maxGarbage objects that may be deleted now. An object qualifies if no stream
-// references it and its grace period, if any, has ended. If the store has a manifest, the object must also be needed by
-// neither the root nor a backup.
+// deletable returns the keys of up to maxGarbage objects that may be deleted now. An object
+// qualifies if no stream references it and its grace period, if any, has ended. If the store has a
+// manifest, the object must also be needed by neither the root nor a backup.
 func (s *sweeper) deletable(r *replica) (keys []string) {
 	if s.manifest != nil {
 		return slices.DeleteFunc(r.published.deletable(time.Now(), r.pinned(), maxGarbage), func(key string) bool {
@@ -256,12 +267,12 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 	return keys
 }
 
-// scan lists the store to find orphans, such as uploads that an earlier leader never committed. If the store has no
-// manifest, scan deletes them at once. Otherwise it schedules their deletion for after the grace period, because
-// readers of an older root may still need them.
+// scan lists the store to find orphans, such as uploads that an earlier leader never committed. If
+// the store has no manifest, scan deletes them at once. Otherwise it schedules their deletion for
+// after the grace period, because readers of an older root may still need them.
 //
-// A former leader's upload can arrive after the first scan. So the scan is repeated after Options.ScanEvery (see
-// resetScans).
+// A former leader's upload can arrive after the first scan. So the scan is repeated after
+// Options.ScanEvery (see resetScans).
 func (s *sweeper) scan(ctx context.Context, r *replica) {
 	p, began := r.published, time.Now()
 	orphans, err := s.orphans(ctx, r)
@@ -296,8 +307,8 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 	r.sweep.scans++
 }
 
-// orphans lists the group's objects in the store, and returns the keys of the orphans. The group's state does not know
-// those objects, and no pending proposal can still add them.
+// orphans lists the group's objects in the store, and returns the keys of the orphans. The group's
+// state does not know those objects, and no pending proposal can still add them.
 func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err error) {
 	prefixes := []string{coldobject.Prefix(r.ID())}
 	if s.manifest != nil {
@@ -355,16 +366,19 @@ func (s *sweeper) remove(ctx context.Context, r *replica, key string) bool {
 	return true
 }
 
-// fence turns the objects that this leader has uploaded but not committed into orphans, by ensuring that they can never
-// be committed. It also schedules a scan for orphans, so that the sweeper deletes them.
+// fence turns the objects that this leader has uploaded but not committed into orphans, by ensuring
+// that they can never be committed. It also schedules a scan for orphans, so that the sweeper
+// deletes them.
 //
-// To do so, fence commits an empty flush with a new object number. The group's state accepts objects only in increasing
-// order of their numbers. So from then on it rejects the commit of any object that was numbered earlier.
+// To do so, fence commits an empty flush with a new object number. The group's state accepts
+// objects only in increasing order of their numbers. So from then on it rejects the commit of any
+// object that was numbered earlier.
 //
 // Without fence, an object whose commit failed would be deleted late:
 //   - The leader could not rule out a delayed commit, so the object would stay until the next term.
-//   - If the nodes keep objects on their own disks, a follower's copy would stay until the group's next flush. A
-//     follower deletes an unknown object only after the state has accepted that object number or a higher one.
+//   - If the nodes keep objects on their own disks, a follower's copy would stay until the group's
+//     next flush. A follower deletes an unknown object only after the state has accepted that
+//     object number or a higher one.
 //
 // The caller must hold r.storing.
 func (r *replica) fence(ctx context.Context) error {
@@ -376,11 +390,11 @@ func (r *replica) fence(ctx context.Context) error {
 	return r.Sweep(ctx, []uint64{object})
 }
 
-// isOrphan reports whether an object is an orphan: the group's state neither references it nor lists it as garbage, and
-// no proposal can still add it.
+// isOrphan reports whether an object is an orphan: the group's state neither references it nor
+// lists it as garbage, and no proposal can still add it.
 func (r *replica) isOrphan(object uint64) bool {
-	// The state knows an object if it references the object or lists it as garbage. Refers must be called before
-	// Garbage, because an object can turn from referenced into garbage between the calls, but never back. In the other
-	// order, both calls could miss such an object.
+	// The state knows an object if it references the object or lists it as garbage. Refers must be
+	// called before Garbage, because an object can turn from referenced into garbage between the
+	// calls, but never back. In the other order, both calls could miss such an object.
 	return r.Abandoned(object) || object < r.sweep.fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
 }

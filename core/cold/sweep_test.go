@@ -86,7 +86,8 @@ func TestDeletingHelpsAFullDisk(t *testing.T) {
 	})
 }
 
-// The group is paused and the store works, so no failure of the store shows that deletions have stopped.
+// The group is paused and the store works, so no failure of the store shows that deletions have
+// stopped.
 func TestObjectsThatAreNotDeletedInTimeAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -231,7 +232,8 @@ func TestAReferencedObjectIsReportedAndNotDeleted(t *testing.T) {
 	})
 }
 
-// A failed write of the root costs the leader its claim. The grace periods that have begun must go on under the next one.
+// A failed write of the root costs the leader its claim. The grace periods that have begun must go
+// on under the next one.
 func TestAFailedWriteOfTheRootRestartsNoGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

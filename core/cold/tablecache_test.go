@@ -188,7 +188,8 @@ func TestGateNoticesThatAChildsCachedTableIsLost(t *testing.T) {
 	})
 }
 
-// gateReads returns how many bytes the inspections of related groups read for each stream, after the first one.
+// gateReads returns how many bytes the inspections of related groups read for each stream, after
+// the first one.
 func gateReads(t *testing.T, groups int) (perStream float64) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

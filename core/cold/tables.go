@@ -18,22 +18,24 @@ import (
 	"ursula/core/stream"
 )
 
-// maxDeltas is the maximum number of delta tables in a manifest.Root. A delta table has the stream entries that changed
-// since the previous table. The limit bounds the cost of looking up a stream, which reads from the full table and from
-// every delta table.
+// maxDeltas is the maximum number of delta tables in a manifest.Root. A delta table has the stream
+// entries that changed since the previous table. The limit bounds the cost of looking up a stream,
+// which reads from the full table and from every delta table.
 const maxDeltas = 8
 
-// tableName marks a range of a cold object that holds a manifest table instead of stream data. It is used as the
-// range's stream name. No real stream has this name, because stream names always contain a slash.
+// tableName marks a range of a cold object that holds a manifest table instead of stream data. It
+// is used as the range's stream name. No real stream has this name, because stream names always
+// contain a slash.
 const tableName = "table"
 
-// keptTables returns how many of a root's tables the next root keeps, counted from the oldest. The next checkpoint
-// merges the other tables into its new table.
+// keptTables returns how many of a root's tables the next root keeps, counted from the oldest. The
+// next checkpoint merges the other tables into its new table.
 //
-// A root has one full table, followed by delta tables with changes. All tables are kept until there are maxDeltas delta
-// tables. Then keptTables selects tables to merge, starting with the newest and going backwards. It stops at the first
-// table that is larger than all newer tables together, and also larger than one block. That table and all older ones
-// are kept. So a large full table is rewritten only after the changes have grown to its size.
+// A root has one full table, followed by delta tables with changes. All tables are kept until there
+// are maxDeltas delta tables. Then keptTables selects tables to merge, starting with the newest and
+// going backwards. It stops at the first table that is larger than all newer tables together, and
+// also larger than one block. That table and all older ones are kept. So a large full table is
+// rewritten only after the changes have grown to its size.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
 		return len(tables)
@@ -64,11 +66,11 @@ func (cp *checkpointer) isLong(tables []manifest.Table) bool {
 // maxStats is how many objects hasTables checks at a time. A large table has hundreds.
 const maxStats = 8
 
-// hasTables reports whether all objects that hold the root's tables exist. If one is missing, the next checkpoint
-// cannot build on these tables, and must write a full table.
+// hasTables reports whether all objects that hold the root's tables exist. If one is missing, the
+// next checkpoint cannot build on these tables, and must write a full table.
 //
-// After any error other than objstore.ErrNotFound, hasTables assumes that the object exists. That is harmless, because
-// no checkpoint can be written anyway while the store is down.
+// After any error other than objstore.ErrNotFound, hasTables assumes that the object exists. That
+// is harmless, because no checkpoint can be written anyway while the store is down.
 func (cp *checkpointer) hasTables(ctx context.Context, r *replica) bool {
 	objects := tablesOf(&r.published.root)
 	return r.jobs.call(func() error {
@@ -88,9 +90,9 @@ func (cp *checkpointer) hasTables(ctx context.Context, r *replica) bool {
 	}) == nil
 }
 
-// hasRottenTable reports whether one of the root's tables is on the list of damage, or fails a read now. It reads one
-// block of each table, a different one for each checkpoint, and only if the group has changed. So all of a small table
-// is checked before a checkpoint builds on it.
+// hasRottenTable reports whether one of the root's tables is on the list of damage, or fails a read
+// now. It reads one block of each table, a different one for each checkpoint, and only if the group
+// has changed. So all of a small table is checked before a checkpoint builds on it.
 func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 	p := r.published
 	if listed := corruptKeys(r.Damage()); len(listed) > 0 &&
@@ -119,12 +121,12 @@ func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 	return coldobject.IsCorrupt(err)
 }
 
-// tableBuilder uploads a cut (an immutable view of the group's state): first its unflushed bytes, and then a table with
-// its stream entries.
+// tableBuilder uploads a cut (an immutable view of the group's state): first its unflushed bytes,
+// and then a table with its stream entries.
 //
-// A small table goes into the last object with bytes, which saves a request. A larger one is detached from the bytes: those
-// are committed first, and each part of the table gets an object of its own. Such objects are never committed, so the group
-// can flush while they are written.
+// A small table goes into the last object with bytes, which saves a request. A larger one is
+// detached from the bytes: those are committed first, and each part of the table gets an object of
+// its own. Such objects are never committed, so the group can flush while they are written.
 type tableBuilder struct {
 	layout     layout
 	extents    map[stream.Name][]stream.Extent // extents of the cut's unflushed bytes
@@ -135,7 +137,8 @@ type tableBuilder struct {
 	table  manifest.Table
 }
 
-// addBytes packs a cut's unflushed bytes into objects. The last ones may not be uploaded yet when it returns.
+// addBytes packs a cut's unflushed bytes into objects. The last ones may not be uploaded yet when
+// it returns.
 func (t *tableBuilder) addBytes(ctx context.Context, cut *stream.Cut) (err error) {
 	t.extents = make(map[stream.Name][]stream.Extent)
 	cut.EachUnflushed(func(s stream.Changed) bool {
@@ -145,8 +148,9 @@ func (t *tableBuilder) addBytes(ctx context.Context, cut *stream.Cut) (err error
 	return err
 }
 
-// detach commits the rest of the cut's bytes, and lets the group flush again. The table's first object is numbered before
-// that, so it divides the objects that the root needs from later ones (see deletion.Manifest.Endangered).
+// detach commits the rest of the cut's bytes, and lets the group flush again. The table's first
+// object is numbered before that, so it divides the objects that the root needs from later ones
+// (see deletion.Manifest.Endangered).
 func (t *tableBuilder) detach(ctx context.Context) error {
 	if t.first != 0 {
 		return nil
@@ -161,8 +165,9 @@ func (t *tableBuilder) detach(ctx context.Context) error {
 
 // addEntries writes the table, and uploads all that is left.
 //
-// The argument named "merged" lists the older tables that the new one replaces. The new table combines their stream
-// entries with those of the cut. If both have an entry for a stream, the cut's entry wins.
+// The argument named "merged" lists the older tables that the new one replaces. The new table
+// combines their stream entries with those of the cut. If both have an entry for a stream, the
+// cut's entry wins.
 func (t *tableBuilder) addEntries(ctx context.Context, cut *stream.Cut, merged []manifest.Table) error {
 	if err := t.layout.replica.jobs.call(func() error { return t.merge(ctx, cut, merged) }); err != nil {
 		return err
@@ -182,9 +187,9 @@ func (t *tableBuilder) merge(ctx context.Context, cut *stream.Cut, merged []mani
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), t.layout.uploads.store, t.layout.replica.ID(), merged))
 	defer stop()
 	old, err, more := next()
-	// copyOld copies the entries that sort before the given name from the older tables into the new one. If the older
-	// tables have an entry for exactly that name, copyOld skips it, because the cut has a newer one. If the argument
-	// "all" is true, it copies all remaining entries instead.
+	// copyOld copies the entries that sort before the given name from the older tables into the new
+	// one. If the older tables have an entry for exactly that name, copyOld skips it, because the
+	// cut has a newer one. If the argument "all" is true, it copies all remaining entries instead.
 	copyOld := func(name stream.Name, all bool) {
 		for more && err == nil && (all || old.Name <= string(name)) {
 			if old.Name != string(name) {
@@ -214,7 +219,8 @@ func (t *tableBuilder) merge(ctx context.Context, cut *stream.Cut, merged []mani
 	return errors.Join(err, readErr)
 }
 
-// add adds an entry, and uploads the buffered blocks if they fill an object. It runs without the lock of the jobs.
+// add adds an entry, and uploads the buffered blocks if they fill an object. It runs without the
+// lock of the jobs.
 func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) (err error) {
 	pacer.From(ctx).Yield()
 	t.writer.Add(name, entry)
@@ -228,12 +234,13 @@ func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) (err 
 	return err
 }
 
-// partAttempts limits the uploads of one part of a table. Without retries, a store that fails one request in a hundred
-// would seldom get a table of hundreds of objects.
+// partAttempts limits the uploads of one part of a table. Without retries, a store that fails one
+// request in a hundred would seldom get a table of hundreds of objects.
 const partAttempts = 4
 
-// storePart uploads the buffered blocks of a detached table as an object. Each attempt has a new number, because the
-// deletion of a failed upload may take effect late. So the first part, whose number is fixed, has only one.
+// storePart uploads the buffered blocks of a detached table as an object. Each attempt has a new
+// number, because the deletion of a failed upload may take effect late. So the first part, whose
+// number is fixed, has only one.
 func (t *tableBuilder) storePart(ctx context.Context) error {
 	blocks, size, part := t.writer.Finish()
 	if size == 0 {

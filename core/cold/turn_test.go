@@ -11,8 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// load makes uploads take a second, and offers an append of the given size every 100 ms. It returns how many were
-// refused, and the longest time without a checkpoint.
+// load makes uploads take a second, and offers an append of the given size every 100 ms. It returns
+// how many were refused, and the longest time without a checkpoint.
 func (w *world) load(name stream.Name, size int, length time.Duration) (refused int, gap time.Duration) {
 	w.pause.Store(int64(time.Second))
 	w.create(name, "begin")
@@ -61,7 +61,8 @@ func TestCheckpointsAndBackupsGoOnUnderLoad(t *testing.T) {
 	}
 }
 
-// Each stream is deleted after 10 s, so all objects become garbage. Deletions are four times as slow as flushes.
+// Each stream is deleted after 10 s, so all objects become garbage. Deletions are four times as
+// slow as flushes.
 func TestDeletionsKeepUpWithTheLoadThatIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -123,7 +124,8 @@ func TestACompactionIsCommittedUnderLoad(t *testing.T) {
 		w.load("v1/a", 3000, testInterval)
 		quiet.do(stream.Command{Op: stream.OpCreate, Name: "v1/b", Expiry: stream.Forever()})
 		compacted := false
-		// The turn of the quiet group may follow a compaction that reads the busy one for 26 rounds.
+		// The turn of the quiet group may follow a compaction that reads the busy one for 26
+		// rounds.
 		for i := 0; i < 60 && !compacted; i++ {
 			before := quiet.Freeze()
 			quiet.do(stream.Command{Op: stream.OpAppend, Name: "v1/b", Data: record(i, 100), ContentType: stream.DefaultContentType})

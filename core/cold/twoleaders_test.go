@@ -17,8 +17,8 @@ import (
 	"ursula/core/stream"
 )
 
-// distant is an object store behind a bad network: calls take up to a minute on either way, and some
-// answers are lost after the object store has acted.
+// distant is an object store behind a bad network: calls take up to a minute on either way, and
+// some answers are lost after the object store has acted.
 type distant struct {
 	objstore.Conditional
 	mu     sync.Mutex

@@ -43,7 +43,8 @@ func TestGateKeepsWhatALostPartMayNeed(t *testing.T) {
 	})
 }
 
-// The node's slot map lags, and group 1 has no root. Only the parent's root shows that there is a group 2.
+// The node's slot map lags, and group 1 has no root. Only the parent's root shows that there is a
+// group 2.
 func TestGateFindsAChildBeyondAnAbsentRoot(t *testing.T) {
 	inWorlds(t, []string{"inspect", "save"}, func(t *testing.T, w *world, operation string) {
 		defer w.beat(t)()

@@ -20,7 +20,8 @@ import (
 // uploader builds cold objects, puts them into the object store and commits their locations.
 type uploader struct {
 	store objstore.Store
-	// claim is nil without a manifest; Load returns nil until the store is verified (see putsBlocked).
+	// claim is nil without a manifest; Load returns nil until the store is verified (see
+	// putsBlocked).
 	claim       *atomic.Pointer[claim]
 	objectBytes int64 // target payload of an object
 	compress    func(group uint32) bool
@@ -42,19 +43,20 @@ func newUploader(o *Options, c *atomic.Pointer[claim], count *FlushStats) *uploa
 	return u
 }
 
-// putsBlocked reports whether a group's uploads must wait. They wait during the backoff after a failed upload (see
-// replica.putFailed). If the store has a manifest, they also wait until this node has verified that the store belongs to
-// this cluster.
+// putsBlocked reports whether a group's uploads must wait. They wait during the backoff after a
+// failed upload (see replica.putFailed). If the store has a manifest, they also wait until this
+// node has verified that the store belongs to this cluster.
 func (u *uploader) putsBlocked(r *replica, now time.Time) bool {
 	return u.claim != nil && u.claim.Load() == nil || u.puts.Paused(now) || r.puts.Paused(now)
 }
 
-// maxUploads is the most objects that one flush or checkpoint uploads at a time. One connection to S3 is slower than a
-// node can append.
+// maxUploads is the most objects that one flush or checkpoint uploads at a time. One connection to
+// S3 is slower than a node can append.
 const maxUploads = 4
 
-// concurrency returns how many full objects a group may upload at a time, within the memory that a compaction may use. After
-// a failure it is one, so that a group's retries do not open the store's circuit breaker for the others.
+// concurrency returns how many full objects a group may upload at a time, within the memory that a
+// compaction may use. After a failure it is one, so that a group's retries do not open the store's
+// circuit breaker for the others.
 func (u *uploader) concurrency(r *replica) int64 {
 	if r.failedPuts > 0 {
 		return 1
@@ -65,7 +67,8 @@ func (u *uploader) concurrency(r *replica) int64 {
 // allShares stands for the memory of all uploads of a node, which is Options.CompactedBytes.
 const allShares = 1 << 10
 
-// share returns the part of allShares that an upload takes. An object that exceeds the memory is uploaded alone.
+// share returns the part of allShares that an upload takes. An object that exceeds the memory is
+// uploaded alone.
 func (u *uploader) share(group uint32, chunks []Chunk) int64 {
 	return min(sizeOfChunks(chunks)*allShares/int64(max(u.maxBytes(group), 1)), allShares)
 }
@@ -91,7 +94,8 @@ type upload struct {
 	packErr, putErr error
 }
 
-// begin starts to upload the drafts concurrently, as far as the memory for uploads allows. Pass the result to await.
+// begin starts to upload the drafts concurrently, as far as the memory for uploads allows. Pass the
+// result to await.
 func (u *uploader) begin(ctx context.Context, group uint32, drafts []draft) []*upload {
 	uploads := make([]*upload, len(drafts))
 	for i, d := range drafts {
@@ -114,12 +118,13 @@ func (u *uploader) begin(ctx context.Context, group uint32, drafts []draft) []*u
 	return uploads
 }
 
-// await waits for the uploads, and records their locations in the group's state in order. Unless the objects have only
-// tables, the caller must hold r.storing.
+// await waits for the uploads, and records their locations in the group's state in order. Unless
+// the objects have only tables, the caller must hold r.storing.
 //
-// After an error, the caller need not log it or back off. If an upload failed, await has paused uploads.
-// After any other error, it has paused this group's background jobs. A commit that returned an error may still be
-// applied later. The objects after it are deleted, because they may continue its ranges.
+// After an error, the caller need not log it or back off. If an upload failed, await has paused
+// uploads. After any other error, it has paused this group's background jobs. A commit that
+// returned an error may still be applied later. The objects after it are deleted, because they may
+// continue its ranges.
 func (u *uploader) await(ctx context.Context, r *replica, uploads []*upload) (err error) {
 	for _, up := range uploads {
 		r.jobs.unlocked(func() { <-up.done })
@@ -150,8 +155,9 @@ func (u *uploader) put(ctx context.Context, r *replica, key string, o *coldobjec
 	return u.putEnded(ctx, r, key, r.jobs.call(func() error { return u.store.Put(ctx, key, o.Parts...) }))
 }
 
-// commit records an uploaded object in the group's state. After an error it does not delete the object, because the
-// proposal may still be applied. If the proposal is never applied, a later scan deletes the object as an orphan.
+// commit records an uploaded object in the group's state. After an error it does not delete the
+// object, because the proposal may still be applied. If the proposal is never applied, a later scan
+// deletes the object as an orphan.
 func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
 	invariants.Check(r.storing.held(), "a group commits its objects one after another")
 	if err := r.Commit(ctx, command); err != nil {
@@ -166,9 +172,9 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 	return nil
 }
 
-// putEnded handles the result of an upload, and returns it. After a failure it deletes the object, in case the store has
-// kept all or part of it, and starts the backoff for uploads. The deletion is safe, because no command that references
-// the object has been proposed.
+// putEnded handles the result of an upload, and returns it. After a failure it deletes the object,
+// in case the store has kept all or part of it, and starts the backoff for uploads. The deletion is
+// safe, because no command that references the object has been proposed.
 func (u *uploader) putEnded(ctx context.Context, r *replica, key string, err error) error {
 	if err == nil {
 		u.puts.succeeded()
@@ -182,8 +188,8 @@ func (u *uploader) putEnded(ctx context.Context, r *replica, key string, err err
 	return err
 }
 
-// rangesOf converts the in-memory bytes that are to be flushed into the form from which coldobject.Build builds an
-// object.
+// rangesOf converts the in-memory bytes that are to be flushed into the form from which
+// coldobject.Build builds an object.
 func rangesOf(chunks []Chunk) []coldobject.Range {
 	ranges := make([]coldobject.Range, len(chunks))
 	for i, c := range chunks {
@@ -192,8 +198,8 @@ func rangesOf(chunks []Chunk) []coldobject.Range {
 	return ranges
 }
 
-// pack builds a cold object from ranges. It also returns the flush command to propose after the upload, which tells the
-// group's state where in the object each stream range is.
+// pack builds a cold object from ranges. It also returns the flush command to propose after the
+// upload, which tells the group's state where in the object each stream range is.
 func (u *uploader) pack(ctx context.Context, id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
 	s, err := coldobject.Build(pacer.From(ctx), id, ranges)
 	if err != nil {
@@ -219,14 +225,16 @@ func payload(f stream.Flush) int64 {
 	return int64(n)
 }
 
-// storeBackoff pauses one kind of request to the object store, such as uploads, after a failure. It logs the start and end of an outage.
+// storeBackoff pauses one kind of request to the object store, such as uploads, after a failure. It
+// logs the start and end of an outage.
 type storeBackoff struct {
 	backoff.Cooldown
 	log *slog.Logger
 }
 
-// failed records a failed request, and starts a pause for requests of its kind. It does nothing if ctx is done, because
-// the failure then says nothing about the store. Nor does it during a pause: concurrent requests fail together.
+// failed records a failed request, and starts a pause for requests of its kind. It does nothing if
+// ctx is done, because the failure then says nothing about the store. Nor does it during a pause:
+// concurrent requests fail together.
 func (g *storeBackoff) failed(ctx context.Context, op string, err error) {
 	if now := time.Now(); ctx.Err() == nil && !g.Paused(now) && g.Fail(now) {
 		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)

@@ -16,7 +16,8 @@ import (
 	"ursula/core/stream"
 )
 
-// distantStore takes about a second for each upload, and less for later objects, so that uploads end out of order.
+// distantStore takes about a second for each upload, and less for later objects, so that uploads
+// end out of order.
 type distantStore struct {
 	objstore.Store
 	fails uint64 // the number of an object, or 0

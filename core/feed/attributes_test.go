@@ -6,7 +6,8 @@ import (
 	"ursula/core/stream"
 )
 
-// A sync carries a change of attributes beside an append of the same state, and only their own followers get them.
+// A sync carries a change of attributes beside an append of the same state, and only their own
+// followers get them.
 func TestChangesOfAttributesReachOnlyTheirFollowers(t *testing.T) {
 	grown := stream.Event{Name: "v1/runs/grown", ID: 1, From: 3, To: 3}
 	renamed, both := stream.Event{Name: "v1/runs/renamed", ID: 2, Attributes: true}, grown

@@ -75,7 +75,8 @@ func (w *world) do(f func()) {
 	f()
 }
 
-// restart gives a node a new feed, and replicas from a snapshot. Like the other changes, it needs w.mu.
+// restart gives a node a new feed, and replicas from a snapshot. Like the other changes, it needs
+// w.mu.
 func (w *world) restart(i int) {
 	n := &modelNode{feed: feed.New(feed.Options{}), replicas: map[uint32]*feed.Replica{}}
 	n.serve = n.feed.Serve(feed.Node{ID: fmt.Sprint(i), Send: w.hint, Replicas: func() (all []feed.Replica) {
@@ -320,9 +321,9 @@ func (d *deletions) Gap() {
 	d.gap = time.Now()
 }
 
-// TestFollowersReachTheFinalState has followers begin at any time, while hints are lost, repeated and reordered,
-// calls fail, nodes restart, replicas lag or are restored, leaders change and groups split. While the feed is current,
-// no deletion that is older than a second may be unknown.
+// TestFollowersReachTheFinalState has followers begin at any time, while hints are lost, repeated
+// and reordered, calls fail, nodes restart, replicas lag or are restored, leaders change and groups
+// split. While the feed is current, no deletion that is older than a second may be unknown.
 func TestFollowersReachTheFinalState(t *testing.T) {
 	for seed := range scenario.Seeds(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -371,8 +372,8 @@ func TestFollowersReachTheFinalState(t *testing.T) {
 	}
 }
 
-// step makes one random change. It returns the event if that was a deletion in a group that the edge
-// must know by now.
+// step makes one random change. It returns the event if that was a deletion in a group that the
+// edge must know by now.
 func (w *world) step(r *rand.Rand, name stream.Name) *stream.Event {
 	node, g := r.IntN(3), uint32(r.IntN(len(w.logs)))
 	switch r.IntN(40) {
@@ -396,7 +397,8 @@ func (w *world) step(r *rand.Rand, name stream.Name) *stream.Event {
 	return nil
 }
 
-// A gap makes every subscription of a node list its streams, so a rolling restart must not cause any.
+// A gap makes every subscription of a node list its streams, so a rolling restart must not cause
+// any.
 func TestFailoverIsNoGap(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		m := w.mirror("b/", 100, 0)
@@ -485,7 +487,8 @@ func TestALogThatGoesBackIsAGapAfterALateElection(t *testing.T) {
 	})
 }
 
-// A session begins while the leader applies an entry, and is lost before it has reported that entry.
+// A session begins while the leader applies an entry, and is lost before it has reported that
+// entry.
 func TestAnEntryInProgressDoesNotCountAsReported(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		w.do(func() { w.noBus, w.nodes[0].replicas[0].Begun = true, 1 })

@@ -1,16 +1,19 @@
-// Package feed reports the creation, growth, closure and deletion of streams to those who follow them:
-// live readers (Hub.Watch), and followers of streams, prefixes or all deletions (Feed.Follow).
+// Package feed reports the creation, growth, closure and deletion of streams to those who follow
+// them: live readers (Hub.Watch), and followers of streams, prefixes or all deletions
+// (Feed.Follow).
 //
-// Changes come from this node's replicas. A process that lacks some replica also syncs with every node
-// four times a second, and gets the changes that it follows. Events over the bus only make this faster.
-// There is one recovery from anything that is missed: read the state from the leader again.
+// Changes come from this node's replicas. A process that lacks some replica also syncs with every
+// node four times a second, and gets the changes that it follows. Events over the bus only make
+// this faster. There is one recovery from anything that is missed: read the state from the leader
+// again.
 //
 // Invariants:
 //   - no byte depends on an event. A reader whose offset is not in the window gets Stale and reads
 //     the stream;
-//   - after a watch begins, or Follower.Await returns, every change either shows in a linearizable read
-//     that begins then, or is reported, or is followed by a gap;
-//   - Publish never waits for a consumer or a node, and costs three atomic loads while nobody follows;
+//   - after a watch begins, or Follower.Await returns, every change either shows in a linearizable
+//     read that begins then, or is reported, or is followed by a gap;
+//   - Publish never waits for a consumer or a node, and costs three atomic loads while nobody
+//     follows;
 //   - readers hold offsets and not places in the window, so a slow reader holds no memory. Windows,
 //     watches, sessions and queues are bounded.
 //
@@ -44,8 +47,8 @@ type Cluster struct {
 	Sync func(ctx context.Context, node string, request []byte) ([]byte, error)
 }
 
-// Bus carries hints from other nodes to Feed.Hint, and may lose, repeat or reorder them. Its methods must
-// not block.
+// Bus carries hints from other nodes to Feed.Hint, and may lose, repeat or reorder them. Its
+// methods must not block.
 type Bus interface {
 	Interest(stream.Name)   // asks for the events of a name
 	Uninterest(stream.Name) // undoes that
@@ -88,7 +91,8 @@ func (f *Feed) Follow(c Consumer) *Follower {
 	return &Follower{all: &f.followers, tracker: f.tracker, consumer: c}
 }
 
-// FollowReplicas is Follow for what this node's replicas publish, and nothing else. It reports no gaps.
+// FollowReplicas is Follow for what this node's replicas publish, and nothing else. It reports no
+// gaps.
 func (f *Feed) FollowReplicas(c Consumer) *Follower {
 	return &Follower{all: &f.followers, consumer: c}
 }
@@ -140,12 +144,12 @@ func (f *Feed) Restored() {
 	}
 }
 
-// Current reports whether everything that was acknowledged a second ago has been reported, as a change
-// or as a gap. It is always false in a process that has no reason to sync.
+// Current reports whether everything that was acknowledged a second ago has been reported, as a
+// change or as a gap. It is always false in a process that has no reason to sync.
 func (f *Feed) Current() bool { return f.tracker.current() }
 
-// IsTail reports whether the newest event of a stream left it open with this tail, and the next change
-// will be noticed within a second.
+// IsTail reports whether the newest event of a stream left it open with this tail, and the next
+// change will be noticed within a second.
 func (f *Feed) IsTail(name stream.Name, at stream.Offset) bool {
 	return f.Current() && f.Hub.IsTail(name, at)
 }
@@ -194,7 +198,8 @@ func (f *Feed) onWatch(name stream.Name, watched bool) {
 	}
 }
 
-// onMiss is called for a hint that the hub cannot use. A replica here will publish the event in a moment.
+// onMiss is called for a hint that the hub cannot use. A replica here will publish the event in a
+// moment.
 func (f *Feed) onMiss(name stream.Name) {
 	if c := f.cluster.Load(); c != nil && !c.Has(name) {
 		f.rereader.behind.Mark(name)

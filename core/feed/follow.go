@@ -46,13 +46,16 @@ func Prefix(prefix string) Key {
 	return partialKey(prefix[:min(len(prefix), maxPartial)])
 }
 
-// Attributes returns a key for the changes of attributes of the streams that Prefix selects. No other key selects them.
+// Attributes returns a key for the changes of attributes of the streams that Prefix selects. No
+// other key selects them.
 func Attributes(prefix string) Key { return Prefix(prefix) ^ attributesBit }
 
-// attributesBit is a bit of the hash, so nodes of release 0.3 accept such keys, and never match them.
+// attributesBit is a bit of the hash, so nodes of release 0.3 accept such keys, and never match
+// them.
 const attributesBit Key = 1 << 63
 
-// A partial key is that of a prefix which ends inside a segment. The bits above its kind are the prefix's length.
+// A partial key is that of a prefix which ends inside a segment. The bits above its kind are the
+// prefix's length.
 const (
 	minPartial = 2 // the lengths 0 and 1 are Deletions and everything
 	maxPartial = 1<<11 - 1
@@ -72,8 +75,8 @@ func (k Key) partial() int {
 
 func keyOf(s string, kind Key) Key { return Key(xxhash.Sum64String(s))&^(kinds-1) | kind }
 
-// table finds who follows an event with one lookup for each segment of the name, and one for each length
-// of partial keys, however many keys there are. Its owner locks it.
+// table finds who follows an event with one lookup for each segment of the name, and one for each
+// length of partial keys, however many keys there are. Its owner locks it.
 type table[T comparable] struct {
 	byKey    map[Key][]T
 	byKind   [kinds]int
@@ -148,13 +151,14 @@ type Change = stream.Event
 // Unknown returns a change of the stream "bucket/path" that says nothing about its state.
 func Unknown(name string) Change { return Change{Name: stream.Name(name)} }
 
-// Consumer receives the changes that a Follower selects. Its methods are called concurrently, also by
-// the goroutines that apply log entries, so they must neither block nor call the feed. A consumer
-// that has to block uses a Queue.
+// Consumer receives the changes that a Follower selects. Its methods are called concurrently, also
+// by the goroutines that apply log entries, so they must neither block nor call the feed. A
+// consumer that has to block uses a Queue.
 type Consumer interface {
-	// Changed reports a committed state of a stream: ID, To, Closed and Gone. States may be repeated,
-	// skipped or out of order (see Supersedes), but the final one is reported, or Gap is called after
-	// it. An ID of 0 means that the state is unknown. The event is only valid during the call.
+	// Changed reports a committed state of a stream: ID, To, Closed and Gone. States may be
+	// repeated, skipped or out of order (see Supersedes), but the final one is reported, or Gap is
+	// called after it. An ID of 0 means that the state is unknown. The event is only valid during
+	// the call.
 	Changed(e *Change)
 	// Gap reports that changes may have been missed. The consumer reads what it follows again.
 	Gap()
@@ -169,7 +173,8 @@ type Follower struct {
 	tracker  *tracker // nil if only this node's replicas are followed
 	consumer Consumer
 
-	// Guarded by all.mu. The keys themselves are only in all.table, because a follower may have thousands.
+	// Guarded by all.mu. The keys themselves are only in all.table, because a follower may have
+	// thousands.
 	keys    int
 	repeats map[Key]int // how often a key was added after the first time
 }
@@ -323,7 +328,8 @@ func (q *Queue) Mute(name stream.Name) {
 	}
 }
 
-// Unmute undoes all calls of Mute. Call it before reading a stream: the read shows what was dropped.
+// Unmute undoes all calls of Mute. Call it before reading a stream: the read shows what was
+// dropped.
 func (q *Queue) Unmute() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

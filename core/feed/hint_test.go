@@ -127,7 +127,8 @@ func TestDeletionByHint(t *testing.T) {
 	expect(t, w, 4, feed.Stale)
 }
 
-// A corrected clock revives an expired stream. An event at the same tail may then be late or new, so readers have to read.
+// A corrected clock revives an expired stream. An event at the same tail may then be late or new,
+// so readers have to read.
 func TestEventsAtTheTailOfAnExpiredStream(t *testing.T) {
 	for what, e := range map[string]stream.Event{"closure": closing(4), "deletion": deletion(4), "the last append": event(0, 4)} {
 		for source, send := range map[string]func(*feed.Hub, ...stream.Event){"hint": hint, "publish": publish} {

@@ -24,7 +24,8 @@ type Options struct {
 	WindowBytes  int // data bytes that a topic keeps; default 256 KiB
 	TotalBytes   int // data bytes that all topics keep; default 64 MiB
 
-	// Linger is how long the hub keeps following a stream after its last watch, because long-poll readers return at once. Default: 0.
+	// Linger is how long the hub keeps following a stream after its last watch, because long-poll
+	// readers return at once. Default: 0.
 	Linger time.Duration
 }
 
@@ -54,8 +55,8 @@ type Hub struct {
 
 	lingering atomic.Int64 // topics with a timer
 
-	// onWatch is called, with the shard's lock held, when a stream gets its first watch, and when it
-	// has lost its last one and no longer lingers.
+	// onWatch is called, with the shard's lock held, when a stream gets its first watch, and when
+	// it has lost its last one and no longer lingers.
 	onWatch func(name stream.Name, watched bool)
 	// onMiss is called for a hint that is new, but lacks its data or its predecessor.
 	onMiss func(stream.Name)
@@ -90,8 +91,9 @@ func (h *Hub) Publish(events []stream.Event) {
 	}
 }
 
-// Hint publishes another node's event ahead of the local replica, to reduce latency. It drops an event that lacks its predecessor or
-// its data, which the replica then publishes or the feed rereads. So hints may be late, lost, repeated and out of order.
+// Hint publishes another node's event ahead of the local replica, to reduce latency. It drops an
+// event that lacks its predecessor or its data, which the replica then publishes or the feed
+// rereads. So hints may be late, lost, repeated and out of order.
 //
 // The change must be committed, and linearizable reads that begin after the call must
 // show it. Hint keeps e.Data, which must not change. It neither blocks nor runs a
@@ -115,8 +117,8 @@ func (h *Hub) Hint(e *stream.Event) {
 // Hints returns the number of published hints since the start.
 func (h *Hub) Hints() uint64 { return h.hints.Load() }
 
-// Wake makes the watches of some streams Stale, because events may be missing. Call it after a change of their leader, or
-// after their group's state was replaced as a whole.
+// Wake makes the watches of some streams Stale, because events may be missing. Call it after a
+// change of their leader, or after their group's state was replaced as a whole.
 func (h *Hub) Wake(which func(stream.Name) bool) {
 	for i := range h.shards {
 		for _, t := range h.shards[i].list() {
@@ -134,7 +136,8 @@ func (h *Hub) WakeStream(name stream.Name) {
 	}
 }
 
-// Newest returns the offset after the newest event of a stream. ok is false if the stream has no topic, or its topic has had no event.
+// Newest returns the offset after the newest event of a stream. ok is false if the stream has no
+// topic, or its topic has had no event.
 func (h *Hub) Newest(name stream.Name) (at stream.Offset, ok bool) {
 	t := h.lookup(name)
 	if t == nil {
@@ -219,7 +222,8 @@ func (s *shard) list() []*topic {
 	return slices.Collect(maps.Values(s.topics))
 }
 
-// maxLingering bounds the topics without watches. Beyond it, a topic is removed with its last watch.
+// maxLingering bounds the topics without watches. Beyond it, a topic is removed with its last
+// watch.
 const maxLingering = 4096
 
 // leave removes a watch from t. After the last one, the topic lingers or is removed.
@@ -265,7 +269,8 @@ func (h *Hub) onLingerTimer(s *shard, t *topic) {
 	}
 }
 
-// IsTail reports whether the newest event of a stream left it open with this tail. It is false if events may be missing, or none has arrived.
+// IsTail reports whether the newest event of a stream left it open with this tail. It is false if
+// events may be missing, or none has arrived.
 func (h *Hub) IsTail(name stream.Name, at stream.Offset) bool {
 	t := h.lookup(name)
 	if t == nil {

@@ -14,7 +14,8 @@ import (
 
 const (
 	maxReads = 1024 // limit on reads in progress
-	// maxReadData is the most bytes that a read passes to the readers. Beyond it, each of them reads the stream.
+	// maxReadData is the most bytes that a read passes to the readers. Beyond it, each of them
+	// reads the stream.
 	maxReadData = 256 << 10
 	readTimeout = 5 * time.Second
 	// rereadEvery is the interval between reads after a failure, and while the feed is not current.
@@ -22,8 +23,8 @@ const (
 	newPause    = 100 * time.Millisecond // pause between two syncs for new watches
 )
 
-// rereader is how live readers recover from missed events. It reads a watched stream from its leader,
-// once for all of its readers, and publishes the result as an event.
+// rereader is how live readers recover from missed events. It reads a watched stream from its
+// leader, once for all of its readers, and publishes the result as an event.
 type rereader struct {
 	hub     *Hub
 	tracker *tracker
@@ -33,7 +34,8 @@ type rereader struct {
 	gap     chan struct{}
 
 	mu sync.Mutex
-	// reading holds the reads in progress; true if one must be repeated because it may have begun too early.
+	// reading holds the reads in progress; true if one must be repeated because it may have begun
+	// too early.
 	reading map[stream.Name]bool
 }
 
@@ -77,7 +79,8 @@ func (r *rereader) run(ctx context.Context, c *Cluster) {
 	}
 }
 
-// suspectWatched marks the watched streams for a read. It holds no lock while it calls except, which may wait for a replica.
+// suspectWatched marks the watched streams for a read. It holds no lock while it calls except,
+// which may wait for a replica.
 func (r *rereader) suspectWatched(except func(stream.Name) bool) {
 	for i := range r.hub.shards {
 		for _, t := range r.hub.shards[i].list() {
@@ -88,7 +91,8 @@ func (r *rereader) suspectWatched(except func(stream.Name) bool) {
 	}
 }
 
-// rereadAdded rereads newly watched streams once the nodes record their changes, because an earlier event may have been lost.
+// rereadAdded rereads newly watched streams once the nodes record their changes, because an earlier
+// event may have been lost.
 func (r *rereader) rereadAdded(ctx context.Context) {
 	for {
 		select {
@@ -128,8 +132,8 @@ func (r *rereader) end(name stream.Name) (again bool) {
 	return again
 }
 
-// read publishes what follows the newest event of a stream. Unless the stream is known to have changed,
-// it first asks for the tail: a thousand such requests fit into one call.
+// read publishes what follows the newest event of a stream. Unless the stream is known to have
+// changed, it first asks for the tail: a thousand such requests fit into one call.
 func (r *rereader) read(ctx context.Context, leaders store.Reader, name stream.Name, changed bool) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()

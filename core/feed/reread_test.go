@@ -73,7 +73,8 @@ func (l *leader) change(f func()) {
 	f()
 }
 
-// questions returns how often the leader was asked where the stream ends, and for data, since the last call.
+// questions returns how often the leader was asked where the stream ends, and for data, since the
+// last call.
 func (l *leader) questions() (looks, asked int) {
 	l.change(func() { looks, asked, l.looks, l.asked = l.looks, l.asked, 0, 0 })
 	return looks, asked
@@ -88,8 +89,8 @@ type watched struct {
 	all        []*feed.Watch
 }
 
-// watchRemote runs a test in which some readers have read the stream "0123" of incarnation 7. No hint
-// arrives unless the test passes it on.
+// watchRemote runs a test in which some readers have read the stream "0123" of incarnation 7. No
+// hint arrives unless the test passes it on.
 func watchRemote(t *testing.T, readers int, test func(*watched)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &watched{leader: &leader{id: 7, data: "0123"}, edge: feed.New(feed.Options{}), node: feed.New(feed.Options{})}
@@ -155,7 +156,8 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// require wants all readers to get data from offset 4 on, "" for none, or to have to read the stream.
+// require wants all readers to get data from offset 4 on, "" for none, or to have to read the
+// stream.
 func (w *watched) require(t *testing.T, want feed.Status, data string) {
 	t.Helper()
 	for i, one := range w.all {

@@ -34,8 +34,8 @@ func (s *sleeper) Wake() {
 	}
 }
 
-// TestSleepersMissNothing has other goroutines wake readers while events come. Each reader belongs to one
-// goroutine at a time, which the race detector checks.
+// TestSleepersMissNothing has other goroutines wake readers while events come. Each reader belongs
+// to one goroutine at a time, which the race detector checks.
 func TestSleepersMissNothing(t *testing.T) {
 	const events = 500
 	h := newHub(t, feed.Options{WindowEvents: events})

@@ -11,18 +11,21 @@ import (
 // Limits of a source.
 const (
 	maxSessions = 1024
-	// maxKeys limits the keys of all sessions together. A session that exceeds it follows everything.
+	// maxKeys limits the keys of all sessions together. A session that exceeds it follows
+	// everything.
 	maxKeys           = 1 << 19
 	maxSessionChanges = 1 << 15 // limit on a session's pending changes; beyond it, it is closed
 	maxChanges        = 1 << 18 // limit on the pending changes of all sessions together
 	sessionTimeout    = 10 * time.Second
 )
 
-// Replica is how far one of this node's replicas has applied its group's log. The numbers are log indexes.
+// Replica is how far one of this node's replicas has applied its group's log. The numbers are log
+// indexes.
 type Replica struct {
 	Group uint32
 	Leads bool
-	// Restored is the index of the last Raft snapshot that replaced the state: entries up to it were not published.
+	// Restored is the index of the last Raft snapshot that replaced the state: entries up to it
+	// were not published.
 	Restored uint64
 	Begun    uint64 // no later entry has been published
 	Applied  uint64 // all entries up to it have been published
@@ -49,14 +52,15 @@ type session struct {
 	nudged  bool // a nudge was sent since the last answer
 }
 
-// changeKey keeps a deletion apart from the creation that follows it, for those who follow Deletions. The same goes
-// for a change of attributes.
+// changeKey keeps a deletion apart from the creation that follows it, for those who follow
+// Deletions. The same goes for a change of attributes.
 type changeKey struct {
 	name             stream.Name
 	gone, attributes bool
 }
 
-// record notes events in the sessions that follow them. It returns the processes that should sync now.
+// record notes events in the sessions that follow them. It returns the processes that should sync
+// now.
 func (s *source) record(events []stream.Event) (nudge []string) {
 	if !s.any.Load() {
 		return nil
@@ -118,7 +122,8 @@ func (s *source) answer(process string, r *request, replicas func() []Replica) (
 	return a
 }
 
-// update applies a request to its session. It returns nil if there is no such session, or a new one would exceed maxSessions.
+// update applies a request to its session. It returns nil if there is no such session, or a new one
+// would exceed maxSessions.
 func (s *source) update(process string, r *request) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +172,8 @@ func (s *source) unfollowAll(to *session) {
 	}
 }
 
-// close forgets a session, unless it is nil or closed; s.mu is held. Its process finds out at the next sync.
+// close forgets a session, unless it is nil or closed; s.mu is held. Its process finds out at the
+// next sync.
 func (s *source) close(to *session) {
 	if to == nil || s.sessions[to.process] != to {
 		return

@@ -66,8 +66,9 @@ func (t *topic) change() {
 	t.at = time.Now()
 }
 
-// keep adds the event to the window, which it clears first unless the event is contiguous with it. An event that lacks its data, has
-// no readers or is too large leaves the window empty; readers then read the stream.
+// keep adds the event to the window, which it clears first unless the event is contiguous with it.
+// An event that lacks its data, has no readers or is too large leaves the window empty; readers
+// then read the stream.
 func (t *topic) keep(e *stream.Event) {
 	if len(t.window) > 0 && (t.last.id != e.ID || t.last.end != e.From) {
 		t.drop(len(t.window))
@@ -111,7 +112,8 @@ func (t *topic) drop(n int) {
 	t.hub.bytes.Add(-int64(freed))
 }
 
-// clearWindow frees the window of a topic that has no watches. It gets no events until there are some.
+// clearWindow frees the window of a topic that has no watches. It gets no events until there are
+// some.
 func (t *topic) clearWindow() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -133,7 +135,8 @@ func (t *topic) find(id, offset uint64) []*Entry {
 	return nil
 }
 
-// inlineWakes is the most watches that Publish wakes itself. More are woken on another goroutine, which bounds the cost of Publish.
+// inlineWakes is the most watches that Publish wakes itself. More are woken on another goroutine,
+// which bounds the cost of Publish.
 const inlineWakes = 8
 
 func (t *topic) wake() {
@@ -203,8 +206,9 @@ func stageOf(e *stream.Event) stage {
 	return open
 }
 
-// before reports whether e is newer. All nodes order the states of a name alike: incarnations increase, and a stream grows, is
-// closed once, and is deleted last. See unordered for the exception.
+// before reports whether e is newer. All nodes order the states of a name alike: incarnations
+// increase, and a stream grows, is closed once, and is deleted last. See unordered for the
+// exception.
 func (l last) before(e *stream.Event) bool {
 	switch {
 	case l.id != e.ID:
@@ -216,17 +220,19 @@ func (l last) before(e *stream.Event) bool {
 }
 
 // unordered reports whether only a read can tell if e is newer. A stream that has expired by a
-// wrong clock comes back when that is corrected, and may then be closed or deleted at the same tail.
+// wrong clock comes back when that is corrected, and may then be closed or deleted at the same
+// tail.
 func (l last) unordered(e *stream.Event) bool {
 	return l.stage == gone && l.id == e.ID && l.end == e.To
 }
 
-// Supersedes reports whether e leaves its stream in a later state than old does. Gone supersedes all
-// states with the same tail, although a corrected clock undoes an expiry. So a consumer reads a stream
-// that is reported gone, and does not ignore later reports of it.
+// Supersedes reports whether e leaves its stream in a later state than old does. Gone supersedes
+// all states with the same tail, although a corrected clock undoes an expiry. So a consumer reads a
+// stream that is reported gone, and does not ignore later reports of it.
 func Supersedes(e, old *stream.Event) bool { return last{old.ID, old.To, stageOf(old)}.before(e) }
 
-// joins reports whether e follows without a gap. An incarnation's first event may begin anywhere, because readers compare offsets.
+// joins reports whether e follows without a gap. An incarnation's first event may begin anywhere,
+// because readers compare offsets.
 func (l last) joins(e *stream.Event) bool {
 	return e.Gone || whole(e) && (l.id != e.ID || l.end == e.From)
 }
@@ -243,7 +249,8 @@ type Entry struct {
 	shared atomic.Value
 }
 
-// Shared returns the cached encoding of the event. Only the first caller's encode runs. All encode functions must return the same type.
+// Shared returns the cached encoding of the event. Only the first caller's encode runs. All encode
+// functions must return the same type.
 func (e *Entry) Shared(encode func(*stream.Event) any) any {
 	if v := e.shared.Load(); v != nil {
 		return v

@@ -18,7 +18,8 @@ const (
 	syncEvery   = 250 * time.Millisecond // interval between two syncs with a node
 	nudgePause  = 25 * time.Millisecond  // interval after a nudge, so that changes share a sync
 	syncTimeout = time.Second
-	// maxLag is how old the last sync with the leader of any group may be while the feed is current.
+	// maxLag is how old the last sync with the leader of any group may be while the feed is
+	// current.
 	maxLag = time.Second
 )
 
@@ -234,8 +235,8 @@ func (t *tracker) follow(ctx context.Context, c *Cluster, p *peer) {
 }
 
 // sync tells a node how the keys have changed, and takes its changes. After any failure the answer
-// may be lost, so the session is abandoned. The next sync learns that the node does not know session 0
-// and opens a new one: all keys are only sent to a node that answers.
+// may be lost, so the session is abandoned. The next sync learns that the node does not know
+// session 0 and opens a new one: all keys are only sent to a node that answers.
 func (t *tracker) sync(ctx context.Context, c *Cluster, p *peer) {
 	began := time.Now()
 	r, version := t.request(p, false)
@@ -306,14 +307,14 @@ func (t *tracker) request(p *peer, open bool) (r request, version uint64) {
 	return r, t.version
 }
 
-// advance applies the spans of an answer whose changes have been delivered; t.mu is held. There is a gap
-// if a leader's span does not connect to what any earlier leader has reported.
+// advance applies the spans of an answer whose changes have been delivered; t.mu is held. There is
+// a gap if a leader's span does not connect to what any earlier leader has reported.
 func (t *tracker) advance(from *peer, spans []span) {
 	gap := false
 	for _, s := range spans {
 		g, known := t.known[s.Group]
-		// A log goes back when all replicas of a group that is kept in memory restart. That shows in the
-		// session's first span of the group, which comes only after an election.
+		// A log goes back when all replicas of a group that is kept in memory restart. That shows
+		// in the session's first span of the group, which comes only after an election.
 		if !known || s.After > g.through || !from.led[s.Group] && s.Through < g.through {
 			// Do not use s.After: a read need not show an entry that is being applied.
 			gap, g.through = true, s.Through

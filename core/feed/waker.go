@@ -9,14 +9,16 @@ import (
 // wakeBatchSize is the number of sleepers that a goroutine wakes before it yields the processor.
 const wakeBatchSize = 64
 
-// waker calls Sleeper.Wake on few goroutines. Streams with few readers share one, because a log entry has events of many
-// such streams, and a goroutine for each would cost half as much as its delivery.
+// waker calls Sleeper.Wake on few goroutines. Streams with few readers share one, because a log
+// entry has events of many such streams, and a goroutine for each would cost half as much as its
+// delivery.
 type waker struct {
 	mu   sync.Mutex
 	open *wakeBatch // a batch that is neither full nor started; may be nil
 }
 
-// wake schedules the sleepers' Wake calls, and returns an empty slice to replace sleepers. It does not block.
+// wake schedules the sleepers' Wake calls, and returns an empty slice to replace sleepers. It does
+// not block.
 func (k *waker) wake(sleepers []*Watch) []*Watch {
 	if len(sleepers) >= wakeBatchSize {
 		w := &wakeBatch{all: sleepers}
@@ -45,7 +47,8 @@ func (k *waker) run(w *wakeBatch) {
 	w.run()
 }
 
-// wakeBatch is a list of sleepers to wake. The goroutines that share it yield regularly, because 10,000 readers take 100 ms of CPU time.
+// wakeBatch is a list of sleepers to wake. The goroutines that share it yield regularly, because
+// 10,000 readers take 100 ms of CPU time.
 type wakeBatch struct {
 	all  []*Watch
 	next atomic.Int64 // next index into all

@@ -21,14 +21,16 @@ type Watch struct {
 	seen  uint64    // version that the reader has seen
 	began time.Time // when the watch began
 
-	// Set by the last Sleep, and guarded by topic.mu. The watch sleeps while its wakeRound equals the topic's.
+	// Set by the last Sleep, and guarded by topic.mu. The watch sleeps while its wakeRound equals
+	// the topic's.
 	sleeper   Sleeper
 	wakeRound uint64
 	index     int // index in topic.sleepers
 }
 
-// Mark must be called before the stream is read, so that the read includes all events published so far. So does any other reader's
-// read that began after the returned time, which is never before the start of the watch.
+// Mark must be called before the stream is read, so that the read includes all events published so
+// far. So does any other reader's read that began after the returned time, which is never before
+// the start of the watch.
 func (w *Watch) Mark() (since time.Time) {
 	w.topic.mu.Lock()
 	defer w.topic.mu.Unlock()
@@ -39,8 +41,9 @@ func (w *Watch) Mark() (since time.Time) {
 	return w.began
 }
 
-// MarkAgain is Mark for a reader of incarnation id that has not reached the tail. It reports whether the stream is still there as far
-// as the feed knows, and no events may have been missed since the last mark.
+// MarkAgain is Mark for a reader of incarnation id that has not reached the tail. It reports
+// whether the stream is still there as far as the feed knows, and no events may have been missed
+// since the last mark.
 func (w *Watch) MarkAgain(id uint64) (intact bool) {
 	t := w.topic
 	t.mu.Lock()
@@ -50,8 +53,9 @@ func (w *Watch) MarkAgain(id uint64) (intact bool) {
 	return intact
 }
 
-// Next checks for events after the reader's position: offset, in incarnation id. If the status is Ready, it appends all entries from
-// there on to dst: at least one, and at most Options.WindowEvents.
+// Next checks for events after the reader's position: offset, in incarnation id. If the status is
+// Ready, it appends all entries from there on to dst: at least one, and at most
+// Options.WindowEvents.
 func (w *Watch) Next(dst []*Entry, id, offset uint64) ([]*Entry, Status) {
 	t := w.topic
 	t.mu.Lock()
@@ -77,7 +81,8 @@ func (w *Watch) idle(id, offset uint64) bool {
 	return t.version == w.seen
 }
 
-// Changed returns a channel that is closed by the first event after the last Mark or Idle result of Next. It may be closed spuriously.
+// Changed returns a channel that is closed by the first event after the last Mark or Idle result of
+// Next. It may be closed spuriously.
 func (w *Watch) Changed() <-chan struct{} {
 	t := w.topic
 	t.mu.Lock()
@@ -102,12 +107,14 @@ var closed = func() chan struct{} {
 
 // Sleeper is a reader that waits without a goroutine. Watch.Sleep hands it to the hub.
 type Sleeper interface {
-	// Wake is called once for each Sleep, at the next event or spuriously. It must not block, because other sleepers share its goroutine.
+	// Wake is called once for each Sleep, at the next event or spuriously. It must not block,
+	// because other sleepers share its goroutine.
 	Wake()
 }
 
-// Sleep registers s, a reader at offset of incarnation id, to be woken by the hub. It returns false if there are new events already.
-// Otherwise ownership of the watch passes to s.Wake, or to the caller for which CancelSleep returns true.
+// Sleep registers s, a reader at offset of incarnation id, to be woken by the hub. It returns false
+// if there are new events already. Otherwise ownership of the watch passes to s.Wake, or to the
+// caller for which CancelSleep returns true.
 func (w *Watch) Sleep(s Sleeper, id, offset uint64) bool {
 	t := w.topic
 	t.mu.Lock()
@@ -120,7 +127,8 @@ func (w *Watch) Sleep(s Sleeper, id, offset uint64) bool {
 	return true
 }
 
-// CancelSleep cancels a Sleep without calling Wake. It returns false if the watch is not sleeping. Any goroutine may call it.
+// CancelSleep cancels a Sleep without calling Wake. It returns false if the watch is not sleeping.
+// Any goroutine may call it.
 func (w *Watch) CancelSleep() bool {
 	t := w.topic
 	t.mu.Lock()

@@ -25,11 +25,12 @@ type answer struct {
 // knowsPartial is the bit of answer.partial.
 const knowsPartial = 1
 
-// attributesShift is the bit offset of a count in an answer's features: how many of its last changes are changes of attributes.
-// Release 0.3 treats those as repeated states.
+// attributesShift is the bit offset of a count in an answer's features: how many of its last
+// changes are changes of attributes. Release 0.3 treats those as repeated states.
 const attributesShift = 32
 
-// span states that a session has received the changes of all log entries in (After, Through] of a group that the node leads.
+// span states that a session has received the changes of all log entries in (After, Through] of a
+// group that the node leads.
 type span struct {
 	Group          uint32
 	After, Through uint64

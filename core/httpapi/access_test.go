@@ -124,7 +124,8 @@ func TestAForkAsksForItsSource(t *testing.T) {
 	}
 }
 
-// TestRightsOfExtensions wants the documented right for each subresource, before anything else happens.
+// TestRightsOfExtensions wants the documented right for each subresource, before anything else
+// happens.
 func TestRightsOfExtensions(t *testing.T) {
 	for request, want := range map[string]string{
 		"GET /docs/a/attrs": "read", "HEAD /docs/a/attrs": "read", "PUT /docs/a/attrs": "create",

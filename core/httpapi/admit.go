@@ -8,13 +8,16 @@ import (
 	"ursula/core/store"
 )
 
-// An append takes the same steps in ServeHTTP and on an event loop: enter, admit, the access policy, and appender.prepare. A new check
-// belongs in admit, or in prepare if it needs the permission, the command or the body.
+// An append takes the same steps in ServeHTTP and on an event loop: enter, admit, the access
+// policy, and appender.prepare. A new check belongs in admit, or in prepare if it needs the
+// permission, the command or the body.
 
-// enter sets the common response headers, and counts the request as active until tracker.leave. During a drain it returns false and counts nothing.
+// enter sets the common response headers, and counts the request as active until tracker.leave.
+// During a drain it returns false and counts nothing.
 //
-// Every response has the security headers. A request with an Origin header needs the CORS headers. So does every GET,
-// even without Origin, because a cache may later serve the same response to a browser.
+// Every response has the security headers. A request with an Origin header needs the CORS headers.
+// So does every GET, even without Origin, because a cache may later serve the same response to a
+// browser.
 func (h *Handler) enter(response http.Header, r *http.Request) bool {
 	response["X-Content-Type-Options"] = noSniff
 	response["Cross-Origin-Resource-Policy"] = crossOrigin
@@ -35,7 +38,8 @@ type admitted struct {
 	invalid error
 }
 
-// admit runs the checks that precede the access policy. It does not block, and changes only the response's header.
+// admit runs the checks that precede the access policy. It does not block, and changes only the
+// response's header.
 func (h *Handler) admit(response http.Header, r *http.Request) (admitted, error) {
 	if r.Method == http.MethodOptions {
 		return admitted{static: preflight}, nil

@@ -34,8 +34,8 @@ type appender struct {
 	lookupWait time.Duration // timeout of the optional lookups in precheck and alignDuplicate
 }
 
-// append serves a POST to a stream, which appends data, closes the stream, or does both. The caller has already
-// authorized the request.
+// append serves a POST to a stream, which appends data, closes the stream, or does both. The caller
+// has already authorized the request.
 func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 	c := stream.Command{Op: stream.OpAppend, Name: t.name}
 	expected, err := expectedOffset(r.Header)
@@ -69,10 +69,10 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 	a.respond(w, r, &c, &result, err)
 }
 
-// prepare fills in the append command c from the headers and the body of r. It reads the body into b, and c.Data then
-// points into b's buffer, so b must not be released while c is in use. Except on an event loop, prepare
-// may block until the client has sent the body, or until memory for the body is free. If toDocument is true, the command
-// must go through appendToDocument.
+// prepare fills in the append command c from the headers and the body of r. It reads the body into
+// b, and c.Data then points into b's buffer, so b must not be released while c is in use. Except on
+// an event loop, prepare may block until the client has sent the body, or until memory for the body
+// is free. If toDocument is true, the command must go through appendToDocument.
 func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) (toDocument bool, err error) {
 	if err := appendHeaders(c, r.Header); err != nil {
 		return false, err
@@ -107,12 +107,14 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 	w.WriteHeader(appendStatus(c, result))
 }
 
-// precheck looks up the stream, and returns an error if the append is certain to fail. That saves reading a large body
-// in vain. It rejects an append to a missing, deleted or closed stream. For a closed stream, it also returns the tail.
+// precheck looks up the stream, and returns an error if the append is certain to fail. That saves
+// reading a large body in vain. It rejects an append to a missing, deleted or closed stream. For a
+// closed stream, it also returns the tail.
 //
-// Two kinds of append are not rejected as closed. One with a producer id may be a retry of an append that is already
-// stored, and such a retry succeeds even on a closed stream. One whose Stream-Identity-Match does not match is left to
-// fail later. precheck also returns no error if the lookup fails or takes too long.
+// Two kinds of append are not rejected as closed. One with a producer id may be a retry of an
+// append that is already stored, and such a retry succeeds even on a closed stream. One whose
+// Stream-Identity-Match does not match is left to fail later. precheck also returns no error if the
+// lookup fails or takes too long.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
@@ -146,8 +148,8 @@ func appendHeaders(c *stream.Command, head http.Header) (err error) {
 	return err
 }
 
-// appendBody sets the command's data and content type. A request without a body must close the stream. Such a request
-// has no data to describe, so its Content-Type is ignored.
+// appendBody sets the command's data and content type. A request without a body must close the
+// stream. Such a request has no data to describe, so its Content-Type is ignored.
 func (a *appender) appendBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		if !c.Close {
@@ -166,7 +168,8 @@ func (a *appender) appendBody(c *stream.Command, b *body, r *http.Request) error
 	return b.store(r.Context(), &a.settings, c)
 }
 
-// appendStatus returns the status of a successful append: 200 if a producer appended new data, and otherwise 204.
+// appendStatus returns the status of a successful append: 200 if a producer appended new data, and
+// otherwise 204.
 func appendStatus(c *stream.Command, result *stream.Result) int {
 	if c.Producer.ID != "" && len(c.Data) > 0 && !result.Duplicate {
 		return http.StatusOK
@@ -198,8 +201,8 @@ func parseProducer(head http.Header) (p stream.Producer, err error) {
 	return p, nil
 }
 
-// parseContentType validates the request's Content-Type header, and returns its value unchanged. It returns "" if the
-// header is absent.
+// parseContentType validates the request's Content-Type header, and returns its value unchanged. It
+// returns "" if the header is absent.
 func parseContentType(head http.Header) (string, error) {
 	contentType, _ := header(head, "Content-Type")
 	if contentType == "" {
@@ -239,16 +242,17 @@ func isMediaType(text string) bool {
 //   - the append is a producer's retry of an append that is already stored;
 //   - the producer has stored a newer append since then.
 //
-// A stream remembers only the offset of each producer's newest append. So the result of such a retry has the offset of
-// that newer append, and not its own.
+// A stream remembers only the offset of each producer's newest append. So the result of such a
+// retry has the offset of that newer append, and not its own.
 func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
-// alignDuplicate corrects the result for a producer's retry of an append that is not its newest (see isLateDuplicate).
-// Such a result is inconsistent: it has the record numbers of the original append, but the offset of the producer's
-// newest append. alignDuplicate looks up the offset at which the original append ended, and puts that into the result.
-// If the lookup fails or takes too long, it removes the record numbers instead.
+// alignDuplicate corrects the result for a producer's retry of an append that is not its newest
+// (see isLateDuplicate). Such a result is inconsistent: it has the record numbers of the original
+// append, but the offset of the producer's newest append. alignDuplicate looks up the offset at
+// which the original append ended, and puts that into the result. If the lookup fails or takes too
+// long, it removes the record numbers instead.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return
@@ -262,12 +266,14 @@ func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result
 	}
 }
 
-// parseProducerRange parses the producer headers of an append, which may have "Producer-Seq-Range: FIRST-LAST" in place
-// of Producer-Seq. For a range, it returns LAST in p.Seq, and LAST minus FIRST in span.
+// parseProducerRange parses the producer headers of an append, which may have "Producer-Seq-Range:
+// FIRST-LAST" in place of Producer-Seq. For a range, it returns LAST in p.Seq, and LAST minus FIRST
+// in span.
 //
-// A client that sends a range must omit Producer-Seq. A server that does not support ranges then sees incomplete
-// producer headers, and refuses the append (PROTOCOL.md 5.2.1). If the client sent Producer-Seq too, such a server
-// would accept the append, and count the whole range as one sequence number.
+// A client that sends a range must omit Producer-Seq. A server that does not support ranges then
+// sees incomplete producer headers, and refuses the append (PROTOCOL.md 5.2.1). If the client sent
+// Producer-Seq too, such a server would accept the append, and count the whole range as one
+// sequence number.
 func parseProducerRange(head http.Header) (p stream.Producer, span uint64, err error) {
 	text, found := header(head, hProducerRange)
 	if !found {

@@ -10,11 +10,11 @@ import (
 	"ursula/core/stream"
 )
 
-// Async returns the handler for one event loop. It passes appends to the given Appender, which must write to the same
-// streams as Options.Writer.
+// Async returns the handler for one event loop. It passes appends to the given Appender, which must
+// write to the same streams as Options.Writer.
 //
-// It takes the same steps as ServeHTTP. If one of them fails or would block, it declines the request, and ServeHTTP
-// then reports the error or waits.
+// It takes the same steps as ServeHTTP. If one of them fails or would block, it declines the
+// request, and ServeHTTP then reports the error or waits.
 func (h *Handler) Async(to store.Appender) async.Handler {
 	a := &asyncAppender{handler: h, appends: *h.appends, to: to}
 	a.appends.settings.NoWait = true

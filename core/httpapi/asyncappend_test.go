@@ -45,7 +45,8 @@ const (
 	textURL  = "/v1/stream/text"
 )
 
-// annsGuard lets ann do everything, and the signed URL with the token "si.gn-ed_" append to textURL.
+// annsGuard lets ann do everything, and the signed URL with the token "si.gn-ed_" append to
+// textURL.
 func annsGuard(t *testing.T, limit string, now func() time.Time) *guard.Guard {
 	text := "[[allow]]\nsubject = 'ann'\nbucket = '*'\nmay = ['read', 'create', 'append', 'manage']\nstreams = ['**']\n"
 	if limit != "" {

@@ -13,7 +13,8 @@ type asyncPost struct {
 	position uint64
 }
 
-// preparePost is Prepare for an awareness message. It declines a pipelined one, which must wait for the append before it.
+// preparePost is Prepare for an awareness message. It declines a pipelined one, which must wait for
+// the append before it.
 func (a *asyncAppender) preparePost(response http.Header, request async.Request, t target) async.Responder {
 	if request.Pipelined {
 		return nil
@@ -34,8 +35,8 @@ func (a *asyncAppender) completePosts() {
 	a.posted = a.posted[:0]
 }
 
-// postAsync posts an awareness message on an event loop. It returns nil, and has no effect, unless the request is a valid
-// POST that can be served without blocking.
+// postAsync posts an awareness message on an event loop. It returns nil, and has no effect, unless
+// the request is a valid POST that can be served without blocking.
 func (h *Handler) postAsync(response http.Header, request async.Request, t target) *asyncPost {
 	r := request.HTTP
 	if size := int64(len(request.Body)); size == 0 || size > h.awareness.maxMessage() || r.Header["Content-Encoding"] != nil {

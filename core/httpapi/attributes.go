@@ -105,8 +105,8 @@ type knownAttributes struct {
 	Metadata map[string]any `json:"metadata,omitempty"`
 }
 
-// parseAttributes returns a normalized copy of a JSON text: only the known fields, with sorted keys and without white
-// space. It returns nil if these fields are empty.
+// parseAttributes returns a normalized copy of a JSON text: only the known fields, with sorted keys
+// and without white space. It returns nil if these fields are empty.
 func parseAttributes(text []byte) ([]byte, error) {
 	if len(text) > stream.MaxAttributes {
 		return nil, errLongAttributes

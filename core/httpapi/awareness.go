@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	// awarenessParameter is the query parameter that turns the URL of a stream into that of one of its awareness channels.
+	// awarenessParameter is the query parameter that turns the URL of a stream into that of one of
+	// its awareness channels.
 	awarenessParameter = "awareness"
-	// tokenAwareness is the value of the Stream-Extensions header that advertises support for awareness channels.
+	// tokenAwareness is the value of the Stream-Extensions header that advertises support for
+	// awareness channels.
 	tokenAwareness = "awareness-v1"
 )
 
 var errEmptyMessage = errors.New("an awareness message has at least one byte")
 
-// hasAwareness reports whether a query has the awareness parameter in any form, even empty or after a semicolon. Such a
-// request must never reach a handler that changes a stream.
+// hasAwareness reports whether a query has the awareness parameter in any form, even empty or after
+// a semicolon. Such a request must never reach a handler that changes a stream.
 func hasAwareness(query string) bool {
 	if len(query) < len(awarenessParameter) {
 		return false
@@ -45,8 +47,9 @@ func channelOf(r *http.Request, t target) (awareness.Key, error) {
 	return key, awareness.CheckName(key.Channel)
 }
 
-// checkAwarenessHeaders handles the headers that apply to streams but not to channels. It rejects preconditions, and
-// reports the others as ignored, because client libraries send a stream handle's headers with every request.
+// checkAwarenessHeaders handles the headers that apply to streams but not to channels. It rejects
+// preconditions, and reports the others as ignored, because client libraries send a stream handle's
+// headers with every request.
 func checkAwarenessHeaders(response http.Header, r *http.Request, on routes) error {
 	var ignored []string
 	for name := range r.Header {
@@ -61,7 +64,8 @@ func checkAwarenessHeaders(response http.Header, r *http.Request, on routes) err
 	return nil
 }
 
-// checkAwareness validates the headers and parameters of a request for a channel, and returns the channel.
+// checkAwareness validates the headers and parameters of a request for a channel, and returns the
+// channel.
 func checkAwareness(response http.Header, r *http.Request, t target) (awareness.Key, error) {
 	on := routeOf(r, t)
 	if err := checkParameters(response, r.URL.RawQuery, on); err != nil {
@@ -92,7 +96,8 @@ type awarenessHandler struct {
 	errs   errorWriter
 }
 
-// serve serves a request for a channel of the stream t.name. Each method needs the same permission as on the stream.
+// serve serves a request for a channel of the stream t.name. Each method needs the same permission
+// as on the stream.
 func (h *awarenessHandler) serve(w http.ResponseWriter, r *http.Request, t target) {
 	describeAwareness(w.Header())
 	if err := h.route(w, r, t); err != nil {

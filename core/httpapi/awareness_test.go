@@ -21,7 +21,8 @@ const (
 	documentLog = "text of the document"
 )
 
-// serveDocument starts a server with the stream "doc", and checks in the end that this is unchanged.
+// serveDocument starts a server with the stream "doc", and checks in the end that this is
+// unchanged.
 func serveDocument(t *testing.T, version int, change func(*Options)) *server {
 	s := serveVersion(t, version, change)
 	s.create("doc", awarenessType, documentLog)

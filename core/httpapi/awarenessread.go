@@ -36,7 +36,8 @@ type channelRead struct {
 	woken  chan struct{}
 }
 
-// get serves a GET, and returns when the response has ended. If it returns an error, it has written nothing.
+// get serves a GET, and returns when the response has ended. If it returns an error, it has written
+// nothing.
 func (h *awarenessReader) get(w http.ResponseWriter, r *http.Request, key awareness.Key, grant *access.Grant) error {
 	q, err := parseChannelQuery(r)
 	if err != nil {
@@ -150,14 +151,16 @@ func (c *channelRead) write(w http.ResponseWriter, r *http.Request, batch awaren
 	return nil
 }
 
-// reserve charges the client for the memory of a response. The caller releases the result, also after an error.
+// reserve charges the client for the memory of a response. The caller releases the result, also
+// after an error.
 func (c *channelRead) reserve(ctx context.Context, bytes int) (reservation, error) {
 	mem := reservation{memory: c.responses, client: c.query.grant.Client, isLarge: bytes > smallBody}
 	err := mem.growTo(ctx, int64(bytes))
 	return mem, err
 }
 
-// sendEvents sends the messages as SSE events, until the connection has to end or the channel is dropped.
+// sendEvents sends the messages as SSE events, until the connection has to end or the channel is
+// dropped.
 func (c *channelRead) sendEvents(ctx context.Context, to eventWire) {
 	rotate, heartbeat := time.NewTimer(c.events.conns.lifetime()), time.NewTicker(c.heartbeat)
 	defer rotate.Stop()
@@ -177,7 +180,8 @@ func (c *channelRead) sendEvents(ctx context.Context, to eventWire) {
 	_ = to.send([]byte(sse.Last + "\n")) // the response ends either way
 }
 
-// sendBatch sends a prefix, the next messages and a control event. It reports whether the response may go on.
+// sendBatch sends a prefix, the next messages and a control event. It reports whether the response
+// may go on.
 func (c *channelRead) sendBatch(ctx context.Context, to eventWire, prefix string) bool {
 	batch := c.next(awareness.MaxMessage)
 	if batch.More {
@@ -205,5 +209,6 @@ func (c *channelRead) sendBatch(ctx context.Context, to eventWire, prefix string
 	return to.send(out) == nil && !mem.endTransfer() && !batch.Dropped
 }
 
-// awarenessEventOverhead is an upper bound on the size of an SSE data event and its control event, excluding the payload.
+// awarenessEventOverhead is an upper bound on the size of an SSE data event and its control event,
+// excluding the payload.
 const awarenessEventOverhead = 256

@@ -21,8 +21,8 @@ const (
 
 var errTooManyFrames = fmt.Errorf("a batch has at most %d frames", maxFrames)
 
-// appendBatch serves a POST whose body holds many appends. It sends all these appends to the stream's Raft group as one
-// command.
+// appendBatch serves a POST whose body holds many appends. It sends all these appends to the
+// stream's Raft group as one command.
 func (a *appender) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
@@ -62,8 +62,8 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition, Identity: identity}, err
 }
 
-// appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's data, preceded by
-// its length.
+// appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's
+// data, preceded by its length.
 func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
 	results, err := b.unframe(r.Context(), &a.settings, c)
 	if err != nil {
@@ -116,9 +116,10 @@ func (a *frameResult) refuse(err error) {
 	a.Status, a.Code, a.Error = p.Status, p.Code, p.Detail
 }
 
-// unframe converts the body of a batch into the bytes to append. The body is a sequence of frames, each a length
-// followed by the data of one append. unframe replaces b.data with that data as the stream stores it, and returns a
-// result for each frame. In a batch of JSON, a frame with invalid JSON gets an error result and is left out.
+// unframe converts the body of a batch into the bytes to append. The body is a sequence of frames,
+// each a length followed by the data of one append. unframe replaces b.data with that data as the
+// stream stores it, and returns a result for each frame. In a batch of JSON, a frame with invalid
+// JSON gets an error result and is left out.
 func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stream.Command) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
 	if err == nil {
@@ -155,7 +156,8 @@ func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stre
 	return results, nil
 }
 
-// splitFrames splits the body of a batch into the data of its appends. In the body, each is preceded by its length.
+// splitFrames splits the body of a batch into the data of its appends. In the body, each is
+// preceded by its length.
 func splitFrames(body []byte) (frames [][]byte, err error) {
 	for len(body) > 0 {
 		if len(body) < frameHeader {
@@ -179,8 +181,8 @@ func splitFrames(body []byte) (frames [][]byte, err error) {
 
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
-// batchEnds returns where each valid append of a batch ends, in bytes from the start of the batch's data. Invalid
-// appends are skipped, because they are not part of that data.
+// batchEnds returns where each valid append of a batch ends, in bytes from the start of the batch's
+// data. Invalid appends are skipped, because they are not part of that data.
 func batchEnds(results []*frameResult) (ends []uint64) {
 	for _, a := range results {
 		if a.end > 0 {
@@ -190,9 +192,10 @@ func batchEnds(results []*frameResult) (ends []uint64) {
 	return ends
 }
 
-// fillFrameResults fills in the result that the client gets for each frame of a batch. A frame holds the data of one
-// append. Invalid frames are skipped, because they already have their result. The valid frames share one outcome: all
-// were appended if err is nil, and otherwise all were rejected with err.
+// fillFrameResults fills in the result that the client gets for each frame of a batch. A frame
+// holds the data of one append. Invalid frames are skipped, because they already have their result.
+// The valid frames share one outcome: all were appended if err is nil, and otherwise all were
+// rejected with err.
 func fillFrameResults(results []*frameResult, data []byte, result *stream.Result, err error) {
 	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
 	for _, a := range results {

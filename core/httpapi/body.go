@@ -32,11 +32,12 @@ type body struct {
 	// If arrived is not nil, body.read uses it instead of the request's Body; see arrivedBody.
 	arrived []byte
 
-	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before
-	// memory is reserved for a body above smallBody, appender.precheck tests whether the append is certain to fail.
+	// The following fields are set only for the body of an append. They avoid reading a large body
+	// in vain. Before memory is reserved for a body above smallBody, appender.precheck tests
+	// whether the append is certain to fail.
 	//
-	// b.appends is the command to test. If the stream turns out to be closed, b.tail is set to the stream's tail, which
-	// the error response needs.
+	// b.appends is the command to test. If the stream turns out to be closed, b.tail is set to the
+	// stream's tail, which the error response needs.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset
@@ -46,8 +47,8 @@ func (p *bodyPool) newBody(client string) *body {
 	return &body{pool: p, mem: reservation{memory: p.memory, client: client}}
 }
 
-// arrivedBody returns the body of a request on an event loop, which has already received all of data. Its methods
-// return errWouldBlock instead of waiting for memory or decompressing.
+// arrivedBody returns the body of a request on an event loop, which has already received all of
+// data. Its methods return errWouldBlock instead of waiting for memory or decompressing.
 func (p *bodyPool) arrivedBody(client string, data []byte) body {
 	return body{pool: p, mem: reservation{memory: p.memory, client: client, noWait: true}, arrived: data}
 }
@@ -90,7 +91,8 @@ func (b *body) read(r *http.Request, limit int64) error {
 	return err
 }
 
-// tooLong returns the error for a body above limit bytes. It names --max-body if the limit comes from that flag.
+// tooLong returns the error for a body above limit bytes. It names --max-body if the limit comes
+// from that flag.
 func (b *body) tooLong(limit int64) error {
 	if limit == b.pool.maxBody {
 		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, limit)
@@ -98,8 +100,8 @@ func (b *body) tooLong(limit int64) error {
 	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, limit)
 }
 
-// readFrom reads length bytes from source into b.data, or reads until EOF if length is negative. It fails if the body
-// has more than limit bytes.
+// readFrom reads length bytes from source into b.data, or reads until EOF if length is negative. It
+// fails if the body has more than limit bytes.
 func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int64) error {
 	for marked := 0; ; {
 		if size := b.sizeFor(length); size > cap(b.data) {
@@ -124,13 +126,15 @@ func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int
 	}
 }
 
-// trustedBody is how much of a body must arrive before its whole Content-Length is allocated. Doubling the buffer beyond that
-// would create garbage as large as the body, and concurrent uploads would each wait for memory that the others hold.
+// trustedBody is how much of a body must arrive before its whole Content-Length is allocated.
+// Doubling the buffer beyond that would create garbage as large as the body, and concurrent uploads
+// would each wait for memory that the others hold.
 const trustedBody = 1 << 20
 
-// sizeFor returns the capacity that the body's buffer should have before the next read. length is the Content-Length,
-// or negative if unknown. The capacity grows with the bytes that have arrived, and not with the announced length. So a
-// client that announces a large body and sends nothing holds little memory.
+// sizeFor returns the capacity that the body's buffer should have before the next read. length is
+// the Content-Length, or negative if unknown. The capacity grows with the bytes that have arrived,
+// and not with the announced length. So a client that announces a large body and sends nothing
+// holds little memory.
 func (b *body) sizeFor(length int64) int {
 	size, known := cap(b.data), length >= 0
 	switch {
@@ -150,8 +154,8 @@ func (b *body) sizeFor(length int64) int {
 	return 2 * size
 }
 
-// limit returns the index in b.data at which the next read must stop: the buffer's capacity, or the body's length if
-// that is smaller. A negative length means that the length is unknown.
+// limit returns the index in b.data at which the next read must stop: the buffer's capacity, or the
+// body's length if that is smaller. A negative length means that the length is unknown.
 func (b *body) limit(length int64) int {
 	if length < 0 {
 		return cap(b.data)
@@ -167,8 +171,8 @@ func bodyReadError(err error) error {
 	return fmt.Errorf("%w: %w", errBodyBroken, err)
 }
 
-// grow moves the data to a buffer of at least size bytes. The length argument is the size of the whole body, or
-// negative if that is unknown.
+// grow moves the data to a buffer of at least size bytes. The length argument is the size of the
+// whole body, or negative if that is unknown.
 func (b *body) grow(ctx context.Context, size int, length int64) error {
 	if max(int64(size), length) > smallBody && !b.mem.isLarge {
 		if err := b.markLarge(ctx); err != nil {
@@ -192,7 +196,8 @@ func (b *body) markLarge(ctx context.Context) (err error) {
 	return err
 }
 
-// store converts the body to its stored form, which depends on the content type and the bucket's settings, and sets c.Data to it.
+// store converts the body to its stored form, which depends on the content type and the bucket's
+// settings, and sets c.Data to it.
 func (b *body) store(ctx context.Context, settings *configured.Writes, c *stream.Command) (err error) {
 	if stream.IsJSON(c.ContentType) {
 		if err = b.frameJSON(ctx, c.Op == stream.OpCreate); err == nil {
@@ -205,8 +210,8 @@ func (b *body) store(ctx context.Context, settings *configured.Writes, c *stream
 	return err
 }
 
-// frameJSON validates the body as JSON, and replaces it with the form in which a stream stores it: each message
-// followed by a comma and a newline.
+// frameJSON validates the body as JSON, and replaces it with the form in which a stream stores it:
+// each message followed by a comma and a newline.
 func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+size); err != nil {
@@ -222,9 +227,9 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	return nil
 }
 
-// release gives up the body's memory reservation. If reuse is true, it also returns the buffer to the pool. Pass false
-// if b.data may still be in use, for example by a proxy, or by a store.Writer call that returned an error while its
-// command is still in progress.
+// release gives up the body's memory reservation. If reuse is true, it also returns the buffer to
+// the pool. Pass false if b.data may still be in use, for example by a proxy, or by a store.Writer
+// call that returned an error while its command is still in progress.
 func (b *body) release(reuse bool) {
 	b.mem.release()
 	if reuse {

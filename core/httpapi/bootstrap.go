@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the
-// messages after it.
+// bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its
+// snapshot, and the messages after it.
 type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
@@ -36,8 +36,9 @@ func (b *bootstrap) size() uint64 {
 // buffer returns the size of the write buffer for the multipart response.
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
 
-// isCompressible reports whether the response is worth compressing: it is either text above minCompressed, or its messages are so
-// small that multipart framing adds more than an eighth. The framing is estimated from the loaded piece.
+// isCompressible reports whether the response is worth compressing: it is either text above
+// minCompressed, or its messages are so small that multipart framing adds more than an eighth. The
+// framing is estimated from the loaded piece.
 func (b *bootstrap) isCompressible() bool {
 	if stream.IsText(b.updates.Info.ContentType) && b.size() > minCompressed {
 		return true
@@ -51,7 +52,8 @@ func (b *bootstrap) release() {
 	b.mem.release()
 }
 
-// bootstrapHandler serves GET {stream}/bootstrap, which returns a stream's snapshot and the messages after it.
+// bootstrapHandler serves GET {stream}/bootstrap, which returns a stream's snapshot and the
+// messages after it.
 type bootstrapHandler struct {
 	auth         authorizer
 	present      store.Reader
@@ -64,7 +66,8 @@ type bootstrapHandler struct {
 	errs         errorWriter
 }
 
-// serve serves a stream's snapshot and all messages after it, as the parts of one multipart response.
+// serve serves a stream's snapshot and all messages after it, as the parts of one multipart
+// response.
 func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodGet {
 		return notAllowed(w, "GET, OPTIONS")
@@ -129,9 +132,9 @@ func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstra
 	return b, nil
 }
 
-// tryBootstrap makes one attempt to fill b from b.info: it opens a page for the stream's snapshot, and a page for the messages
-// after it. There is no snapshot page if the stream has no snapshot, or if the request has the parameter "after". The
-// caller must release b, even after an error.
+// tryBootstrap makes one attempt to fill b from b.info: it opens a page for the stream's snapshot,
+// and a page for the messages after it. There is no snapshot page if the stream has no snapshot, or
+// if the request has the parameter "after". The caller must release b, even after an error.
 func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
 	from := b.info.At(b.info.First)
 	if query := r.URL.Query(); query.Has("after") {
@@ -156,8 +159,9 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 	return h.loadBootstrap(r.Context(), b)
 }
 
-// loadBootstrap reserves memory for the response, and reads the first piece of the snapshot and of the messages. It
-// runs before anything is sent to the client, so the caller can start over after an error.
+// loadBootstrap reserves memory for the response, and reads the first piece of the snapshot and of
+// the messages. It runs before anything is sent to the client, so the caller can start over after
+// an error.
 func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates
@@ -200,8 +204,8 @@ func (b *bootstrap) loadUpdates(ctx context.Context) error {
 	return nil
 }
 
-// writeBootstrap sends the snapshot and the messages after it as a multipart response. It streams both, so it holds at
-// most two pieces in memory, however long the stream is.
+// writeBootstrap sends the snapshot and the messages after it as a multipart response. It streams
+// both, so it holds at most two pieces in memory, however long the stream is.
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap, form bootstrapForm) error {
 	head := w.Header()
 	compress := form.gzip && !h.uncompressed && b.isCompressible()
@@ -225,8 +229,8 @@ func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-// bootstrap writes the multipart body: first the snapshot, or an empty part if there is none, and then one part for
-// each message. With asLines, all JSON messages share one part.
+// bootstrap writes the multipart body: first the snapshot, or an empty part if there is none, and
+// then one part for each message. With asLines, all JSON messages share one part.
 func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap, asLines bool) error {
 	contentType := stream.DefaultContentType
 	if b.snapshot != nil {
@@ -271,7 +275,8 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap, asLines bool)
 	return p.close()
 }
 
-// page calls add for each piece of a page. The first piece is already in memory; the others are loaded one at a time.
+// page calls add for each piece of a page. The first piece is already in memory; the others are
+// loaded one at a time.
 func (p *multipartWriter) page(r *http.Request, page *store.Page, add func(*store.Piece)) error {
 	for {
 		add(&page.Piece)

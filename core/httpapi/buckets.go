@@ -20,19 +20,20 @@ import (
 	"ursula/core/stream"
 )
 
-// Buckets manages the server's buckets. Its methods can fail with the errors of package namespace, and with the errors
-// that are listed in the documentation of store.Writer.
+// Buckets manages the server's buckets. Its methods can fail with the errors of package namespace,
+// and with the errors that are listed in the documentation of store.Writer.
 type Buckets interface {
 	Create(ctx context.Context, bucket string, s namespace.Settings) error
-	// Configure changes the settings of a bucket by a JSON merge patch, and returns the resulting settings.
+	// Configure changes the settings of a bucket by a JSON merge patch, and returns the resulting
+	// settings.
 	Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error)
 	Get(ctx context.Context, bucket string) (namespace.Bucket, error)
 	Delete(ctx context.Context, bucket string) error
 	// List returns the buckets whose names begin with a prefix, in order.
 	List(ctx context.Context, prefix string) ([]namespace.Bucket, error)
 	Usage(ctx context.Context, bucket string) (stream.BucketUsage, error)
-	// Streams lists the streams whose names begin with the given prefix and sort after the given name, in name order.
-	// It returns at most limit streams, and reports whether there are more.
+	// Streams lists the streams whose names begin with the given prefix and sort after the given
+	// name, in name order. It returns at most limit streams, and reports whether there are more.
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 	// Charges is like Streams, but returns the selected streams, each with its Info.Charge. A page
 	// may end before limit, but is empty only if there are no more.
@@ -288,9 +289,9 @@ const (
 	purgeConcurrency = 32 // streams deleted at a time
 )
 
-// purge deletes a bucket and all its streams, including those that clients create meanwhile. It is not atomic: if it
-// fails, the streams that it has deleted so far stay deleted. It returns context.DeadlineExceeded if it cannot delete
-// all streams within purgeTime.
+// purge deletes a bucket and all its streams, including those that clients create meanwhile. It is
+// not atomic: if it fails, the streams that it has deleted so far stay deleted. It returns
+// context.DeadlineExceeded if it cannot delete all streams within purgeTime.
 func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	ctx, cancel := context.WithTimeout(ctx, purgeTime)
 	defer cancel()
@@ -310,12 +311,12 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	}
 }
 
-// deleteStreams deletes all streams of a bucket. It repeatedly lists up to maxListed streams and deletes them. It is
-// done when a listing from the start of the bucket finds no stream.
+// deleteStreams deletes all streams of a bucket. It repeatedly lists up to maxListed streams and
+// deletes them. It is done when a listing from the start of the bucket finds no stream.
 //
-// If a listing returns maxListed streams, the next one continues after the last of them instead of starting over. That
-// is faster, because soft-deleted streams remain in the stream index, and every listing from the start would have to
-// skip them again.
+// If a listing returns maxListed streams, the next one continues after the last of them instead of
+// starting over. That is faster, because soft-deleted streams remain in the stream index, and every
+// listing from the start would have to skip them again.
 func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
 		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, maxListed)

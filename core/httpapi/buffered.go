@@ -9,8 +9,9 @@ import (
 	"ursula/core/store"
 )
 
-// bufferedResponse is an http.ResponseWriter that buffers the body until send, and charges it to the memory budget for
-// responses. The handler can thus free its own memory without waiting for a slow client.
+// bufferedResponse is an http.ResponseWriter that buffers the body until send, and charges it to
+// the memory budget for responses. The handler can thus free its own memory without waiting for a
+// slow client.
 type bufferedResponse struct {
 	w      http.ResponseWriter
 	r      *http.Request
@@ -31,7 +32,8 @@ func (h *bufferedResponse) Header() http.Header { return h.w.Header() }
 // WriteHeader implements http.ResponseWriter.
 func (h *bufferedResponse) WriteHeader(status int) { h.status = status }
 
-// Write implements http.ResponseWriter. It never fails, because a reverse proxy would abort the connection. send reports a failed reservation.
+// Write implements http.ResponseWriter. It never fails, because a reverse proxy would abort the
+// connection. send reports a failed reservation.
 func (h *bufferedResponse) Write(p []byte) (int, error) {
 	if h.err != nil {
 		return len(p), nil
@@ -46,9 +48,10 @@ func (h *bufferedResponse) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// grow reserves memory for a body of the given size. Only the first write queues for memory. Later writes relay the
-// response of another node, which holds all of it in memory until it has been read. A POST may always queue: its only
-// large response is a subscription claim, and dropping that would leave a lease that no worker can use.
+// grow reserves memory for a body of the given size. Only the first write queues for memory. Later
+// writes relay the response of another node, which holds all of it in memory until it has been
+// read. A POST may always queue: its only large response is a subscription claim, and dropping that
+// would leave a lease that no worker can use.
 func (h *bufferedResponse) grow(size int64) error {
 	h.mem.isLarge, h.mem.noQueue = size > smallBody, len(h.body) > 0 && h.r.Method != http.MethodPost
 	return h.mem.growTo(h.r.Context(), size)
@@ -73,7 +76,8 @@ func (h *bufferedResponse) send() error {
 
 func (h *bufferedResponse) release() { h.mem.release() }
 
-// listings serves list responses. Their size is unknown until they are built, so building them has a separate memory budget.
+// listings serves list responses. Their size is unknown until they are built, so building them has
+// a separate memory budget.
 type listings struct {
 	building  *quota.Queue
 	responses *memory
@@ -82,7 +86,8 @@ type listings struct {
 // listedBytes estimates the memory that one item needs while a list response is built.
 const listedBytes = 2 << 10
 
-// serve responds with the JSON document that build returns. bytes estimates the memory that build needs.
+// serve responds with the JSON document that build returns. bytes estimates the memory that build
+// needs.
 func (l listings) serve(w http.ResponseWriter, r *http.Request, client string, bytes int64, build func() (document any, err error)) error {
 	buffered := newBufferedResponse(w, r, l.responses, client)
 	defer buffered.release()

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// forwardWhileFull writes a response of 1 MiB in pieces, as a proxy does, while the client "reader" has all memory for large responses.
-// That client's download ends after a second, or when it is evicted.
+// forwardWhileFull writes a response of 1 MiB in pieces, as a proxy does, while the client "reader"
+// has all memory for large responses. That client's download ends after a second, or when it is
+// evicted.
 func forwardWhileFull(t *testing.T, method, client string) (waited time.Duration, err error) {
 	responses := newMemory("answers", 4<<20, 2*time.Second, responseStall)
 	download := reservation{memory: responses, client: "reader", isLarge: true}

@@ -16,8 +16,8 @@ import (
 // minCompressed is the size above which a page or a bootstrap is worth compressing.
 const minCompressed = 1 << 10
 
-// isCompressible reports whether the page would be compressed for a client that accepts gzip. If so, the response
-// varies by Accept-Encoding.
+// isCompressible reports whether the page would be compressed for a client that accepts gzip. If
+// so, the response varies by Accept-Encoding.
 func (p *pageWriter) isCompressible(page *store.Page) bool {
 	return !p.uncompressed && page.Len() > minCompressed && stream.IsText(page.Info.ContentType)
 }
@@ -26,15 +26,15 @@ func (p *pageWriter) compresses(r *http.Request, page *store.Page) bool {
 	return p.isCompressible(page) && takesGzip(r)
 }
 
-// takesGzip reports whether the response to r may be compressed. Responses over HTTP/1.0 never are. The length of a
-// compressed body may not be known in advance, and HTTP/1.0 has no chunked encoding. So the client could not tell the
-// end of the body from a broken connection.
+// takesGzip reports whether the response to r may be compressed. Responses over HTTP/1.0 never are.
+// The length of a compressed body may not be known in advance, and HTTP/1.0 has no chunked
+// encoding. So the client could not tell the end of the body from a broken connection.
 func takesGzip(r *http.Request) bool {
 	return r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
 }
 
-// acceptsGzip reports whether Accept-Encoding allows gzip, with a weight (q value) at least as high as that of
-// "identity", the uncompressed encoding.
+// acceptsGzip reports whether Accept-Encoding allows gzip, with a weight (q value) at least as high
+// as that of "identity", the uncompressed encoding.
 func acceptsGzip(lines []string) bool {
 	weights := weightsOf(lines)
 	gzip, known := weights["gzip"]
@@ -44,8 +44,8 @@ func acceptsGzip(lines []string) bool {
 	return gzip > 0 && gzip >= weights["identity"]
 }
 
-// weightsOf parses a header that lists weighted items, such as Accept or Accept-Encoding. It maps each item's name, in
-// lower case, to its weight (q value).
+// weightsOf parses a header that lists weighted items, such as Accept or Accept-Encoding. It maps
+// each item's name, in lower case, to its weight (q value).
 func weightsOf(lines []string) map[string]float64 {
 	weights := map[string]float64{}
 	for _, line := range lines {
@@ -57,8 +57,8 @@ func weightsOf(lines []string) map[string]float64 {
 	return weights
 }
 
-// weight returns the q value of one item in a header such as Accept-Encoding, given the text after the item's
-// semicolon. It returns 1 if there is no q value, and 0 if the value is malformed.
+// weight returns the q value of one item in a header such as Accept-Encoding, given the text after
+// the item's semicolon. It returns 1 if there is no q value, and 0 if the value is malformed.
 func weight(parameters string) float64 {
 	name, value, given := strings.Cut(parameters, "=")
 	if !given || !strings.EqualFold(strings.TrimSpace(name), "q") {
@@ -71,9 +71,9 @@ func weight(parameters string) float64 {
 	return q
 }
 
-// compressor gzips a response body, one store.Piece at a time. An ordinary gzip writer keeps a window of earlier
-// data for as long as the response lasts. compressor compresses each piece independently and keeps no window, so a slow
-// client ties up only the memory of one piece.
+// compressor gzips a response body, one store.Piece at a time. An ordinary gzip writer keeps a
+// window of earlier data for as long as the response lasts. compressor compresses each piece
+// independently and keeps no window, so a slow client ties up only the memory of one piece.
 type compressor struct {
 	zip *gzip.Writer
 	out bytes.Buffer
@@ -86,8 +86,8 @@ func newCompressor() *compressor {
 	return c
 }
 
-// add compresses the next piece of the body, given as parts. If last is true, it also ends the gzip data. The result is
-// valid until the next call.
+// add compresses the next piece of the body, given as parts. If last is true, it also ends the gzip
+// data. The result is valid until the next call.
 func (c *compressor) add(parts [][]byte, last bool) [][]byte {
 	c.out.Reset()
 	_, _ = c.zip.Write(bytes.Join(parts, nil)) // a Buffer never fails

@@ -147,7 +147,8 @@ func TestIfMatchOnAPageFromACheckpoint(t *testing.T) {
 	s.expect(s.do("GET", "s?max_bytes=1", "", hIfMatch, old), 412, "Etag", current)
 }
 
-// formerReader is like an edge that has not heard of a deletion: its pages are of another stream than its lookups.
+// formerReader is like an edge that has not heard of a deletion: its pages are of another stream
+// than its lookups.
 type formerReader struct {
 	store.Reader
 	former stream.Name

@@ -23,13 +23,14 @@ type controlHandler struct {
 // maxControl bounds the body size of a request to the subscription API, in bytes.
 const maxControl = 1 << 20
 
-// maxReport is the size limit for the body of a request in which a subscription's worker acknowledges streams (ack or
-// callback). One notification to the worker can list 10,000 streams, and the worker must be able to acknowledge them
-// all. The limit allows for the worst case: every path has the maximum length, and each of its bytes is a six-byte JSON
-// escape (\u00XX).
+// maxReport is the size limit for the body of a request in which a subscription's worker
+// acknowledges streams (ack or callback). One notification to the worker can list 10,000 streams,
+// and the worker must be able to acknowledge them all. The limit allows for the worst case: every
+// path has the maximum length, and each of its bytes is a six-byte JSON escape (\u00XX).
 const maxReport = 64 << 20
 
-// controlLimit returns the maximum body size of a request to the subscription API. path is relative to a root.
+// controlLimit returns the maximum body size of a request to the subscription API. path is relative
+// to a root.
 func controlLimit(method, path string) int64 {
 	rest, ok := strings.CutPrefix(path, reserved+"/subscriptions/")
 	if _, action, _ := strings.Cut(rest, "/"); ok && method == http.MethodPost && (action == "ack" || action == "callback") {
@@ -42,7 +43,8 @@ func controlLimit(method, path string) int64 {
 	return maxControl
 }
 
-// serve serves a request below __ds. It buffers both the request body and the response, so that they count against their memory budgets.
+// serve serves a request below __ds. It buffers both the request body and the response, so that
+// they count against their memory budgets.
 func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	path := strings.TrimPrefix(r.URL.Path, t.root)
 	name := t.bucket + "/" + path
@@ -92,24 +94,28 @@ func mayBeLarge(r *http.Request) bool {
 	return r.ContentLength < 0 || r.ContentLength > smallBody || len(r.Header["Content-Encoding"]) > 0
 }
 
-// verifyWakeToken reports whether a worker's request has a valid wake token, without reading the body. If not, the error response is in the buffer.
+// verifyWakeToken reports whether a worker's request has a valid wake token, without reading the
+// body. If not, the error response is in the buffer.
 //
-// It forwards the token with an empty report. Nodes of every release verify the token first, and then reject the report
-// as fenced (409), which has no side effect. So an edge does not need the signing key.
+// It forwards the token with an empty report. Nodes of every release verify the token first, and
+// then reject the report as fenced (409), which has no side effect. So an edge does not need the
+// signing key.
 func (h *controlHandler) verifyWakeToken(buffered *bufferedResponse, r *http.Request) bool {
 	h.next.ServeHTTP(buffered, withBody(r, []byte("{}")))
 	return buffered.status == http.StatusConflict
 }
 
-// isExpiredToken reports whether an error response is for an authentic but expired wake token. Such a request is not rate limited as
-// anonymous: the worker needs the 401 to claim again, and would keep retrying after a 429 for as long as other clients exhaust that limit.
+// isExpiredToken reports whether an error response is for an authentic but expired wake token. Such
+// a request is not rate limited as anonymous: the worker needs the 401 to claim again, and would
+// keep retrying after a 429 for as long as other clients exhaust that limit.
 func isExpiredToken(refusal []byte) bool {
 	var document struct{ Code string }
 	err := json.Unmarshal(refusal, &document)
 	return err == nil && document.Code == "token-expired"
 }
 
-// countAsAnonymous counts a report whose token was refused against the limits of clients without a credential.
+// countAsAnonymous counts a report whose token was refused against the limits of clients without a
+// credential.
 func (h *controlHandler) countAsAnonymous(r *http.Request, name string) error {
 	r = r.Clone(r.Context())
 	r.Header.Del("Authorization")
@@ -134,11 +140,12 @@ func withBody(r *http.Request, data []byte) *http.Request {
 	return r
 }
 
-// withoutQuery returns a copy of r whose query has only the list parameters: prefix, after and limit. If the access
-// token came in the query, the copy has it in the Authorization header instead.
+// withoutQuery returns a copy of r whose query has only the list parameters: prefix, after and
+// limit. If the access token came in the query, the copy has it in the Authorization header
+// instead.
 //
-// The token must not stay in the query, because the router of the subscription API may answer with a redirect. Its
-// Location header would repeat the query, and so expose the token.
+// The token must not stay in the query, because the router of the subscription API may answer with
+// a redirect. Its Location header would repeat the query, and so expose the token.
 func withoutQuery(r *http.Request) *http.Request {
 	token := access.Credential(r)
 	r = r.Clone(r.Context())

@@ -48,8 +48,9 @@ func (rs *readOrigins) set(head http.Header, r *http.Request) {
 	}
 }
 
-// preflight answers a browser's CORS preflight. It allows whichever request headers the browser asks for. A fixed list
-// would not do, because web pages also send arbitrary headers for tracing libraries and proxies.
+// preflight answers a browser's CORS preflight. It allows whichever request headers the browser
+// asks for. A fixed list would not do, because web pages also send arbitrary headers for tracing
+// libraries and proxies.
 func preflight(w http.ResponseWriter, r *http.Request) error {
 	head := w.Header()
 	head["Access-Control-Allow-Methods"] = corsMethods
@@ -64,8 +65,8 @@ func preflight(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// maxFieldList is the maximum length, in bytes, of the list of header names that the response to a CORS preflight
-// copies from the request.
+// maxFieldList is the maximum length, in bytes, of the list of header names that the response to a
+// CORS preflight copies from the request.
 const maxFieldList = 4 << 10
 
 // isFieldList reports whether text is a non-empty list of header names.
@@ -79,16 +80,17 @@ func isFieldList(text string) bool {
 	}) < 0
 }
 
-// writeOrigins decides which web pages may write to the server. CORS alone does not stop such writes: a browser sends
-// some cross-origin requests without a preflight, and then only hides the response from the web page. A client that
-// sends no Origin header is not a browser, so it may write.
+// writeOrigins decides which web pages may write to the server. CORS alone does not stop such
+// writes: a browser sends some cross-origin requests without a preflight, and then only hides the
+// response from the web page. A client that sends no Origin header is not a browser, so it may
+// write.
 type writeOrigins struct {
 	protection *http.CrossOriginProtection
 	trusted    origins.Set
 }
 
-// newWriteOrigins allows writes from web pages with any of these origins: the server's own, that of the public URL, and
-// those in the allowed list. If the list contains "*", every origin may write.
+// newWriteOrigins allows writes from web pages with any of these origins: the server's own, that of
+// the public URL, and those in the allowed list. If the list contains "*", every origin may write.
 func newWriteOrigins(allowed []string, public string) writeOrigins {
 	if slices.Contains(allowed, AllOrigins) {
 		return writeOrigins{}

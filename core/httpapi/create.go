@@ -83,7 +83,8 @@ func (h *creator) explainConflict(r *http.Request, name stream.Name, err error) 
 	return err
 }
 
-// authorizeSource returns nil if the client may fork the source. A fork pins a source in its own bucket, and copies any other.
+// authorizeSource returns nil if the client may fork the source. A fork pins a source in its own
+// bucket, and copies any other.
 func (h *creator) authorizeSource(r *http.Request, c *stream.Command) error {
 	grant, err := ask(h.auth.policy, r, access.Read, string(c.Fork.Source))
 	if err != nil {
@@ -142,9 +143,9 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	return c, nil
 }
 
-// createBody sets c.Data to the stream's initial data from the request body. JSON is stored differently from other
-// data, so createBody must know the content type. If a request that creates a fork omits the type, createBody uses that
-// of the fork's source.
+// createBody sets c.Data to the stream's initial data from the request body. JSON is stored
+// differently from other data, so createBody must know the content type. If a request that creates
+// a fork omits the type, createBody uses that of the fork's source.
 func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		return nil
@@ -160,14 +161,15 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	return forkSourceError(b.store(r.Context(), &h.settings, c))
 }
 
-// nameTaken reports whether the name belongs to a stream, or to a fork whose creation has not finished.
+// nameTaken reports whether the name belongs to a stream, or to a fork whose creation has not
+// finished.
 func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	_, err := h.present.Head(r.Context(), name)
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }
 
-// maxTTL is the longest TTL, in seconds. It is chosen so that JavaScript can represent any TTL exactly, even after
-// converting it to milliseconds (see maxInteger).
+// maxTTL is the longest TTL, in seconds. It is chosen so that JavaScript can represent any TTL
+// exactly, even after converting it to milliseconds (see maxInteger).
 const maxTTL = maxInteger / 1000
 
 // parseExpiry parses Stream-TTL or Stream-Expires-At, and refuses both together.
@@ -226,9 +228,9 @@ func parseFork(head http.Header, t target) (*stream.Fork, error) {
 	return fork, nil
 }
 
-// parseSource returns the name of a fork's source, given the value of the Stream-Forked-From header. A value that
-// begins with "/" is the source's URL path. Any other value is relative to the fork's bucket. Both forms are
-// percent-decoded like a request URL.
+// parseSource returns the name of a fork's source, given the value of the Stream-Forked-From
+// header. A value that begins with "/" is the source's URL path. Any other value is relative to the
+// fork's bucket. Both forms are percent-decoded like a request URL.
 func parseSource(from string, fork target) (stream.Name, error) {
 	whole := from
 	if !strings.HasPrefix(from, "/") {
@@ -248,8 +250,9 @@ func parseSource(from string, fork target) (stream.Name, error) {
 	return t.name, nil
 }
 
-// forkSourceError converts an error from reading a fork's source into the error for the request that creates the fork.
-// A soft-deleted source becomes a conflict (409). Status 410 would wrongly say that the fork itself is gone.
+// forkSourceError converts an error from reading a fork's source into the error for the request
+// that creates the fork. A soft-deleted source becomes a conflict (409). Status 410 would wrongly
+// say that the fork itself is gone.
 func forkSourceError(err error) error {
 	if errors.Is(err, stream.ErrGone) {
 		return stream.ErrForkConflict
@@ -257,11 +260,12 @@ func forkSourceError(err error) error {
 	return err
 }
 
-// checkAbsent evaluates the If-None-Match header of a request that creates a stream. It is called after the create
-// command has run, with that command's result and error. It returns them unchanged unless the condition fails.
+// checkAbsent evaluates the If-None-Match header of a request that creates a stream. It is called
+// after the create command has run, with that command's result and error. It returns them unchanged
+// unless the condition fails.
 //
-// Checking this late is safe. The condition can fail only if the stream already existed, and then the command has
-// changed nothing.
+// Checking this late is safe. The condition can fail only if the stream already existed, and then
+// the command has changed nothing.
 func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
 	if tags == nil || result.Created {
 		return result, err

@@ -9,12 +9,13 @@ import (
 	"ursula/core/httpapi/access"
 )
 
-// requiredSetting is the header in which a forwarding server lists the access settings that its upstream must also
-// have. A client that forges it can only get its own request rejected.
+// requiredSetting is the header in which a forwarding server lists the access settings that its
+// upstream must also have. A client that forges it can only get its own request rejected.
 const requiredSetting = "Ursula-Required-Setting"
 
-// delegation holds the names of this server's access settings. A forwarding server delegates authorization to its upstream, which
-// knows the bucket settings. The upstream must have the same access settings, or forwarded requests would bypass the checks.
+// delegation holds the names of this server's access settings. A forwarding server delegates
+// authorization to its upstream, which knows the bucket settings. The upstream must have the same
+// access settings, or forwarded requests would bypass the checks.
 type delegation []string
 
 // mark returns a copy of r for forwarding, with the requiredSetting header added.

@@ -32,8 +32,9 @@ func (h *deleter) delete(w http.ResponseWriter, r *http.Request, t target) error
 	return nil
 }
 
-// deleteIf serves a DELETE with an If-Match or Stream-Identity-Match header. It writes the error response itself,
-// because after a failed condition that response needs headers from the command's result.
+// deleteIf serves a DELETE with an If-Match or Stream-Identity-Match header. It writes the error
+// response itself, because after a failed condition that response needs headers from the command's
+// result.
 func (h *deleter) deleteIf(w http.ResponseWriter, r *http.Request, c *stream.Command) {
 	result, err := h.writer.Change(r.Context(), c)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"ursula/docs"
 )
 
-// TestEachPartIsDescribed compares the table of subresources with the paths in docs/openapi.yaml. That the description is
-// true is tested in cmd/ursula/server.
+// TestEachPartIsDescribed compares the table of subresources with the paths in docs/openapi.yaml.
+// That the description is true is tested in cmd/ursula/server.
 func TestEachPartIsDescribed(t *testing.T) {
 	for part := range New(Options{}).parts {
 		if !strings.Contains(docs.OpenAPI, "/"+part+":\n") && !strings.Contains(docs.OpenAPI, "/"+part+"/{") {

@@ -16,29 +16,34 @@ type Readiness struct {
 	Unready func() bool
 	// Stopping reports whether the server is shutting down.
 	Stopping func() bool
-	// KeepsReaders reports whether a server that is unready, but not stopping, can still serve live reads. It may block briefly.
+	// KeepsReaders reports whether a server that is unready, but not stopping, can still serve live
+	// reads. It may block briefly.
 	KeepsReaders func() bool
 }
 
 const (
 	readinessPoll = 250 * time.Millisecond
 
-	// dismissAfter is how long a server must be unready before the first round, so that a brief reconnect to a peer disconnects no clients.
+	// dismissAfter is how long a server must be unready before the first round, so that a brief
+	// reconnect to a peer disconnects no clients.
 	dismissAfter = time.Second
 
 	// The pause between two rounds doubles from firstRoundPause to longestRoundPause.
 	firstRoundPause   = 5 * time.Second
 	longestRoundPause = 30 * time.Second
 
-	// A round ends one cohort of live reads after each cohortPause, so that their clients do not reconnect at once.
+	// A round ends one cohort of live reads after each cohortPause, so that their clients do not
+	// reconnect at once.
 	cohortCount = 16
 	cohortPause = 125 * time.Millisecond
 )
 
-// dismisser gracefully disconnects the clients of an unready server, so that their load balancer routes them to another.
+// dismisser gracefully disconnects the clients of an unready server, so that their load balancer
+// routes them to another.
 //
-// It works in rounds. A round ends the open live reads, and marks each open connection to be closed after its next response. A
-// client that reconnects to this server is kept until the next round, because the load balancer may have no healthier server.
+// It works in rounds. A round ends the open live reads, and marks each open connection to be closed
+// after its next response. A client that reconnects to this server is kept until the next round,
+// because the load balancer may have no healthier server.
 type dismisser struct {
 	round atomic.Pointer[time.Time] // when the last round began; nil while the server is ready
 	// stopping means that every connection is closed after its next response, however new it is.
@@ -50,7 +55,8 @@ type dismisser struct {
 	endAll  context.CancelFunc
 }
 
-// cohorts partitions the live reads that began between two rounds into batches that are canceled together.
+// cohorts partitions the live reads that began between two rounds into batches that are canceled
+// together.
 type cohorts [cohortCount]struct {
 	ctx context.Context
 	end context.CancelFunc
@@ -71,12 +77,14 @@ func (d *dismisser) renewCohorts() (previous *cohorts) {
 	return d.cohorts.Swap(next)
 }
 
-// join assigns a new live read to a cohort. The returned context is canceled when the read is dismissed.
+// join assigns a new live read to a cohort. The returned context is canceled when the read is
+// dismissed.
 func (d *dismisser) join() context.Context {
 	return d.cohorts.Load()[d.joined.Add(1)%cohortCount].ctx
 }
 
-// closeIfDismissed sets "Connection: close" if the connection is dismissed. In HTTP/2, net/http turns that into GOAWAY, and open streams continue.
+// closeIfDismissed sets "Connection: close" if the connection is dismissed. In HTTP/2, net/http
+// turns that into GOAWAY, and open streams continue.
 func (d *dismisser) closeIfDismissed(response http.Header, r *http.Request) {
 	if round := d.round.Load(); d.stopping.Load() || round != nil && !conns.From(r.Context()).AcceptedAfter(*round) {
 		response.Set("Connection", "close")
@@ -85,7 +93,8 @@ func (d *dismisser) closeIfDismissed(response http.Header, r *http.Request) {
 
 // run implements Handler.DismissWhileUnready.
 func (d *dismisser) run(ctx context.Context, server Readiness) {
-	// next is the earliest time of the next round. It is kept after a recovery, so that flapping cannot cause back-to-back rounds.
+	// next is the earliest time of the next round. It is kept after a recovery, so that flapping
+	// cannot cause back-to-back rounds.
 	var next time.Time
 	ready, pause := time.Now(), firstRoundPause
 	for backoff.Sleep(ctx, readinessPoll) == nil {
@@ -108,7 +117,8 @@ func (d *dismisser) run(ctx context.Context, server Readiness) {
 	}
 }
 
-// endLiveReads gradually ends the live reads that are open now. If ctx ends, it ends the rest at once.
+// endLiveReads gradually ends the live reads that are open now. If ctx ends, it ends the rest at
+// once.
 func (d *dismisser) endLiveReads(ctx context.Context) {
 	for _, c := range d.renewCohorts() {
 		c.end()

@@ -15,8 +15,8 @@ import (
 	"ursula/core/httpapi/conns"
 )
 
-// dismissals returns the seconds within two minutes at which a reader that always comes straight back is sent away.
-// state describes the server at a time.
+// dismissals returns the seconds within two minutes at which a reader that always comes straight
+// back is sent away. state describes the server at a time.
 func dismissals(t *testing.T, state func(since time.Duration) string) (seconds []int) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

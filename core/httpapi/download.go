@@ -11,8 +11,8 @@ import (
 // minBurst is the fewest remaining bytes of a page for which a writev.Burst is worth setting up.
 const minBurst = 1 << 20
 
-// download writes one page to a client, one store.Piece at a time. For a large page of often-read data, it uses a
-// burst: zero-copy writes with a larger socket send queue (see writev.Burst).
+// download writes one page to a client, one store.Piece at a time. For a large page of often-read
+// data, it uses a burst: zero-copy writes with a larger socket send queue (see writev.Burst).
 type download struct {
 	sender
 	bursts *writev.Bursts // nil if the body is compressed or NDJSON, or a burst was tried already
@@ -38,7 +38,8 @@ func (d *download) send(page *store.Page, parts [][]byte) error {
 		return d.conn.Send(d.w, parts)
 	}
 	if page.Last() {
-		// End the burst first: aborting it later would reset the connection after a complete response.
+		// End the burst first: aborting it later would reset the connection after a complete
+		// response.
 		if err := d.burst.End(); err != nil {
 			return err
 		}
@@ -46,9 +47,10 @@ func (d *download) send(page *store.Page, parts [][]byte) error {
 	return d.burst.Send(d.w, parts, page.Blocks)
 }
 
-// drainCheck returns the callback for pace.Drain, which waits for the socket's send queue to shrink after a burst. The
-// callback records progress for each store.PieceBytes sent, so that the response does not count as stalled. It fails if
-// another request has aborted the response to get its memory, or if the client's permission is revoked.
+// drainCheck returns the callback for pace.Drain, which waits for the socket's send queue to shrink
+// after a burst. The callback records progress for each store.PieceBytes sent, so that the response
+// does not count as stalled. It fails if another request has aborted the response to get its
+// memory, or if the client's permission is revoked.
 func drainCheck(w http.ResponseWriter, client writeDeadline, mem reservation) func(sent int) error {
 	unreported := 0
 	return func(sent int) error {

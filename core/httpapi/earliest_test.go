@@ -95,7 +95,8 @@ func (r racingReader) Read(ctx context.Context, name stream.Name, q store.ReadRe
 	return r.Reader.Read(ctx, name, q)
 }
 
-// TestRetentionMovesWhileAReadBegins trims more often than any fixed number of attempts would allow.
+// TestRetentionMovesWhileAReadBegins trims more often than any fixed number of attempts would
+// allow.
 func TestRetentionMovesWhileAReadBegins(t *testing.T) {
 	const trims = 6
 	for _, query := range []string{"", "&live=long-poll", "&live=sse"} {

@@ -18,7 +18,8 @@ type noTails struct{}
 
 func (noTails) Watch(stream.Name) (*feed.Watch, error) { return nil, store.ErrElsewhere }
 
-// A server that only reads passes everything else on, with the body, and knows when nobody takes it.
+// A server that only reads passes everything else on, with the body, and knows when nobody takes
+// it.
 func TestRequestsForAnotherServer(t *testing.T) {
 	var failure error
 	s := serve(t, func(o *Options) {

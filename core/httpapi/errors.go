@@ -123,8 +123,9 @@ type errorWriter struct {
 	settings configured.Settings
 }
 
-// fail sends the error response for err. Some errors need headers that describe the stream, such as the tail of a
-// closed stream. fail takes their values from result, the result of the failed command.
+// fail sends the error response for err. Some errors need headers that describe the stream, such as
+// the tail of a closed stream. fail takes their values from result, the result of the failed
+// command.
 func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
 	if rule := errorTable.Match(err); isTemporary(rule.Status) && isReconnect(r) {
 		problem.Report(w, problem.Refusal{Status: rule.Status, Code: rule.Code, Cause: err})
@@ -162,7 +163,8 @@ func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, res
 	}
 }
 
-// isTemporary reports whether an HTTP error status means that a retry of the request may succeed soon.
+// isTemporary reports whether an HTTP error status means that a retry of the request may succeed
+// soon.
 func isTemporary(status int) bool {
 	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
 }
@@ -192,8 +194,9 @@ func writeProblem(w http.ResponseWriter, err error) int {
 	return p.Status
 }
 
-// problemOf converts err into a problem document. Server errors may name files, addresses and objects, so their full
-// text is only logged, and the document includes at most the public part (see store.Public).
+// problemOf converts err into a problem document. Server errors may name files, addresses and
+// objects, so their full text is only logged, and the document includes at most the public part
+// (see store.Public).
 func problemOf(err error) problem.Problem {
 	rule := errorTable.Match(err)
 	switch {
@@ -222,9 +225,9 @@ func howToLook(err error) string {
 	return ""
 }
 
-// abort breaks off a response that has begun but cannot be completed. It is too late for an error status, and the
-// client must not mistake the partial body for a complete one. abort panics with http.ErrAbortHandler, and so does not
-// return.
+// abort breaks off a response that has begun but cannot be completed. It is too late for an error
+// status, and the client must not mistake the partial body for a complete one. abort panics with
+// http.ErrAbortHandler, and so does not return.
 func (e errorWriter) abort(r *http.Request, err error) {
 	if !errors.Is(err, context.Canceled) {
 		e.log.WarnContext(r.Context(), "response cannot be completed", "path", r.URL.Path, "error", err)

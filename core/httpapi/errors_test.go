@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestEveryCodeIsInTheDocs compares the table of errors with the one for clients, who may rely on codes and statuses.
+// TestEveryCodeIsInTheDocs compares the table of errors with the one for clients, who may rely on
+// codes and statuses.
 func TestEveryCodeIsInTheDocs(t *testing.T) {
 	notes, err := os.ReadFile("../../docs/reference/protocol-notes.md")
 	if err != nil {

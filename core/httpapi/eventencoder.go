@@ -11,10 +11,12 @@ import (
 	"ursula/core/stream"
 )
 
-// eventEncoder encodes a stream's data as SSE events for one client, and tracks the client's position. It does no I/O.
+// eventEncoder encodes a stream's data as SSE events for one client, and tracks the client's
+// position. It does no I/O.
 //
-// It never splits a UTF-8 character of a text stream between two events. If the data ends inside a character, it holds
-// those bytes back until the rest of the character has arrived or the stream is closed.
+// It never splits a UTF-8 character of a text stream between two events. If the data ends inside a
+// character, it holds those bytes back until the rest of the character has arrived or the stream is
+// closed.
 type eventEncoder struct {
 	frames   *frameEncoders
 	pos      uint64 // stream position after the bytes that were read, including the held ones
@@ -32,7 +34,8 @@ type eventEncoder struct {
 	info       stream.Info  // the stream's state at the time of the request
 }
 
-// describeData sets the header that gives the content type of the data in SSE events, after any base64 is decoded.
+// describeData sets the header that gives the content type of the data in SSE events, after any
+// base64 is decoded.
 func (enc *eventEncoder) describeData(head http.Header) {
 	contentType := safeContentType(enc.info.ContentType)
 	switch {
@@ -53,25 +56,27 @@ func (enc *eventEncoder) sent() uint64 { return enc.pos - uint64(enc.nHeld) }
 // next returns the offset after the bytes that were sent, where a reconnect would resume.
 func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
 
-// exceeds reports whether any of the entries is too large for the client's limit on the bytes of one SSE event. Each
-// entry is one change of the stream, such as an append, as the change feed delivers it.
+// exceeds reports whether any of the entries is too large for the client's limit on the bytes of
+// one SSE event. Each entry is one change of the stream, such as an append, as the change feed
+// delivers it.
 func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	return enc.limit > 0 && slices.ContainsFunc(entries, func(e *feed.Entry) bool {
 		return growthFactor(enc.offsets)*(e.To-e.From)+uint64(enc.nHeld) > enc.limit
 	})
 }
 
-// shared returns the SSE encoding that all readers of the stream share for entries, the changes to be sent next. It
-// returns nil if this client needs its own encoding, which is so in each of these cases:
+// shared returns the SSE encoding that all readers of the stream share for entries, the changes to
+// be sent next. It returns nil if this client needs its own encoding, which is so in each of these
+// cases:
 //   - there is more than one change;
 //   - the change begins or ends inside a UTF-8 character;
 //   - the client reads by record number or as NDJSON;
 //   - the client needs its own Stream-Cursor value;
 //   - the change has no data.
 //
-// The last case is for a change that closes a fork which has only inherited bytes. Offsets in inherited bytes carry the
-// source's incarnation (see stream.Offset), and so must the offset of such a fork's tail. The shared encoding would put
-// the fork's incarnation into that offset.
+// The last case is for a change that closes a fork which has only inherited bytes. Offsets in
+// inherited bytes carry the source's incarnation (see stream.Offset), and so must the offset of
+// such a fork's tail. The shared encoding would put the fork's incarnation into that offset.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -94,9 +99,10 @@ func (enc *eventEncoder) frame(e *feed.Entry) *frame {
 	return f
 }
 
-// appendEntry encodes one stream change as an SSE data event and a control event for this client, and appends them to
-// out. If newest is true, the control event says that the client is up to date. appendEntry appends nothing if all
-// bytes of the change are held back as an incomplete UTF-8 character.
+// appendEntry encodes one stream change as an SSE data event and a control event for this client,
+// and appends them to out. If newest is true, the control event says that the client is up to date.
+// appendEntry appends nothing if all bytes of the change are held back as an incomplete UTF-8
+// character.
 func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []byte {
 	shared := enc.frame(e)
 	before := enc.sent()
@@ -121,10 +127,10 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	return out
 }
 
-// join returns the text to send for the stream change e, so that no UTF-8 character is split. The text begins with
-// enc.held, the incomplete character at the end of the previous data, and continues with e.Data. If it ends with
-// another incomplete character, join saves those bytes in enc.held for the next call. If e closes the stream, join
-// holds nothing back.
+// join returns the text to send for the stream change e, so that no UTF-8 character is split. The
+// text begins with enc.held, the incomplete character at the end of the previous data, and
+// continues with e.Data. If it ends with another incomplete character, join saves those bytes in
+// enc.held for the next call. If e closes the stream, join holds nothing back.
 func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	text := append(enc.held[:enc.nHeld:enc.nHeld], e.Data...)
 	enc.nHeld = 0
@@ -136,9 +142,10 @@ func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	return [][]byte{text[:whole]}
 }
 
-// hold removes an incomplete UTF-8 character from the end of the given text, and returns the rest. It saves the removed
-// bytes in enc.held. It removes nothing if the stream is not text, or if end is true, which means that nothing can complete
-// the character: the stream is closed after these bytes, or they end before the tail, where pages split no character.
+// hold removes an incomplete UTF-8 character from the end of the given text, and returns the rest.
+// It saves the removed bytes in enc.held. It removes nothing if the stream is not text, or if end
+// is true, which means that nothing can complete the character: the stream is closed after these
+// bytes, or they end before the tail, where pages split no character.
 func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
 	enc.nHeld = 0
 	if enc.encoding != sse.Text || end {
@@ -153,8 +160,8 @@ func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
 	return dropLast(parts, enc.nHeld)
 }
 
-// dropLast returns the given byte slices without the last n bytes of their concatenation. It does not modify its
-// argument.
+// dropLast returns the given byte slices without the last n bytes of their concatenation. It does
+// not modify its argument.
 func dropLast(parts [][]byte, n int) [][]byte {
 	if n == 0 {
 		return parts
@@ -172,8 +179,8 @@ func dropLast(parts [][]byte, n int) [][]byte {
 	return parts
 }
 
-// count advances enc.records.Next, the client's next record number, by one for each record in the given slices. It does
-// nothing if the client reads by offset instead of by record number.
+// count advances enc.records.Next, the client's next record number, by one for each record in the
+// given slices. It does nothing if the client reads by offset instead of by record number.
 func (enc *eventEncoder) count(parts ...[]byte) {
 	if enc.records == nil {
 		return
@@ -183,9 +190,9 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 	}
 }
 
-// appendRecords encodes whole JSON records as SSE data events, and appends these to out. The records are given as
-// stored (see stream.FrameJSON) and as they are served, together with the stream position where they start. Each event has at
-// most enc.maxRecords records, if that is set.
+// appendRecords encodes whole JSON records as SSE data events, and appends these to out. The
+// records are given as stored (see stream.FrameJSON) and as they are served, together with the
+// stream position where they start. Each event has at most enc.maxRecords records, if that is set.
 func (enc *eventEncoder) appendRecords(out, stored, served []byte, at uint64) []byte {
 	for len(stored) > 0 {
 		length, count := stream.SkipJSON(stored, cmp.Or(enc.maxRecords, maxInteger))
@@ -210,11 +217,12 @@ func (enc *eventEncoder) appendRecords(out, stored, served []byte, at uint64) []
 	return out
 }
 
-// sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers. That shared value
-// comes from the clock, and grows by one every 20 s (see cursors.interval).
+// sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers.
+// That shared value comes from the clock, and grows by one every 20 s (see cursors.interval).
 //
-// A client must get a higher value than its request had. If the shared value is too low for that, the client gets a
-// private one, enc.cursor. Once the shared value exceeds enc.cursor, sharesCursor clears that field.
+// A client must get a higher value than its request had. If the shared value is too low for that,
+// the client gets a private one, enc.cursor. Once the shared value exceeds enc.cursor, sharesCursor
+// clears that field.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

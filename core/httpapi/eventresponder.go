@@ -20,8 +20,8 @@ type eventResponder struct {
 	conns   *sseConns
 }
 
-// respond sends the response's headers and calls send, which writes the events. The context of that call ends when the
-// client leaves or is dismissed, or the grant expires or is revoked.
+// respond sends the response's headers and calls send, which writes the events. The context of that
+// call ends when the client leaves or is dismissed, or the grant expires or is revoked.
 func (e eventResponder) respond(w http.ResponseWriter, r *http.Request, grant *access.Grant, send func(context.Context, eventWire)) {
 	liveCtx := e.tracker.beginLive()
 	defer e.tracker.endLive()

@@ -30,12 +30,12 @@ type sseHandler struct {
 	cursors   cursors
 }
 
-// serve serves a GET in SSE mode. It returns an error only if it has sent nothing yet, so that the caller can respond
-// with an HTTP status. An error that occurs later just closes the connection, and the client gets that error when it
-// reconnects.
+// serve serves a GET in SSE mode. It returns an error only if it has sent nothing yet, so that the
+// caller can respond with an HTTP status. An error that occurs later just closes the connection,
+// and the client gets that error when it reconnects.
 //
-// If serve returns an error, the caller must call q.grant.End. Otherwise serve or its reader does when the response
-// ends.
+// If serve returns an error, the caller must call q.grant.End. Otherwise serve or its reader does
+// when the response ends.
 func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	f, page, err := h.openReader(w, r, name, q)
 	if err != nil {
@@ -56,8 +56,9 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 
 // openReader returns a live reader and its first page.
 //
-// A client may reconnect at the tail of a closed stream, with a Last-Event-ID that shows that it was already told of
-// the closure. Nothing is left to send, so openReader itself responds with 204, and returns a nil reader and no error.
+// A client may reconnect at the tail of a closed stream, with a Last-Event-ID that shows that it
+// was already told of the closure. Nothing is left to send, so openReader itself responds with 204,
+// and returns a nil reader and no error.
 func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) (*liveReader, *store.Page, error) {
 	if err := q.resume(r.Header); err != nil {
 		return nil, nil, err
@@ -124,9 +125,9 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	return f, page, nil
 }
 
-// atLeastOneRune raises a client's limit on the bytes of one SSE event to at least 4, the size of the longest UTF-8
-// character. Text events never split a character, so a smaller limit might leave no room for any data. A limit of 0
-// means no limit, and is returned unchanged.
+// atLeastOneRune raises a client's limit on the bytes of one SSE event to at least 4, the size of
+// the longest UTF-8 character. Text events never split a character, so a smaller limit might leave
+// no room for any data. A limit of 0 means no limit, and is returned unchanged.
 func atLeastOneRune(limit uint64) uint64 {
 	if limit == 0 {
 		return 0
@@ -154,9 +155,9 @@ func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page 
 
 // serveEvents starts to send SSE events to the live reader f, beginning with the given page.
 //
-// If takesRawWire, it hijacks the connection and returns at once, while f keeps sending in the background. net/http can
-// then free the memory that it holds for the connection. Otherwise, or if hijacking is not supported, serveEvents
-// returns only after the last event.
+// If takesRawWire, it hijacks the connection and returns at once, while f keeps sending in the
+// background. net/http can then free the memory that it holds for the connection. Otherwise, or if
+// hijacking is not supported, serveEvents returns only after the last event.
 func (h *sseHandler) serveEvents(w http.ResponseWriter, r *http.Request, f *liveReader, page *store.Page) {
 	if takesRawWire(r) {
 		raw, err := h.conns.hijack(w)
@@ -179,8 +180,8 @@ func (h *sseHandler) serveEvents(w http.ResponseWriter, r *http.Request, f *live
 	served.wait(r.Context())
 }
 
-// resume replaces the query's offset with the one in the Last-Event-ID header, if present. An EventSource reconnects
-// with its original URL, so the offset in that URL is outdated.
+// resume replaces the query's offset with the one in the Last-Event-ID header, if present. An
+// EventSource reconnects with its original URL, so the offset in that URL is outdated.
 func (q *query) resume(head http.Header) error {
 	id, _ := header(head, hLastEventID)
 	if id == "" {
@@ -204,9 +205,9 @@ func noMoreEvents(w http.ResponseWriter, page *store.Page) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// isReconnect reports whether r is the automatic reconnect of a browser's EventSource: an SSE request with a
-// Last-Event-ID header. Such a request needs special handling, because an EventSource gives up permanently on any
-// status other than 200.
+// isReconnect reports whether r is the automatic reconnect of a browser's EventSource: an SSE
+// request with a Last-Event-ID header. Such a request needs special handling, because an
+// EventSource gives up permanently on any status other than 200.
 func isReconnect(r *http.Request) bool {
 	if r.Method != http.MethodGet || r.Header[hLastEventID] == nil {
 		return false
@@ -218,8 +219,9 @@ func isReconnect(r *http.Request) bool {
 	return err == nil && q.mode == events
 }
 
-// tryLater answers an EventSource that reconnects while the server temporarily cannot serve it. The response has status
-// 200 and no events, so the EventSource tries again. After an error status it would give up.
+// tryLater answers an EventSource that reconnects while the server temporarily cannot serve it. The
+// response has status 200 and no events, so the EventSource tries again. After an error status it
+// would give up.
 func tryLater(w http.ResponseWriter) {
 	head := w.Header()
 	head["Content-Type"] = eventStream

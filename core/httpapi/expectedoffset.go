@@ -10,8 +10,8 @@ import (
 
 var errOffsetMismatch = errors.New("the stream does not end at Stream-Expected-Offset")
 
-// expectedOffset parses Stream-Expected-Offset, the offset at which the stream must end for an append to succeed. It
-// returns nil if the header is absent, and the zero Offset for "-1".
+// expectedOffset parses Stream-Expected-Offset, the offset at which the stream must end for an
+// append to succeed. It returns nil if the header is absent, and the zero Offset for "-1".
 func expectedOffset(head http.Header) (*stream.Offset, error) {
 	token, found := header(head, hExpectedOffset)
 	if !found {
@@ -27,14 +27,16 @@ func expectedOffset(head http.Header) (*stream.Offset, error) {
 	return &offset, nil
 }
 
-// expectedTries limits the proposals of compareAndAppend. A third is needed only if the stream was closed or recreated
-// after the first.
+// expectedTries limits the proposals of compareAndAppend. A third is needed only if the stream was
+// closed or recreated after the first.
 const expectedTries = 3
 
-// compareAndAppend calls write to append c, on the condition that the stream's tail is at the expected offset.
+// compareAndAppend calls write to append c, on the condition that the stream's tail is at the
+// expected offset.
 //
-// The state machine compares entity tags, so the first attempt derives a tag from the offset. That tag is wrong if the stream is closed, or if its
-// tail offset has another incarnation, as in a fork or a restored stream without new appends. The failed attempt then returns the tag to retry with.
+// The state machine compares entity tags, so the first attempt derives a tag from the offset. That
+// tag is wrong if the stream is closed, or if its tail offset has another incarnation, as in a fork
+// or a restored stream without new appends. The failed attempt then returns the tag to retry with.
 func compareAndAppend(c *stream.Command, expected stream.Offset, write func(*stream.Command) (stream.Result, error)) (stream.Result, error) {
 	tag := stream.Version{Incarnation: expected.Incarnation, Tail: expected.Position}.Tag()
 	if c.If.Check(tag) != nil {
@@ -57,8 +59,9 @@ func compareAndAppend(c *stream.Command, expected stream.Offset, write func(*str
 	}
 }
 
-// endsAt reports whether the tail in the result of a failed precondition equals offset. The zero Offset matches any
-// empty stream. The offset of a different empty stream does not match, although reads accept it.
+// endsAt reports whether the tail in the result of a failed precondition equals offset. The zero
+// Offset matches any empty stream. The offset of a different empty stream does not match, although
+// reads accept it.
 func endsAt(refused *stream.Result, offset stream.Offset) bool {
 	if offset == (stream.Offset{}) {
 		return refused.Next.Position == 0

@@ -11,8 +11,8 @@ import (
 	"ursula/core/httpapi/httpapitest"
 )
 
-// The harness checks the exposed headers of every response, and so does the test of the OpenAPI description in
-// cmd/ursula/server, which reaches every route with each of its statuses.
+// The harness checks the exposed headers of every response, and so does the test of the OpenAPI
+// description in cmd/ursula/server, which reaches every route with each of its statuses.
 
 func TestHeadersAreExposedOverBothVersionsOfHTTP(t *testing.T) {
 	producer := []string{"Content-Type", "image/png", "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq"}

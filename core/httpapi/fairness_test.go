@@ -22,7 +22,8 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// tenants is a server with small budgets, in virtual time. A token is the name of its subject, with any suffix after a dot.
+// tenants is a server with small budgets, in virtual time. A token is the name of its subject, with
+// any suffix after a dot.
 type tenants struct {
 	t      *testing.T
 	h      *Handler
@@ -133,8 +134,9 @@ func numbered(prefix string, n int) (names []string) {
 	return names
 }
 
-// flood keeps 40 requests open until the test ends, and replaces those that end or are refused. It gives each 64 KiB of
-// progress every 0.4 s, so none of them counts as stalled. It returns when one has been refused.
+// flood keeps 40 requests open until the test ends, and replaces those that end or are refused. It
+// gives each 64 KiB of progress every 0.4 s, so none of them counts as stalled. It returns when one
+// has been refused.
 func (s *tenants) flood(request func() *http.Response) {
 	refused := make(chan struct{})
 	done := sync.OnceFunc(func() { close(refused) })
@@ -169,7 +171,8 @@ func (p *paced) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// The budgets of connections are tested in package ports, and those of changes and turns in package follow.
+// The budgets of connections are tested in package ports, and those of changes and turns in package
+// follow.
 func TestOneClientTakesAllAndAnotherStillSucceeds(t *testing.T) {
 	repeat := func(method, target, body string) func(*tenants) {
 		return func(s *tenants) { s.flood(func() *http.Response { return s.open("a", method, target, body) }) }

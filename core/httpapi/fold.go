@@ -11,7 +11,8 @@ const (
 	hCompactedOffset = "Stream-Compacted-Offset"
 )
 
-// describeFold sets the headers that say whether a State stream is compacted, and up to which offset.
+// describeFold sets the headers that say whether a State stream is compacted, and up to which
+// offset.
 func describeFold(head http.Header, info *stream.Info) {
 	f := info.Fold
 	if f == nil {

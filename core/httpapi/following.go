@@ -27,7 +27,8 @@ const maxFollowList = 4 << 20
 
 const (
 	// pageWait is how long a page of a list waits for memory before its stream is reported as
-	// delayed. It is long because the next read has to fetch the page's bytes again to find its end.
+	// delayed. It is long because the next read has to fetch the page's bytes again to find its
+	// end.
 	pageWait = 30 * time.Second
 
 	// pageRetry is the pause between two attempts to reserve that memory.
@@ -57,7 +58,8 @@ func newFollowServer(o *Options) *follow.Server {
 	})
 }
 
-// isFollow reports whether a request for the streams of a bucket asks for SSE events instead of a listing.
+// isFollow reports whether a request for the streams of a bucket asks for SSE events instead of a
+// listing.
 func isFollow(r *http.Request) bool {
 	return r.Method == http.MethodPost || r.Method == http.MethodGet && isLive(r.URL.Query())
 }
@@ -75,12 +77,14 @@ type followHandler struct {
 	listChecks *fair.Budget // limits how many long lists are parsed at a time
 }
 
-// followRequest is one request that follows many streams. It holds the resources that are charged to its client.
+// followRequest is one request that follows many streams. It holds the resources that are charged
+// to its client.
 type followRequest struct {
 	h     *followHandler
 	grant access.Grant
 	slot  *slot
-	// refusals reserves memory for listed streams that the client may not read, until their error events are sent.
+	// refusals reserves memory for listed streams that the client may not read, until their error
+	// events are sent.
 	refusals reservation
 	client   follow.Client
 	list     *follow.List // nil if the request follows a prefix
@@ -91,8 +95,8 @@ type followRequest struct {
 	unsent []*reservation // reservations for data that is waiting to be sent
 }
 
-// serve serves a request to follow a list of streams, or all streams with a name prefix. If it returns an error, it has
-// written no response.
+// serve serves a request to follow a list of streams, or all streams with a name prefix. If it
+// returns an error, it has written no response.
 func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	prefix := t.bucket + "/" + r.URL.Query().Get("prefix")
 	op, name := access.ReadAll, prefix+anySuffix
@@ -137,12 +141,12 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	return err
 }
 
-// admitList reads the list of streams to follow from the request body, and counts those streams against the client's
-// limits.
+// admitList reads the list of streams to follow from the request body, and counts those streams
+// against the client's limits.
 //
-// A stream that the client may not read does not count against the limit on followed streams. But its name stays in
-// memory until the server has sent an error event for it. So admitList reserves memory for these names, from the memory
-// budget that all responses share.
+// A stream that the client may not read does not count against the limit on followed streams. But
+// its name stays in memory until the server has sent an error event for it. So admitList reserves
+// memory for these names, from the memory budget that all responses share.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
@@ -160,9 +164,10 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	return f.admit(r.Context(), f.list.Size())
 }
 
-// checkList parses the list of streams to follow, and authorizes each stream. A long list takes milliseconds of CPU
-// time, and even a client without a credential can send one. To keep such clients from using up the CPU, the server
-// checks only a few long lists at a time. Other requests with long lists wait for their turn.
+// checkList parses the list of streams to follow, and authorizes each stream. A long list takes
+// milliseconds of CPU time, and even a client without a credential can send one. To keep such
+// clients from using up the CPU, the server checks only a few long lists at a time. Other requests
+// with long lists wait for their turn.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
 	if b.mem.all > 0 { // a long list: only a body larger than freeBody has reserved memory
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
@@ -173,16 +178,16 @@ func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) e
 	}
 	starts, channels, err := parseFollowList(b.data, bucket)
 	if err != nil {
-		// err is formatted with %v and not wrapped. Otherwise a bad name or offset in the list would get its own error
-		// code, instead of the code for an invalid list.
+		// err is formatted with %v and not wrapped. Otherwise a bad name or offset in the list
+		// would get its own error code, instead of the code for an invalid list.
 		return fmt.Errorf(`%w: %v; the body is {"streams":[{"stream_id":"a","offset":"-1"}]}`, errFollowList, err)
 	}
 	f.list, err = f.h.server.List(&f.client, starts, channels...)
 	return err
 }
 
-// admit counts the streams that the request follows against two limits: the client's own, from the access policy, and
-// the server's. It returns an error if either is exceeded.
+// admit counts the streams that the request follows against two limits: the client's own, from the
+// access policy, and the server's. It returns an error if either is exceeded.
 func (f *followRequest) admit(ctx context.Context, size follow.Size) error {
 	if f.grant.Follow != nil {
 		if err := f.grant.Follow(size.Streams); err != nil {
@@ -219,7 +224,8 @@ func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	f.list.Run(ctx, f.trackUnsent(&f.refusals))
 }
 
-// trackUnsent registers the reservation of data that is waiting to be sent, which makes it evictable. The returned function releases it.
+// trackUnsent registers the reservation of data that is waiting to be sent, which makes it
+// evictable. The returned function releases it.
 func (f *followRequest) trackUnsent(mem *reservation) (release func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -233,8 +239,9 @@ func (f *followRequest) trackUnsent(mem *reservation) (release func()) {
 	}
 }
 
-// markProgress records progress on all of the request's reservations, including those of queued pages. It need not report an
-// eviction, because slot.Evict keeps interrupting the request until it ends.
+// markProgress records progress on all of the request's reservations, including those of queued
+// pages. It need not report an eviction, because slot.Evict keeps interrupting the request until it
+// ends.
 func (f *followRequest) markProgress() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -244,7 +251,8 @@ func (f *followRequest) markProgress() error {
 	return nil
 }
 
-// Interrupt implements interrupter. It is called when other requests need this request's memory, and ends the request.
+// Interrupt implements interrupter. It is called when other requests need this request's memory,
+// and ends the request.
 func (f *followRequest) Interrupt() { f.slot.Evict() }
 
 // reserve implements follow.Client.Reserve.
@@ -277,7 +285,8 @@ func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, fun
 	return bytes.Join(parts, nil), f.trackUnsent(&mem), nil
 }
 
-// reservePage waits up to pageWait for the memory of a page, unless the whole process is short of it.
+// reservePage waits up to pageWait for the memory of a page, unless the whole process is short of
+// it.
 func (f *followRequest) reservePage(ctx context.Context, page *store.Page) (reservation, error) {
 	pages := f.h.pages
 	for began := time.Now(); ; {
@@ -303,8 +312,8 @@ func (f *followRequest) advance(ctx context.Context, page *store.Page) error {
 	return page.Advance(ctx)
 }
 
-// parseFollowList parses the JSON list of streams to follow. It decodes one entry at a time, so that it can refuse a
-// list that is too long before the whole list is decoded into memory.
+// parseFollowList parses the JSON list of streams to follow. It decodes one entry at a time, so
+// that it can refuse a list that is too long before the whole list is decoded into memory.
 func parseFollowList(body []byte, bucket string) (starts []follow.Start, channels []follow.ChannelStart, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -337,8 +346,9 @@ func parseFollowList(body []byte, bucket string) (starts []follow.Start, channel
 	return starts, channels, nil
 }
 
-// uniqueString is the type of a string field whose key may occur only once in its JSON object. Decoding fails if the key is
-// repeated. With a plain string, encoding/json would silently keep the last value.
+// uniqueString is the type of a string field whose key may occur only once in its JSON object.
+// Decoding fails if the key is repeated. With a plain string, encoding/json would silently keep the
+// last value.
 type uniqueString struct {
 	text string
 	seen bool
@@ -353,7 +363,8 @@ func (m *uniqueString) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, &m.text)
 }
 
-// decodeStart decodes one entry of a list. The key has no channel if the entry is for the stream itself. q holds the offset.
+// decodeStart decodes one entry of a list. The key has no channel if the entry is for the stream
+// itself. q holds the offset.
 func decodeStart(d *json.Decoder, bucket string) (key awareness.Key, q query, err error) {
 	var wanted struct {
 		Stream  uniqueString `json:"stream_id"`

@@ -234,7 +234,8 @@ func TestABacklogDoesNotStarveOtherStreams(t *testing.T) {
 	}
 }
 
-// Writers race with a reader that stalls and reconnects, with gaps of the feed, and with reads that fail.
+// Writers race with a reader that stalls and reconnects, with gaps of the feed, and with reads that
+// fail.
 func TestEveryByteOfAListArrivesOnce(t *testing.T) {
 	const streams, appends = 20, 150
 	s := serve(t, nil)

@@ -8,12 +8,13 @@ import (
 	"ursula/core/stream"
 )
 
-// frame is the SSE encoding of one stream change: a data event and a control event in one slice. All readers share it,
-// so it must not be modified.
+// frame is the SSE encoding of one stream change: a data event and a control event in one slice.
+// All readers share it, so it must not be modified.
 type frame struct {
 	wire    []byte
 	control int // index in wire where the control event starts; 0 if there is no data event
-	// held is the number of bytes left out at the end of the data, because they are an incomplete UTF-8 character.
+	// held is the number of bytes left out at the end of the data, because they are an incomplete
+	// UTF-8 character.
 	held int
 
 	event   *stream.Event
@@ -32,14 +33,15 @@ func (f *frame) withOffsets() *frame {
 	return f.offsets
 }
 
-// encoder encodes a stream change for SSE. Its result is always a *frame. The result type is any because
-// feed.Entry.Shared requires that signature.
+// encoder encodes a stream change for SSE. Its result is always a *frame. The result type is any
+// because feed.Entry.Shared requires that signature.
 type encoder func(*stream.Event) any
 
-// frameEncoders holds the functions that turn a stream change into a frame: the SSE events that all live readers of the
-// stream can share.
+// frameEncoders holds the functions that turn a stream change into a frame: the SSE events that all
+// live readers of the stream can share.
 type frameEncoders struct {
-	// current and legacy are indexed by sse.Encoding; legacy is for streams with the offset format of release 0.1.
+	// current and legacy are indexed by sse.Encoding; legacy is for streams with the offset format
+	// of release 0.1.
 	current, legacy [3]encoder
 	cursors         cursors
 }
@@ -48,11 +50,12 @@ func newFrameEncoders(c cursors) *frameEncoders {
 	return &frameEncoders{current: newEncoders(c.interval, false), legacy: newEncoders(c.interval, true), cursors: c}
 }
 
-// newEncoders returns one encoder for each sse.Encoding. If legacy is true, the events have legacy offsets.
+// newEncoders returns one encoder for each sse.Encoding. If legacy is true, the events have legacy
+// offsets.
 //
-// The encoders call interval to get the cursor value for each control event. That value is a counter that rises by one
-// every cursorInterval. A client copies it into its next URL. So the URL changes over time, and a cache cannot keep
-// answering with an old response (see cursors).
+// The encoders call interval to get the cursor value for each control event. That value is a
+// counter that rises by one every cursorInterval. A client copies it into its next URL. So the URL
+// changes over time, and a cache cannot keep answering with an old response (see cursors).
 func newEncoders(interval func() uint64, legacy bool) [3]encoder {
 	var encoders [3]encoder
 	for i := range encoders {
@@ -79,8 +82,8 @@ func encodeFrame(e *stream.Event, encoding sse.Encoding, cursor uint64) *frame {
 	return f
 }
 
-// frameSize estimates how many bytes a stream change takes when it is encoded as SSE events. The estimate is rarely too
-// low.
+// frameSize estimates how many bytes a stream change takes when it is encoded as SSE events. The
+// estimate is rarely too low.
 func frameSize(e *stream.Event, encoding sse.Encoding) int {
 	n := len(e.Data) + len(e.Data)/16
 	if encoding == sse.Base64 {
@@ -89,7 +92,8 @@ func frameSize(e *stream.Event, encoding sse.Encoding) int {
 	return n + eventOverhead
 }
 
-// eventOverhead estimates the bytes of an SSE data event and its control event, not counting the stream data.
+// eventOverhead estimates the bytes of an SSE data event and its control event, not counting the
+// stream data.
 const eventOverhead = 300
 
 // appendData appends an SSE data event to dst. It appends nothing if all parts are empty.

@@ -15,11 +15,13 @@ import (
 	"ursula/core/stream"
 )
 
-// Handler is the http.Handler that serves the Durable Streams Protocol. Do not mount it in an http.ServeMux. A ServeMux
-// redirects a path with "//", "." or ".." to the cleaned path, which would turn an invalid stream name into the name of
-// another stream. The HTTP server must disconnect clients that do not read their responses (see package pace).
+// Handler is the http.Handler that serves the Durable Streams Protocol. Do not mount it in an
+// http.ServeMux. A ServeMux redirects a path with "//", "." or ".." to the cleaned path, which
+// would turn an invalid stream name into the name of another stream. The HTTP server must
+// disconnect clients that do not read their responses (see package pace).
 //
-// Handler itself only routes requests. Each kind of request has its own handler type, and New creates those handlers.
+// Handler itself only routes requests. Each kind of request has its own handler type, and New
+// creates those handlers.
 type Handler struct {
 	tracker        *requestTracker
 	readOrigins    readOrigins
@@ -42,12 +44,14 @@ type Handler struct {
 	snapshots *snapshotHandler
 	awareness *awarenessHandler
 
-	// parts maps the name of each subresource (target.part) to its handler. A handler must ask the access policy before
-	// it reads the body or acts. A handler that returns an error has written no response.
+	// parts maps the name of each subresource (target.part) to its handler. A handler must ask the
+	// access policy before it reads the body or acts. A handler that returns an error has written
+	// no response.
 	parts map[string]func(http.ResponseWriter, *http.Request, target) error
 }
 
-// New returns a handler. Call Drain before the program exits, so that open requests finish and live reads end cleanly.
+// New returns a handler. Call Drain before the program exits, so that open requests finish and live
+// reads end cleanly.
 func New(opts Options) *Handler {
 	o := opts.withDefaults()
 	o.Reader = configured.Reader{Reader: o.Reader, Settings: o.Settings, Snapshots: o.Present}
@@ -200,25 +204,27 @@ func New(opts Options) *Handler {
 // LiveReaders is the number of long-polls and SSE connections that are open.
 func (h *Handler) LiveReaders() int { return int(h.tracker.live.Load()) }
 
-// DismissWhileUnready gracefully disconnects clients whenever the server is unready, until ctx is canceled: it ends
-// live reads, and closes connections after their next response. It rejects no request. Call it at most once.
+// DismissWhileUnready gracefully disconnects clients whenever the server is unready, until ctx is
+// canceled: it ends live reads, and closes connections after their next response. It rejects no
+// request. Call it at most once.
 func (h *Handler) DismissWhileUnready(ctx context.Context, server Readiness) {
 	h.tracker.dismisser.run(ctx, server)
 }
 
-// DismissAll ends all current and future live reads immediately, and closes every connection after its next response.
-// Close the listener first, or the readers reconnect to this server.
+// DismissAll ends all current and future live reads immediately, and closes every connection after
+// its next response. Close the listener first, or the readers reconnect to this server.
 func (h *Handler) DismissAll() { h.tracker.dismisser.stop() }
 
-// Drain is like DismissAll, but also rejects new requests with status 503. It then waits until all requests are done,
-// including live reads on hijacked connections. If ctx ends first, it returns ctx's error.
+// Drain is like DismissAll, but also rejects new requests with status 503. It then waits until all
+// requests are done, including live reads on hijacked connections. If ctx ends first, it returns
+// ctx's error.
 func (h *Handler) Drain(ctx context.Context) error { return h.tracker.drain(ctx) }
 
 // Root is the path below which streams of the built-in bucket live.
 const Root = "/v1/stream/"
 
-// reserved is the path segment after a root that never names a stream. Below this segment are the subscription API and
-// the subresources of streams.
+// reserved is the path segment after a root that never names a stream. Below this segment are the
+// subscription API and the subresources of streams.
 const reserved = "__ds"
 
 // ServeHTTP serves one request.
@@ -310,7 +316,8 @@ func notAllowed(w http.ResponseWriter, methods string) error {
 	return errMethod
 }
 
-// operation returns the operation that an HTTP method performs on a stream, or "" for an unsupported method.
+// operation returns the operation that an HTTP method performs on a stream, or "" for an
+// unsupported method.
 func operation(method string) access.Operation {
 	switch method {
 	case http.MethodGet, http.MethodHead:
@@ -325,8 +332,8 @@ func operation(method string) access.Operation {
 	return ""
 }
 
-// serveGranted serves a request that the access policy allows, and calls grant.End when the response ends. If it
-// returns an error, it has written no response.
+// serveGranted serves a request that the access policy allows, and calls grant.End when the
+// response ends. If it returns an error, it has written no response.
 func (h *Handler) serveGranted(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	t.client = grant.Client
 	if r.Method == http.MethodGet {

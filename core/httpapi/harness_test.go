@@ -92,7 +92,8 @@ type reply struct {
 	body   string
 }
 
-// do sends a request to a path below Root, or to any that begins with a slash. Headers come as name, value pairs.
+// do sends a request to a path below Root, or to any that begins with a slash. Headers come as
+// name, value pairs.
 func (s *server) do(method, path, body string, headers ...string) reply {
 	s.t.Helper()
 	res := s.open(method, path, body, headers...)

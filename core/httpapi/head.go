@@ -102,9 +102,9 @@ func describeFork(head http.Header, t target, info *stream.Info) {
 	}
 }
 
-// setAge sets the Age header to the seconds since the stream's state (info) was last known to be current. A node's
-// answer is always current, and gets no header. The state can be old when an edge (a server without replicas) answers
-// from a cache or the object store without asking a node.
+// setAge sets the Age header to the seconds since the stream's state (info) was last known to be
+// current. A node's answer is always current, and gets no header. The state can be old when an edge
+// (a server without replicas) answers from a cache or the object store without asking a node.
 func setAge(head http.Header, info *stream.Info) {
 	if info.Age > 0 {
 		setUint(head, "Age", uint64(info.Age))

@@ -19,7 +19,8 @@ const (
 	hStreamClosed     = "Stream-Closed"
 	hForkedFrom       = "Stream-Forked-From"
 	hForkOffset       = "Stream-Fork-Offset"
-	// hForkSource has its own name, because the conformance suite forbids the request's header names in responses.
+	// hForkSource has its own name, because the conformance suite forbids the request's header
+	// names in responses.
 	hForkSource       = "Stream-Fork-Source"
 	hForkPoint        = "Stream-Fork-Point"
 	hForkSubOffset    = "Stream-Fork-Sub-Offset"
@@ -60,7 +61,8 @@ const (
 		"Stream-Identity, Stream-Identity-Match, Stream-Expected-Offset, " +
 		"Stream-Record-Match, Stream-Snapshot-Match, Stream-Snapshot-Digest, Producer-Id, Producer-Epoch, Producer-Seq, Producer-Seq-Range, Traceparent, Tracestate"
 
-	// responseHeaders is the value of Access-Control-Expose-Headers. Every response lists all of them, because a proxy or a cache may add any.
+	// responseHeaders is the value of Access-Control-Expose-Headers. Every response lists all of
+	// them, because a proxy or a cache may add any.
 	responseHeaders = "Accept-Encoding, Age, Allow, Content-Encoding, Content-Type, Date, ETag, Location, " +
 		"Retry-After, Vary, WWW-Authenticate, Stream-TTL, Stream-Expires-At, Stream-Next-Offset, " +
 		"Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-Extensions, Stream-SSE-Data-Encoding, " +
@@ -70,8 +72,8 @@ const (
 		"Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq"
 )
 
-// Constant header values. All responses share these slices, so that setting a header allocates nothing. They must not
-// be modified.
+// Constant header values. All responses share these slices, so that setting a header allocates
+// nothing. They must not be modified.
 var (
 	yes              = []string{"true"}
 	no               = []string{"false"}
@@ -96,7 +98,8 @@ var (
 	byAffinity       = []string{tokenAffinity}
 )
 
-// vary appends names[0] to the Vary header. It keeps the header on one line, because some caches, such as nginx 1.22, read only the last line.
+// vary appends names[0] to the Vary header. It keeps the header on one line, because some caches,
+// such as nginx 1.22, read only the last line.
 func vary(head http.Header, names []string) {
 	if known := head["Vary"]; known != nil {
 		names = []string{strings.Join(known, ", ") + ", " + names[0]}
@@ -113,7 +116,8 @@ func header(h http.Header, name string) (string, bool) {
 	return values[0], true
 }
 
-// wantsClosed reports whether the request has Stream-Closed: true. With any other value, the header is ignored.
+// wantsClosed reports whether the request has Stream-Closed: true. With any other value, the header
+// is ignored.
 func wantsClosed(h http.Header) bool {
 	value, _ := header(h, hStreamClosed)
 	return isTrue(value)
@@ -127,9 +131,9 @@ func setContentType(h http.Header, contentType string) {
 	}
 }
 
-// isHeaderValue reports whether text is free of control characters other than the tab. An HTTP parser makes this check
-// for real headers. It is needed here for values that later become headers but arrive another way: in the web console's
-// forms, or in the JSON body of a transaction.
+// isHeaderValue reports whether text is free of control characters other than the tab. An HTTP
+// parser makes this check for real headers. It is needed here for values that later become headers
+// but arrive another way: in the web console's forms, or in the JSON body of a transaction.
 func isHeaderValue(text string) bool {
 	for _, c := range []byte(text) {
 		if c < ' ' && c != '\t' || c == 0x7f {
@@ -139,9 +143,9 @@ func isHeaderValue(text string) bool {
 	return true
 }
 
-// safeContentType returns a stored content type in a form that is valid in a header. If the type contains control
-// characters, safeContentType drops its parameters and returns only type/subtype. The web console of release 0.3 could
-// store such types.
+// safeContentType returns a stored content type in a form that is valid in a header. If the type
+// contains control characters, safeContentType drops its parameters and returns only type/subtype.
+// The web console of release 0.3 could store such types.
 func safeContentType(contentType string) string {
 	if isHeaderValue(contentType) {
 		return contentType
@@ -149,10 +153,10 @@ func safeContentType(contentType string) string {
 	return stream.MediaType(contentType)
 }
 
-// runsScripts reports whether browsers may run scripts in content of this type. Such content must be served in a
-// sandbox. All streams share the server's origin, so a script stored in one stream could otherwise read and write all
-// others. The result is true for any content type with a comma, such as "text/plain, text/html", because browsers use
-// the type after the comma.
+// runsScripts reports whether browsers may run scripts in content of this type. Such content must
+// be served in a sandbox. All streams share the server's origin, so a script stored in one stream
+// could otherwise read and write all others. The result is true for any content type with a comma,
+// such as "text/plain, text/html", because browsers use the type after the comma.
 func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||

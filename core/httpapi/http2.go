@@ -11,24 +11,26 @@ import (
 	"ursula/core/feed"
 )
 
-// An HTTP/2 connection has a limit on open HTTP/2 streams, and at that limit a client queues its further requests. A
-// live read keeps its HTTP/2 stream open for up to a minute, so many live reads would block all other requests. To
-// prevent that, live reads may use only maxLiveStreams of a connection's MaxStreams.
+// An HTTP/2 connection has a limit on open HTTP/2 streams, and at that limit a client queues its
+// further requests. A live read keeps its HTTP/2 stream open for up to a minute, so many live reads
+// would block all other requests. To prevent that, live reads may use only maxLiveStreams of a
+// connection's MaxStreams.
 const (
-	// MaxStreams is the limit on concurrent HTTP/2 streams (SETTINGS_MAX_CONCURRENT_STREAMS). An http.Server that
-	// serves a Handler must be configured with it.
+	// MaxStreams is the limit on concurrent HTTP/2 streams (SETTINGS_MAX_CONCURRENT_STREAMS). An
+	// http.Server that serves a Handler must be configured with it.
 	MaxStreams = 2000
 
 	maxLiveStreams = 1800
 
-	// maxChromiumLiveStreams replaces maxLiveStreams for Chromium browsers. They open at most 256 HTTP/2 streams on a
-	// connection, even if the server allows more.
+	// maxChromiumLiveStreams replaces maxLiveStreams for Chromium browsers. They open at most 256
+	// HTTP/2 streams on a connection, even if the server allows more.
 	maxChromiumLiveStreams = 250
 
-	// goAwayAfter is the delay before a client is told to leave an HTTP/2 connection that has too many live reads. The
-	// delay starts when the server first refuses a live read on the connection. After the delay, each refusal also
-	// sends GOAWAY, which makes the client use another connection. Without GOAWAY, a client with a connection pool
-	// would retry on this connection forever, because the connection appears to have free HTTP/2 streams.
+	// goAwayAfter is the delay before a client is told to leave an HTTP/2 connection that has too
+	// many live reads. The delay starts when the server first refuses a live read on the
+	// connection. After the delay, each refusal also sends GOAWAY, which makes the client use
+	// another connection. Without GOAWAY, a client with a connection pool would retry on this
+	// connection forever, because the connection appears to have free HTTP/2 streams.
 	goAwayAfter = 5 * time.Second
 )
 
@@ -40,15 +42,17 @@ type liveStreams struct {
 
 type liveStreamsKey struct{}
 
-// ConnContext adds a counter of live reads to a connection's context. Call it from http.Server.ConnContext. Without the
-// counter, live reads can use up all concurrent requests that an HTTP/2 connection allows.
+// ConnContext adds a counter of live reads to a connection's context. Call it from
+// http.Server.ConnContext. Without the counter, live reads can use up all concurrent requests that
+// an HTTP/2 connection allows.
 func ConnContext(ctx context.Context) context.Context {
 	return context.WithValue(ctx, liveStreamsKey{}, new(liveStreams))
 }
 
-// takeLiveStream counts a live read against the limit for its HTTP/2 connection. At the limit it returns
-// feed.ErrTooManyWaiters. Otherwise it returns the connection's counter, or nil if no limit applies. When the read
-// ends, the caller must call the counter's release method, which is safe to call on nil.
+// takeLiveStream counts a live read against the limit for its HTTP/2 connection. At the limit it
+// returns feed.ErrTooManyWaiters. Otherwise it returns the connection's counter, or nil if no limit
+// applies. When the read ends, the caller must call the counter's release method, which is safe to
+// call on nil.
 func takeLiveStream(w http.ResponseWriter, r *http.Request) (*liveStreams, error) {
 	if r.ProtoMajor != 2 || isProxied(r.Header) {
 		return nil, nil
@@ -80,10 +84,10 @@ func (s *liveStreams) release() {
 	}
 }
 
-// isProxied reports whether a request came through a proxy. Such requests are exempt from the per-connection limit on
-// live reads, because a proxy's connection carries many clients, and the proxy opens another connection when one is
-// full. The headers can be forged, but a client that does so can only fill its own connection, and so delay its own
-// requests.
+// isProxied reports whether a request came through a proxy. Such requests are exempt from the
+// per-connection limit on live reads, because a proxy's connection carries many clients, and the
+// proxy opens another connection when one is full. The headers can be forged, but a client that
+// does so can only fill its own connection, and so delay its own requests.
 func isProxied(head http.Header) bool {
 	return head["X-Forwarded-For"] != nil || head["X-Forwarded-Proto"] != nil || head["Forwarded"] != nil || head["Via"] != nil
 }

@@ -11,7 +11,8 @@ import (
 	"ursula/core/feed"
 )
 
-// liveOn begins a live read on the HTTP/2 connection with a context. It reports whether GOAWAY follows.
+// liveOn begins a live read on the HTTP/2 connection with a context. It reports whether GOAWAY
+// follows.
 func liveOn(conn context.Context, headers ...string) (s *liveStreams, goAway bool, err error) {
 	w, r := httptest.NewRecorder(), newRequest(headers...).WithContext(conn)
 	r.ProtoMajor = 2

@@ -10,9 +10,9 @@ import (
 	"ursula/core/stream"
 )
 
-// input describes a request header or query parameter that the server knows. Some routes use it (honoured), and some
-// ignore it (ignored). On a route that is in neither set, a request that has it gets status 400. A header or parameter
-// for which no input is defined is ignored on all routes.
+// input describes a request header or query parameter that the server knows. Some routes use it
+// (honoured), and some ignore it (ignored). On a route that is in neither set, a request that has
+// it gets status 400. A header or parameter for which no input is defined is ignored on all routes.
 type input struct {
 	name     string
 	honoured routes
@@ -22,16 +22,17 @@ type input struct {
 
 // These sets of routes are used to define the inputs below.
 //
-// A known header or query parameter is normally refused on a route that does not use it. In three cases it is ignored
-// instead:
+// A known header or query parameter is normally refused on a route that does not use it. In three
+// cases it is ignored instead:
 //   - reads of a stream ignore the headers meant for writes;
 //   - appends and deletes ignore the headers meant for creating a stream;
 //   - writes ignore the parameters that limit reads.
 //
-// The TypeScript and Python client libraries need these exceptions. An application sets headers and parameters on a
-// handle, an object that represents a stream. The library then sends all of them with every request for that stream.
-// Applications cannot avoid this: the libraries have no other way to send extension headers, and their documentation
-// tells users to create forks and set TTLs this way.
+// The TypeScript and Python client libraries need these exceptions. An application sets headers and
+// parameters on a handle, an object that represents a stream. The library then sends all of them
+// with every request for that stream. Applications cannot avoid this: the libraries have no other
+// way to send extension headers, and their documentation tells users to create forks and set TTLs
+// this way.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -93,12 +94,12 @@ var knownHeaders = [...]input{
 	},
 }
 
-// knownParameters lists the query parameters that the server knows. Each entry has the name, the routes that use the
-// parameter, the routes that ignore it, and a hint. All other routes refuse the parameter, with the hint in the error
-// message.
+// knownParameters lists the query parameters that the server knows. Each entry has the name, the
+// routes that use the parameter, the routes that ignore it, and a hint. All other routes refuse the
+// parameter, with the hint in the error message.
 //
-// A HEAD request for a stream ignores the parameters of reads. So a client may send HEAD to any URL that GET accepts,
-// but the response always describes the whole stream.
+// A HEAD request for a stream ignores the parameters of reads. So a client may send HEAD to any URL
+// that GET accepts, but the response always describes the whole stream.
 var knownParameters = [...]input{
 	{"offset", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention; If-Match makes a write conditional"},
 	{"record", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention"},
@@ -131,8 +132,8 @@ func lookUp(table []input, name string) int {
 	return -1
 }
 
-// checkInputs refuses a request if the handler would silently ignore one of its known headers or query parameters. That
-// would happen if the header or parameter:
+// checkInputs refuses a request if the handler would silently ignore one of its known headers or
+// query parameters. That would happen if the header or parameter:
 //   - has no meaning for this method and URL;
 //   - is given several times with different values;
 //   - is malformed.
@@ -160,9 +161,10 @@ func checkInputs(response http.Header, r *http.Request, t target) error {
 	return nil
 }
 
-// reportIgnored tells the client which of its request headers or parameters were ignored, by listing their names in the
-// given response header. It does so only for writes. The response to a read may be cached, and the list
-// would then be wrong for other clients that get the same response.
+// reportIgnored tells the client which of its request headers or parameters were ignored, by
+// listing their names in the given response header. It does so only for writes. The response to a
+// read may be cached, and the list would then be wrong for other clients that get the same
+// response.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
 	if names != nil && on&writes != 0 {
 		slices.Sort(names)
@@ -193,12 +195,13 @@ func checkHeaders(response, request http.Header, on routes) error {
 	return nil
 }
 
-// maxParameters is the most query parameters that a request may have. It must be lower than the number of parameters
-// at which package net/url discards the whole query.
+// maxParameters is the most query parameters that a request may have. It must be lower than the
+// number of parameters at which package net/url discards the whole query.
 const maxParameters = 1000
 
-// checkParameters refuses a query in which a known parameter is malformed, has conflicting values, or does not belong
-// on this route. The check is needed because handlers use URL.Query, which silently drops malformed pairs.
+// checkParameters refuses a query in which a known parameter is malformed, has conflicting values,
+// or does not belong on this route. The check is needed because handlers use URL.Query, which
+// silently drops malformed pairs.
 func checkParameters(response http.Header, query string, on routes) error {
 	if query == "" {
 		return nil
@@ -237,12 +240,12 @@ func checkParameters(response http.Header, query string, on routes) error {
 	return nil
 }
 
-// parameterOf takes one key=value pair of a query, and returns the index of its key in knownParameters. It returns -1
-// if the key is unknown.
+// parameterOf takes one key=value pair of a query, and returns the index of its key in
+// knownParameters. It returns -1 if the key is unknown.
 //
-// Some clients wrongly separate parameters with ";" instead of "&". A pair such as "x=1;offset=5" then hides a known
-// key, which would be silently ignored. So parameterOf also looks up the keys after semicolons, and returns the first
-// known one. The caller can then refuse the query.
+// Some clients wrongly separate parameters with ";" instead of "&". A pair such as "x=1;offset=5"
+// then hides a known key, which would be silently ignored. So parameterOf also looks up the keys
+// after semicolons, and returns the first known one. The caller can then refuse the query.
 func parameterOf(pair string) int {
 	for part := range strings.SplitSeq(pair, ";") {
 		key, _, _ := strings.Cut(part, "=")
@@ -258,9 +261,9 @@ func isEscaped(pair string) bool {
 	return err == nil && !strings.Contains(pair, ";")
 }
 
-// checkPosition validates how the URL of a snapshot or trim request names a point in the stream. The URL may give an
-// offset or a record number, but not both. Only a URL below a root has the offset as a query parameter. In a
-// short URL the offset must be part of the path.
+// checkPosition validates how the URL of a snapshot or trim request names a point in the stream.
+// The URL may give an offset or a record number, but not both. Only a URL below a root has the
+// offset as a query parameter. In a short URL the offset must be part of the path.
 func checkPosition(query url.Values, t target) error {
 	switch {
 	case query.Get("offset") != "" && t.root == "": // an empty offset counts as absent
@@ -274,9 +277,9 @@ func checkPosition(query url.Values, t target) error {
 	return nil
 }
 
-// checkPurge validates the purge parameter of a bucket's DELETE. A purge deletes data, so only the exact value "true"
-// asks for one. The values that mean no purge are "0", and "false" in any letter case, such as Python's "False". Any
-// other value is an error.
+// checkPurge validates the purge parameter of a bucket's DELETE. A purge deletes data, so only the
+// exact value "true" asks for one. The values that mean no purge are "0", and "false" in any letter
+// case, such as Python's "False". Any other value is an error.
 func checkPurge(query url.Values) error {
 	if value := query.Get("purge"); query.Has("purge") && value != "true" && value != "0" && !strings.EqualFold(value, "false") {
 		return fmt.Errorf("%w: purge=%.20q is neither true nor false", errParameter, value)

@@ -14,7 +14,8 @@ import (
 	"ursula/docs"
 )
 
-// sample is a request for a route that succeeds on a new site, or at least passes all checks of its input.
+// sample is a request for a route that succeeds on a new site, or at least passes all checks of its
+// input.
 type sample struct{ method, url, body, contentType string }
 
 func routeSamples() map[routes]sample {
@@ -46,7 +47,8 @@ func routeSamples() map[routes]sample {
 	}
 }
 
-// send sends the request to a new site, with a parameter that replaces the one of the same name, and headers.
+// send sends the request to a new site, with a parameter that replaces the one of the same name,
+// and headers.
 func (s sample) send(t *testing.T, parameter string, header http.Header) *httptest.ResponseRecorder {
 	st := httpapitest.New()
 	st.Now = func() time.Time { return time.Unix(1e9, 0) }
@@ -91,8 +93,8 @@ func outcome(w *httptest.ResponseRecorder) string {
 	return regexp.MustCompile(`[0-9a-zA-Z]{26,}`).ReplaceAllString(http.StatusText(w.Code)+b.String()+w.Body.String(), "boundary")
 }
 
-// TestEachInputOnEachRoute sends every known input to every route, with a value that must change the response
-// wherever it has a meaning.
+// TestEachInputOnEachRoute sends every known input to every route, with a value that must change
+// the response wherever it has a meaning.
 func TestEachInputOnEachRoute(t *testing.T) {
 	values := map[string]string{
 		hStreamClosed: "true", hStreamSeq: strings.Repeat("x", maxStreamSeq+1), hIfMatch: `"other"`, hIfNoneMatch: "*",
@@ -163,7 +165,8 @@ func TestEachSubresourceHasRoutes(t *testing.T) {
 	}
 }
 
-// A new header or parameter must get a row in the table, unless it belongs to HTTP or to access control.
+// A new header or parameter must get a row in the table, unless it belongs to HTTP or to access
+// control.
 func TestDescribedInputsAreInTheTable(t *testing.T) {
 	elsewhere := []string{"Accept", "Accept-Encoding", "Content-Encoding", "Content-Type", hLastEventID, "token"}
 	described := regexp.MustCompile(`name: ([\w-]+),?\s+in: (header|query)`).FindAllStringSubmatch(docs.OpenAPI, -1)

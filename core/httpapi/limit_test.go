@@ -76,7 +76,8 @@ func TestLimitedEvents(t *testing.T) {
 	r.expect("data", "abcd", "control", control(13, ""), "data", "efgh", "control", control(17, upToDate))
 }
 
-// TestLimitedEventsPassABrokenCharacter reads text in which a character breaks off, and the limit falls inside the next one.
+// TestLimitedEventsPassABrokenCharacter reads text in which a character breaks off, and the limit
+// falls inside the next one.
 func TestLimitedEventsPassABrokenCharacter(t *testing.T) {
 	s := serve(t, nil)
 	s.create("s", "text/plain", "\xe2\x82😀\xe2\x82")

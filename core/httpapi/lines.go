@@ -29,7 +29,8 @@ func (l *lines) convert(stored []byte) {
 	l.held = append(l.held[:0], stored[len(certain):]...)
 }
 
-// withoutSeparator cuts from stored JSON what would be the separator after a message if a line feed followed.
+// withoutSeparator cuts from stored JSON what would be the separator after a message if a line feed
+// followed.
 func withoutSeparator(stored []byte) []byte {
 	for _, last := range [...]byte{',', ' '} {
 		if n := len(stored) - 1; n >= 0 && stored[n] == last {

@@ -8,7 +8,8 @@ import (
 	"ursula/core/httpapi/access"
 )
 
-// signedPrefix allows everything, and treats tokens that start with "signed" as those of signed URLs.
+// signedPrefix allows everything, and treats tokens that start with "signed" as those of signed
+// URLs.
 type signedPrefix struct{}
 
 func (signedPrefix) Allow(r *http.Request, _ access.Operation, _ string) (access.Grant, error) {

@@ -26,9 +26,10 @@ func boolParameter(query url.Values, name string) (bool, error) {
 	return value == "true", nil
 }
 
-// addWithAttributes adds the listed streams to the response. If the client may read a stream, addWithAttributes looks
-// up the stream's current state and attributes, and adds those. If not, it adds only what the listing says about the
-// stream, without attributes. The response ends early at maxListedAttributes, and says that there are more streams.
+// addWithAttributes adds the listed streams to the response. If the client may read a stream,
+// addWithAttributes looks up the stream's current state and attributes, and adds those. If not, it
+// adds only what the listing says about the stream, without attributes. The response ends early at
+// maxListedAttributes, and says that there are more streams.
 func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, list *streamList, listed []stream.Info) error {
 	bytes := 0
 	for batch := range slices.Chunk(listed, follow.AttributeBatch) {

@@ -15,21 +15,22 @@ import (
 	"ursula/core/stream"
 )
 
-// liveReader sends a stream to one SSE client. It first reads and sends pages until it reaches the tail. Then it sends
-// the changes that the change feed reports.
+// liveReader sends a stream to one SSE client. It first reads and sends pages until it reaches the
+// tail. Then it sends the changes that the change feed reports.
 //
-// While there is nothing to send, the reader sleeps (see feed.Sleeper) and has no goroutine. Only the goroutine that
-// wakes the reader may use its fields. The exceptions are timer, timerFired, hungUp and revoked, which any goroutine
-// may use.
+// While there is nothing to send, the reader sleeps (see feed.Sleeper) and has no goroutine. Only
+// the goroutine that wakes the reader may use its fields. The exceptions are timer, timerFired,
+// hungUp and revoked, which any goroutine may use.
 type liveReader struct {
-	// The fields that liveReader.relay uses come first. One stream change may wake very many readers, and keeping these
-	// fields together saves CPU cache misses for each of them.
+	// The fields that liveReader.relay uses come first. One stream change may wake very many
+	// readers, and keeping these fields together saves CPU cache misses for each of them.
 	h       *sseHandler
 	liveCtx context.Context // canceled when the client is dismissed
 	watch   *feed.Watch
 	direct  syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
 	zip     *zipWire        // the same as r.wire; nil if the response is not compressed
-	// incarnation is the Offset.Incarnation of newly appended bytes (stream.Info.CurrentIncarnation).
+	// incarnation is the Offset.Incarnation of newly appended bytes
+	// (stream.Info.CurrentIncarnation).
 	incarnation uint64
 	silent      bool
 	timerFired  atomic.Bool
@@ -38,7 +39,8 @@ type liveReader struct {
 	enc         eventEncoder
 
 	wire wire
-	// unsent is the rest of an SSE event, compressed if the response is, that relay could not write because the socket buffer was full.
+	// unsent is the rest of an SSE event, compressed if the response is, that relay could not write
+	// because the socket buffer was full.
 	unsent []byte
 	name   stream.Name
 	pages  *store.CatchUp // closed while the reader is at the tail
@@ -52,8 +54,8 @@ type liveReader struct {
 	stopCtxWatch func() bool // unregisters r.onTimer from r.liveCtx
 }
 
-// start runs the reader in the background until the client leaves or is dismissed, or the stream ends. Call
-// startTimer first.
+// start runs the reader in the background until the client leaves or is dismissed, or the stream
+// ends. Call startTimer first.
 func (r *liveReader) start(w wire, page *store.Page) {
 	r.wire, r.stopCtxWatch = w, context.AfterFunc(r.liveCtx, r.onTimer)
 	if r.grant.Watch != nil {
@@ -62,9 +64,10 @@ func (r *liveReader) start(w wire, page *store.Page) {
 	go func() { r.sleepOrClose(r.run(r.liveCtx, page)) }()
 }
 
-// sleepOrClose finishes a round of the reader's work. idle is the result of liveReader.run or liveReader.resume. If it
-// is true, sleepOrClose puts the reader to sleep. If it is false, it closes the reader. If new work arrives before the
-// reader is asleep, sleepOrClose does that work and then decides again.
+// sleepOrClose finishes a round of the reader's work. idle is the result of liveReader.run or
+// liveReader.resume. If it is true, sleepOrClose puts the reader to sleep. If it is false, it
+// closes the reader. If new work arrives before the reader is asleep, sleepOrClose does that work
+// and then decides again.
 func (r *liveReader) sleepOrClose(idle bool) {
 	for ; idle; idle = r.resume() {
 		if r.sleep() {
@@ -74,14 +77,15 @@ func (r *liveReader) sleepOrClose(idle bool) {
 	r.close()
 }
 
-// resume does the pending work of a reader that was woken. It returns true if the work is done and the reader can go
-// back to sleep. It returns false if the connection must end.
+// resume does the pending work of a reader that was woken. It returns true if the work is done and
+// the reader can go back to sleep. It returns false if the connection must end.
 func (r *liveReader) resume() (idle bool) {
 	return r.sendUnsent() && !r.handleSignals() && r.run(r.liveCtx, nil)
 }
 
-// sleep puts the reader to sleep until there is more work. It returns false if there already is work. After it has
-// returned true, the caller must not use the reader, because another goroutine may already have woken it.
+// sleep puts the reader to sleep until there is more work. It returns false if there already is
+// work. After it has returned true, the caller must not use the reader, because another goroutine
+// may already have woken it.
 func (r *liveReader) sleep() bool {
 	return r.watch.Sleep(r, r.incarnation, r.enc.pos) && !(r.hasSignal() && r.watch.CancelSleep())
 }
@@ -93,8 +97,8 @@ func (r *liveReader) Wake() {
 	}
 }
 
-// onTimer runs when r.timer fires or r.liveCtx ends. It records that fact. If the reader is asleep, onTimer also wakes it and
-// does its pending work.
+// onTimer runs when r.timer fires or r.liveCtx ends. It records that fact. If the reader is asleep,
+// onTimer also wakes it and does its pending work.
 func (r *liveReader) onTimer() {
 	r.timerFired.Store(true)
 	if r.watch.CancelSleep() {
@@ -129,19 +133,19 @@ func (r *liveReader) abandon(page *store.Page) {
 // run sends all available data, in three steps:
 //   - It sends the given page.
 //   - It reads and sends further pages until it reaches the tail.
-//   - It sends the changes that the change feed has reported. If the feed cannot supply their data, run goes back to
-//     reading pages.
+//   - It sends the changes that the change feed has reported. If the feed cannot supply their data,
+//     run goes back to reading pages.
 //
-// If page is nil, the reader has reached the tail before, so run starts with the last step. It returns true if the
-// reader must wait for more data, and false if the connection must end.
+// If page is nil, the reader has reached the tail before, so run starts with the last step. It
+// returns true if the reader must wait for more data, and false if the connection must end.
 func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	for first := true; ; first = false {
 		caughtUp := page == nil
 		if page != nil {
 			before := r.enc.pos
 			more := r.sendPage(ctx, page, first)
-			// A nonzero Age means that the page's Info is old, so the stream may have grown since. Such a page shows
-			// that the reader has caught up only if it brings no new data.
+			// A nonzero Age means that the page's Info is old, so the stream may have grown since.
+			// Such a page shows that the reader has caught up only if it brings no new data.
 			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before)
 			page.Release()
 			if !more || r.handleSignals() {
@@ -162,9 +166,9 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	}
 }
 
-// read reads the next page, which starts at the first byte that the client has not been sent. It returns
-// stream.ErrNotFound if the stream was deleted and created again. It may return a page together with an error, so the
-// caller must always call Release on the result, which may be nil.
+// read reads the next page, which starts at the first byte that the client has not been sent. It
+// returns stream.ErrNotFound if the stream was deleted and created again. It may return a page
+// together with an error, so the caller must always call Release on the result, which may be nil.
 func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	if !r.watch.MarkAgain(r.incarnation) {
 		r.pages.Doubt()
@@ -181,7 +185,8 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	return page, err
 }
 
-// sendPage sends a page, and returns false if the connection must end. It skips an empty page, with two exceptions:
+// sendPage sends a page, and returns false if the connection must end. It skips an empty page, with
+// two exceptions:
 //   - The first page of a connection, which tells the client its offset.
 //   - A page at the end of a closed stream, which tells the client of the closure.
 func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool) bool {
@@ -205,7 +210,8 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 	return r.flush(out) && !end
 }
 
-// appendPage encodes a page as SSE data and appends it to out. It appends nothing for an empty page.
+// appendPage encodes a page as SSE data and appends it to out. It appends nothing for an empty
+// page.
 func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	r.enc.pos, r.enc.offsets = page.Next, page.Offsets
 	switch {
@@ -229,11 +235,13 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
 }
 
-// appendMessages encodes the page's JSON messages as one SSE data event, and appends the event to out.
+// appendMessages encodes the page's JSON messages as one SSE data event, and appends the event to
+// out.
 //
-// A single message may be much larger than a store.Piece. To bound memory, appendMessages does not always buffer the
-// whole event. Whenever the buffer grows larger than a piece, it sends the buffer to the client and empties it. If
-// reading a later piece fails, the event stays incomplete, and the client discards it.
+// A single message may be much larger than a store.Piece. To bound memory, appendMessages does not
+// always buffer the whole event. Whenever the buffer grows larger than a piece, it sends the buffer
+// to the client and empties it. If reading a later piece fails, the event stays incomplete, and the
+// client discards it.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
 	for out = sse.AppendBegin(out, r.enc.next()); ; {
@@ -258,8 +266,8 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 	}
 }
 
-// readWhole returns all bytes of a page, which should be small enough to keep in memory. If the page has several
-// pieces, it copies them into one slice.
+// readWhole returns all bytes of a page, which should be small enough to keep in memory. If the
+// page has several pieces, it copies them into one slice.
 func readWhole(ctx context.Context, page *store.Page) ([][]byte, error) {
 	if page.Last() {
 		return page.Parts, nil

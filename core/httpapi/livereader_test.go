@@ -243,8 +243,8 @@ func TestUnsentPagesAreReleased(t *testing.T) {
 	})
 }
 
-// A client that does not read delays nobody, and gets every byte once when it reads again: first the rest of the
-// event for which the kernel had no room.
+// A client that does not read delays nobody, and gets every byte once when it reads again: first
+// the rest of the event for which the kernel had no room.
 func TestSlowClientsDelayNobody(t *testing.T) {
 	s := serve(t, nil)
 	s.create("s", "text/plain", "")

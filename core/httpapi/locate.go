@@ -15,8 +15,9 @@ type locator struct {
 	records store.Seeker
 }
 
-// position returns the stream's state, and the byte position that a request's URL names. The URL is that of a
-// subresource, such as a stream snapshot, and gives the position as an offset or as a record number.
+// position returns the stream's state, and the byte position that a request's URL names. The URL is
+// that of a subresource, such as a stream snapshot, and gives the position as an offset or as a
+// record number.
 func (l *locator) position(r *http.Request, t target) (info stream.Info, at uint64, err error) {
 	if record := r.URL.Query().Get("record"); t.at == "" && record != "" {
 		return l.positionOfRecord(r, t, record)
@@ -49,11 +50,13 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 	return info, at, err
 }
 
-// findRecord translates the record number that q asks for into an offset, and stores that in q.from. An SSE client that
-// reconnects repeats its original URL, and sends its current offset in Last-Event-ID. In that case, findRecord uses
-// the header's offset and ignores the record number in the URL.
+// findRecord translates the record number that q asks for into an offset, and stores that in
+// q.from. An SSE client that reconnects repeats its original URL, and sends its current offset in
+// Last-Event-ID. In that case, findRecord uses the header's offset and ignores the record number in
+// the URL.
 //
-// current is nil on the first attempt of a read. If a trim made that attempt fail, current is the stream's latest state.
+// current is nil on the first attempt of a read. If a trim made that attempt fail, current is the
+// stream's latest state.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
 	if l.records == nil {
 		return store.ErrElsewhere
@@ -62,8 +65,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if current != nil {
 		info = *current
 	} else {
-		// Ask for the latest state. The state saved in the object store, which edge servers read, may lack records that
-		// the client has already seen.
+		// Ask for the latest state. The state saved in the object store, which edge servers read,
+		// may lack records that the client has already seen.
 		info, err = l.present.Head(ctx, name)
 	}
 	if err == nil && !info.Counted {
@@ -96,11 +99,11 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords returns the offset at which an append ended, by looking up where its last record ends. It returns false
-// if the lookup fails, or if the stream no longer has that position.
+// endOfRecords returns the offset at which an append ended, by looking up where its last record
+// ends. It returns false if the lookup fails, or if the stream no longer has that position.
 //
-// The lookup is needed when a producer retries an old append. result.Records then describes the old append, but
-// result.Next is the end of the producer's newest one (see alignDuplicate).
+// The lookup is needed when a producer retries an old append. result.Records then describes the old
+// append, but result.Next is the end of the producer's newest one (see alignDuplicate).
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

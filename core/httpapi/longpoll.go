@@ -12,11 +12,12 @@ import (
 	"ursula/core/stream"
 )
 
-// maxPoll limits the bytes of data in one long-poll response. A single JSON message that exceeds the limit is still
-// sent whole.
+// maxPoll limits the bytes of data in one long-poll response. A single JSON message that exceeds
+// the limit is still sent whole.
 const maxPoll = 1 << 20
 
-// usualBatch is the number of stream changes that a live reader can fetch at once without allocating.
+// usualBatch is the number of stream changes that a live reader can fetch at once without
+// allocating.
 const usualBatch = 8
 
 type longPoller struct {
@@ -72,14 +73,16 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// poll returns the page at the client's offset, as soon as the stream has data there or is closed. It returns an empty
-// page at the timeout, and when the client is dismissed.
+// poll returns the page at the client's offset, as soon as the stream has data there or is closed.
+// It returns an empty page at the timeout, and when the client is dismissed.
 //
-// Normally poll reads the stream first, and waits only if the page is empty. If the client's offset is probably the
-// tail, that read would find nothing, so poll waits first and reads afterwards. The long-polls that one change wakes
-// then read at the same time, and h.reader can answer them with one read.
+// Normally poll reads the stream first, and waits only if the page is empty. If the client's offset
+// is probably the tail, that read would find nothing, so poll waits first and reads afterwards. The
+// long-polls that one change wakes then read at the same time, and h.reader can answer them with
+// one read.
 //
-// poll always reads at least once, even after a timeout, so the page never shows a state from before the request.
+// poll always reads at least once, even after a timeout, so the page never shows a state from
+// before the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, name stream.Name, read store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, end)
 	for {
@@ -100,9 +103,9 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, n
 	}
 }
 
-// awaitEvent waits for the stream to change. It returns false if the long-poll must not wait any longer, because the
-// timeout has fired or the client is dismissed. It returns true after a change. It also returns true if ctx ends, and
-// leaves it to the caller's next step to notice that.
+// awaitEvent waits for the stream to change. It returns false if the long-poll must not wait any
+// longer, because the timeout has fired or the client is dismissed. It returns true after a change.
+// It also returns true if ctx ends, and leaves it to the caller's next step to notice that.
 func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, end pollEnd) bool {
 	select {
 	case <-watch.Changed():
@@ -115,9 +118,9 @@ func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, end poll
 	return true
 }
 
-// await waits for the stream to change. It then adds the new data from the change feed to the given page, which must be
-// empty. If the feed lacks some of that data, or the data exceeds maxBytes, await leaves the page empty and returns true.
-// The caller must then read the data from the stream.
+// await waits for the stream to change. It then adds the new data from the change feed to the given
+// page, which must be empty. If the feed lacks some of that data, or the data exceeds maxBytes,
+// await leaves the page empty and returns true. The caller must then read the data from the stream.
 func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, end pollEnd) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {
@@ -144,9 +147,10 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 	}
 }
 
-// extend fills an empty page with the data of the given stream changes, which saves reading that data from the stream.
-// It adds all of the data, so the caller must check the response's size limit first. Even without that check the data
-// would be bounded, because the change feed buffers only a limited amount for each stream.
+// extend fills an empty page with the data of the given stream changes, which saves reading that
+// data from the stream. It adds all of the data, so the caller must check the response's size limit
+// first. Even without that check the data would be bounded, because the change feed buffers only a
+// limited amount for each stream.
 func extend(page *store.Page, entries []*feed.Entry) {
 	for _, e := range entries {
 		page.Extend(e.Data, e.To)

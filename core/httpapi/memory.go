@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// freeBody is the size up to which a body is not charged to the memory budget. The connection limit bounds the
-	// total memory of such bodies.
+	// freeBody is the size up to which a body is not charged to the memory budget. The connection
+	// limit bounds the total memory of such bodies.
 	freeBody = 4 << 10
 
-	// smallBody is the size up to which a body may use any part of the memory budget. All larger bodies together may
-	// use only three quarters of it, which leaves room for small ones.
+	// smallBody is the size up to which a body may use any part of the memory budget. All larger
+	// bodies together may use only three quarters of it, which leaves room for small ones.
 	smallBody = 64 << 10
 )
 
-// memory is the memory budget of all request bodies, or of all responses. When the budget is used up, a request that
-// needs memory evicts (aborts) uploads or downloads: stalled ones, and those of the clients that use the most memory.
+// memory is the memory budget of all request bodies, or of all responses. When the budget is used
+// up, a request that needs memory evicts (aborts) uploads or downloads: stalled ones, and those of
+// the clients that use the most memory.
 type memory struct {
 	kind       string        // what the budget is for, and the flag that sets it, for refusals
 	stall      time.Duration // a transfer may be evicted after this long without progress
@@ -33,7 +34,8 @@ type memory struct {
 	waiting    *quota.Counter // Options.Waiting
 
 	mu sync.Mutex // lock order: a budget's lock first, then mu
-	// active holds each *transfer that is waiting for its client; the least recent progress comes first.
+	// active holds each *transfer that is waiting for its client; the least recent progress comes
+	// first.
 	active list.List
 }
 
@@ -58,8 +60,9 @@ type reservation struct {
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer represents an upload or download that has reserved memory. It is the only part of a reservation that other
-// requests may access. A request that needs the memory uses the transfer to evict (abort) the upload or download.
+// transfer represents an upload or download that has reserved memory. It is the only part of a
+// reservation that other requests may access. A request that needs the memory uses the transfer to
+// evict (abort) the upload or download.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -80,7 +83,8 @@ var errLowMemory = store.Unavailable("the server is short of memory")
 // errWouldBlock makes an event loop pass a request to a goroutine. No client sees it.
 var errWouldBlock = errors.New("the request would block its event loop")
 
-// interrupter is an upload or download that another goroutine can abort, to free its memory. Interrupt must not block.
+// interrupter is an upload or download that another goroutine can abort, to free its memory.
+// Interrupt must not block.
 type interrupter interface{ Interrupt() }
 
 // interruptFunc adapts a function to the interrupter interface.
@@ -96,8 +100,9 @@ func (t *transfer) Evict() bool {
 	return t.evict()
 }
 
-// evict aborts the upload or download, unless it currently cannot be interrupted (t.source is nil). It reports whether
-// the transfer has been evicted, by this call or an earlier one. The caller holds memory.mu.
+// evict aborts the upload or download, unless it currently cannot be interrupted (t.source is nil).
+// It reports whether the transfer has been evicted, by this call or an earlier one. The caller
+// holds memory.mu.
 func (t *transfer) evict() bool {
 	if t.source != nil {
 		t.source.Interrupt()
@@ -107,8 +112,9 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop protects the transfer from eviction, and takes it off the list that is searched for stalled transfers
-// (memory.active). It does not stop the upload or download itself. The caller holds memory.mu.
+// stop protects the transfer from eviction, and takes it off the list that is searched for stalled
+// transfers (memory.active). It does not stop the upload or download itself. The caller holds
+// memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -116,8 +122,9 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset sets how the transfer is evicted: an eviction calls source.Interrupt. If source is nil, the transfer cannot be
-// evicted. In both cases, the transfer does not count as stalled until the next call of markProgress.
+// reset sets how the transfer is evicted: an eviction calls source.Interrupt. If source is nil, the
+// transfer cannot be evicted. In both cases, the transfer does not count as stalled until the next
+// call of markProgress.
 //
 // If the transfer has already been evicted, reset ignores source and returns true.
 func (t *transfer) reset(source interrupter) (evicted bool) {
@@ -187,12 +194,14 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting calls wait, a function that blocks until the server has a free resource, such as memory. s.transfer must
-// not be nil, so growTo must have been called with more than freeBody bytes.
+// whileWaiting calls wait, a function that blocks until the server has a free resource, such as
+// memory. s.transfer must not be nil, so growTo must have been called with more than freeBody
+// bytes.
 //
-// The client is not to blame for this delay, so the request that holds the reservation does not count as stalled
-// meanwhile. The request can still be evicted in favour of a client that uses less memory. An eviction cancels the
-// context passed to wait, and whileWaiting then returns errEvicted. Without an eviction, it returns ctx.Err().
+// The client is not to blame for this delay, so the request that holds the reservation does not
+// count as stalled meanwhile. The request can still be evicted in favour of a client that uses less
+// memory. An eviction cancels the context passed to wait, and whileWaiting then returns errEvicted.
+// Without an eviction, it returns ctx.Err().
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -205,17 +214,18 @@ func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Contex
 	return ctx.Err()
 }
 
-// evictionRounds is the number of rounds into which a wait for memory is divided. Each round looks again for uploads or
-// downloads to evict.
+// evictionRounds is the number of rounds into which a wait for memory is divided. Each round looks
+// again for uploads or downloads to evict.
 const evictionRounds = 4
 
-// await waits until it can reserve n more bytes for the claim. It returns false if that takes longer than m.wait, or if
-// ctx ends.
+// await waits until it can reserve n more bytes for the claim. It returns false if that takes
+// longer than m.wait, or if ctx ends.
 //
-// To free memory, await aborts other uploads or downloads. It works in evictionRounds rounds of equal length. Each
-// round first aborts transfers that have stalled. After a fifth of the round, it also aborts transfers of clients that
-// use more memory than the claim's client. That second step is delayed because, in a burst of requests, the transfers
-// that it would abort finish by themselves in a moment.
+// To free memory, await aborts other uploads or downloads. It works in evictionRounds rounds of
+// equal length. Each round first aborts transfers that have stalled. After a fifth of the round, it
+// also aborts transfers of clients that use more memory than the claim's client. That second step
+// is delayed because, in a burst of requests, the transfers that it would abort finish by
+// themselves in a moment.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)
@@ -229,7 +239,8 @@ func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	return false
 }
 
-// seize is like await, but does not queue. It succeeds only if memory is free, or can be freed by evicting clients that use more.
+// seize is like await, but does not queue. It succeeds only if memory is free, or can be freed by
+// evicting clients that use more.
 func (m *memory) seize(ctx context.Context, claim *fair.Claim, n int64) bool {
 	m.evictStalled(n) // for the client's next attempt
 	ctx, cancel := context.WithTimeout(ctx, m.wait/evictionRounds)
@@ -237,8 +248,8 @@ func (m *memory) seize(ctx context.Context, claim *fair.Claim, n int64) bool {
 	return claim.Seize(ctx, n)
 }
 
-// evictStalled aborts stalled transfers, starting with the one that has been stalled longest. It stops once the aborted
-// transfers hold n bytes in total, or when no stalled transfer is left.
+// evictStalled aborts stalled transfers, starting with the one that has been stalled longest. It
+// stops once the aborted transfers hold n bytes in total, or when no stalled transfer is left.
 func (m *memory) evictStalled(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -256,9 +267,9 @@ func (m *memory) evictStalled(n int64) {
 
 // markProgress records that the upload or download has made progress, and so is not stalled.
 //
-// source is what the request may block on next: usually the request body that it reads, or the connection that it
-// writes to. If source implements interrupter, the request can be evicted from now on. Another request that needs the
-// memory may then call source.Interrupt.
+// source is what the request may block on next: usually the request body that it reads, or the
+// connection that it writes to. If source implements interrupter, the request can be evicted from
+// now on. Another request that needs the memory may then call source.Interrupt.
 func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return
@@ -275,9 +286,9 @@ func (s *reservation) markProgress(source any) {
 	}
 }
 
-// endTransfer records that the request is no longer blocked on an upload or download. Until the next call of
-// markProgress, other requests cannot abort it to get its memory. endTransfer returns true if the request has already
-// been aborted in that way.
+// endTransfer records that the request is no longer blocked on an upload or download. Until the
+// next call of markProgress, other requests cannot abort it to get its memory. endTransfer returns
+// true if the request has already been aborted in that way.
 func (s *reservation) endTransfer() (evicted bool) {
 	// A request that never waits is never evicted.
 	return s.transfer != nil && !s.noWait && s.transfer.reset(nil)

@@ -12,8 +12,9 @@ import (
 	"ursula/core/stream"
 )
 
-// misplacedWarner warns about a PUT that looks as if it were meant to create a subscription, but names a stream. A
-// client sends one if its base URL has segments after the root. The request is valid, so it is still carried out.
+// misplacedWarner warns about a PUT that looks as if it were meant to create a subscription, but
+// names a stream. A client sends one if its base URL has segments after the root. The request is
+// valid, so it is still carried out.
 type misplacedWarner struct {
 	log    *slog.Logger
 	logged rate.Sometimes // any client can cause the warning
@@ -23,7 +24,8 @@ func newMisplacedWarner(log *slog.Logger) *misplacedWarner {
 	return &misplacedWarner{log: log, logged: rate.Sometimes{Interval: time.Minute}}
 }
 
-// check sets the Warning header and logs a warning, if the path of the stream t has __ds/subscriptions/ in it.
+// check sets the Warning header and logs a warning, if the path of the stream t has
+// __ds/subscriptions/ in it.
 func (m *misplacedWarner) check(head http.Header, t target) {
 	const subscriptions = reserved + "/subscriptions/"
 	before, id, found := strings.Cut(t.name.Path(), "/"+subscriptions)

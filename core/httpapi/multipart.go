@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	// multipartBuffer is the largest size of a multipart response's write buffer. A small response gets a smaller one.
+	// multipartBuffer is the largest size of a multipart response's write buffer. A small response
+	// gets a smaller one.
 	multipartBuffer = 64 << 10
-	// multipartOverhead is the number of extra bytes in a write buffer for multipart boundaries and part headers. It is
-	// enough for a response with a few parts.
+	// multipartOverhead is the number of extra bytes in a write buffer for multipart boundaries and
+	// part headers. It is enough for a response with a few parts.
 	multipartOverhead = 1 << 10
 	// partFraming is about the size of one part's boundary and header.
 	partFraming = 72
 )
 
-// multipartWriter writes messages to a client, each as a part of a multipart response. After an error it writes nothing more.
+// multipartWriter writes messages to a client, each as a part of a multipart response. After an
+// error it writes nothing more.
 //
 // It writes the same bytes as mime/multipart, which formats a header and allocates for every part.
 type multipartWriter struct {
@@ -41,7 +43,8 @@ type multipartWriter struct {
 
 func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffers *buffer.Pool, size int, compress bool) *multipartWriter {
 	to := newSender(w, r, mem)
-	// The boundary is repeated for every message, so it is less than half as long as that of mime/multipart.
+	// The boundary is repeated for every message, so it is less than half as long as that of
+	// mime/multipart.
 	p := &multipartWriter{boundary: rand.Text(), to: &to, client: to.client, buffers: buffers, out: buffers.Get(size), size: size}
 	if compress {
 		p.zip = &compressingWriter{newCompressor(), &to}
@@ -50,7 +53,8 @@ func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation
 	return p
 }
 
-// describe sets the Content-Type of the following parts. more has further header lines, each with its line break.
+// describe sets the Content-Type of the following parts. more has further header lines, each with
+// its line break.
 func (p *multipartWriter) describe(contentType, more string) {
 	p.header = []byte("\r\n--" + p.boundary + "\r\nContent-Type: " + safeContentType(contentType) + "\r\n" + more + "\r\n")
 }
@@ -62,13 +66,15 @@ func (p *multipartWriter) describeLines() {
 	p.asLines = true
 }
 
-// beginFirst begins the first part, even if it stays empty. Its delimiter has no line break before it.
+// beginFirst begins the first part, even if it stays empty. Its delimiter has no line break before
+// it.
 func (p *multipartWriter) beginFirst() {
 	p.put(p.header[len("\r\n"):])
 	p.open = true
 }
 
-// write adds bytes to the current part of the multipart response. If no part is open, it begins a new one.
+// write adds bytes to the current part of the multipart response. If no part is open, it begins a
+// new one.
 func (p *multipartWriter) write(data []byte) {
 	if !p.open && len(data) > 0 {
 		p.put(p.header)
@@ -113,8 +119,9 @@ func (p *multipartWriter) close() error {
 	return p.err
 }
 
-// binary writes one store.Piece of a non-JSON stream to the multipart response. Each record becomes one part of the
-// response. at is the stream position where the piece starts, and piece.Ends has the positions where records end.
+// binary writes one store.Piece of a non-JSON stream to the multipart response. Each record becomes
+// one part of the response. at is the stream position where the piece starts, and piece.Ends has
+// the positions where records end.
 func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	ends := piece.Ends
 	for _, part := range piece.Parts {
@@ -133,8 +140,8 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	}
 }
 
-// json writes stored JSON to the multipart response. Each message becomes one part of the response, or
-// one line of a part, without its separator.
+// json writes stored JSON to the multipart response. Each message becomes one part of the response,
+// or one line of a part, without its separator.
 func (p *multipartWriter) json(stored [][]byte) {
 	lineFeed := []byte{'\n'}
 	for _, part := range stored {

@@ -49,7 +49,8 @@ func TestASuccessorRefusesOldOffsets(t *testing.T) {
 	}
 }
 
-// A client with an offset that the stream shares only in part is sent to the end of the common part.
+// A client with an offset that the stream shares only in part is sent to the end of the common
+// part.
 func TestAGoneOffsetSaysWhereToResume(t *testing.T) {
 	s := serve(t, nil)
 	common := s.create("s", "text/plain", "ab").header.Get(hStreamNextOffset)

@@ -8,14 +8,16 @@ import (
 	"ursula/core/stream/message"
 )
 
-// TokenOffsets is a value of the Stream-Extensions header. It tells a client that the server has set headers.offset.
+// TokenOffsets is a value of the Stream-Extensions header. It tells a client that the server has
+// set headers.offset.
 const TokenOffsets = "message-offsets-v1"
 
-// offsetsMemoryFactor is the memory per stored byte for a response that adds offsets. It covers both the stored and the converted form.
+// offsetsMemoryFactor is the memory per stored byte for a response that adds offsets. It covers
+// both the stored and the converted form.
 const offsetsMemoryFactor = 1 + message.MaxGrowth
 
-// offsetAdder adds headers.offset to the State messages of a page, piece by piece. The offset is the end of the message's
-// append, so it holds messages back until it has seen that end.
+// offsetAdder adds headers.offset to the State messages of a page, piece by piece. The offset is
+// the end of the message's append, so it holds messages back until it has seen that end.
 type offsetAdder struct {
 	page *store.Page
 	at   uint64 // stream position of the first byte of held
@@ -31,7 +33,8 @@ func newOffsetAdder(page *store.Page) *offsetAdder {
 	return &offsetAdder{page: page, at: page.From}
 }
 
-// reserve grows mem to the size that the next call of add needs, plus the given number of bytes. The receiver may be nil.
+// reserve grows mem to the size that the next call of add needs, plus the given number of bytes.
+// The receiver may be nil.
 func (a *offsetAdder) reserve(ctx context.Context, mem *reservation, extra int64) error {
 	if a == nil {
 		return nil
@@ -39,8 +42,8 @@ func (a *offsetAdder) reserve(ctx context.Context, mem *reservation, extra int64
 	return mem.growTo(ctx, extra+offsetsMemoryFactor*(int64(len(a.held))+int64(a.page.Size())))
 }
 
-// add takes the page's current piece, and returns the messages whose appends are now complete, in stored form. The result
-// is valid until the next call.
+// add takes the page's current piece, and returns the messages whose appends are now complete, in
+// stored form. The result is valid until the next call.
 func (a *offsetAdder) add() [][]byte {
 	seen := len(a.held)
 	for _, part := range a.page.Parts {
@@ -60,7 +63,8 @@ func (a *offsetAdder) add() [][]byte {
 	return [][]byte{a.out}
 }
 
-// served converts a whole page from stored form to the form that readers get, by adding offsets if the page needs them.
+// served converts a whole page from stored form to the form that readers get, by adding offsets if
+// the page needs them.
 func served(page *store.Page, stored []byte) []byte {
 	if !page.Offsets {
 		return stored

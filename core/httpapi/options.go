@@ -18,34 +18,39 @@ import (
 	"ursula/core/stream"
 )
 
-// Tails lets live readers wait at the tail of a stream for its next change. Watch returns feed.ErrTooManyWaiters if too
-// many readers are already waiting.
+// Tails lets live readers wait at the tail of a stream for its next change. Watch returns
+// feed.ErrTooManyWaiters if too many readers are already waiting.
 type Tails interface {
 	Watch(stream.Name) (*feed.Watch, error)
 }
 
-// Options configure a Handler. The fields Access, Reader and Tails are always required. The fields Writer, Buckets and
-// Changes are required unless the field Elsewhere is set. All other fields have defaults.
+// Options configure a Handler. The fields Access, Reader and Tails are always required. The fields
+// Writer, Buckets and Changes are required unless the field Elsewhere is set. All other fields have
+// defaults.
 type Options struct {
 	Access access.Policy
 	Writer store.Writer
 	Reader store.Reader
 	Tails  Tails
-	// Records finds records by their number; if nil, reads by record number are forwarded to Elsewhere.
+	// Records finds records by their number; if nil, reads by record number are forwarded to
+	// Elsewhere.
 	Records store.Seeker
-	// Present serves reads that need the latest state, since Reader may be stale. The default is Reader.
+	// Present serves reads that need the latest state, since Reader may be stale. The default is
+	// Reader.
 	Present   store.Reader
 	Buckets   Buckets
 	Changes   follow.Feed    // serves requests that follow many streams
 	Awareness *awareness.Hub // default: a hub that is local to this handler
-	// Control serves the subscription API, below the path segment __ds. The default responds with 404.
+	// Control serves the subscription API, below the path segment __ds. The default responds
+	// with 404.
 	Control http.Handler
 
 	Settings configured.Settings // bucket settings; default: none
 
-	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally reads the stream, and
-	// waits if there is no data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one
-	// change wakes then call Reader at the same time, so Reader can answer them with one read.
+	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally
+	// reads the stream, and waits if there is no data. If IsTail returns true, it waits first and
+	// reads afterwards. All long-polls that one change wakes then call Reader at the same time, so
+	// Reader can answer them with one read.
 	//
 	// IsTail returns true if both of these hold:
 	//   - The given offset is probably the tail of an open stream.
@@ -54,28 +59,33 @@ type Options struct {
 	// Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
-	// Level returns the cluster's feature version, which says what all members support. It must not block. Default: the
-	// newest version that this build supports.
+	// Level returns the cluster's feature version, which says what all members support. It must not
+	// block. Default: the newest version that this build supports.
 	Level func() uint64
 
-	// Elsewhere forwards a request to another server. If it is set, the handler serves only reads of streams itself,
-	// and passes all other requests to Elsewhere. The handler also passes on a read for which Reader or Tails return
-	// store.ErrElsewhere. If Elsewhere returns an error, it must not have written a response. Default: no forwarding.
+	// Elsewhere forwards a request to another server. If it is set, the handler serves only reads
+	// of streams itself, and passes all other requests to Elsewhere. The handler also passes on a
+	// read for which Reader or Tails return store.ErrElsewhere. If Elsewhere returns an error, it
+	// must not have written a response. Default: no forwarding.
 	Elsewhere func(w http.ResponseWriter, r *http.Request) error
 
-	// AccessSettings names the settings that configure Access. The upstream rejects forwarded requests unless it has the same settings.
+	// AccessSettings names the settings that configure Access. The upstream rejects forwarded
+	// requests unless it has the same settings.
 	AccessSettings []string
 
 	LongPoll  time.Duration // longest wait of a long-poll
 	Heartbeat time.Duration // longest silence on an SSE connection
 	// Rotate is the longest duration of an SSE connection, reduced at random by up to a tenth.
 	Rotate time.Duration
-	// BodyWait is the longest wait for memory to hold a request body or a response. The default is 2 s.
+	// BodyWait is the longest wait for memory to hold a request body or a response. The default is
+	// 2 s.
 	BodyWait time.Duration
 
-	// LiveReaders limits the long-polls and SSE connections of single streams. The default is feed.DefaultWatches.
+	// LiveReaders limits the long-polls and SSE connections of single streams. The default is
+	// feed.DefaultWatches.
 	LiveReaders int
-	// Followers limits the requests that follow many streams, weighted by follow.Size. The default is feed.DefaultWatches.
+	// Followers limits the requests that follow many streams, weighted by follow.Size. The default
+	// is feed.DefaultWatches.
 	Followers int
 
 	MaxBody  int64 // bytes of one request body
@@ -86,14 +96,16 @@ type Options struct {
 
 	Queued int64 // see follow.Options
 
-	// Short reports whether the process is about to run out of memory. While it returns true, the handler rejects new live
-	// reads, and bodies and responses above 4 KiB. It must not block. Default: always false.
+	// Short reports whether the process is about to run out of memory. While it returns true, the
+	// handler rejects new live reads, and bodies and responses above 4 KiB. It must not block.
+	// Default: always false.
 	Short func() bool
-	// Waiting bounds the bytes of the large responses that wait for memory, because each may hold its first piece
-	// already. Default: no limit.
+	// Waiting bounds the bytes of the large responses that wait for memory, because each may hold
+	// its first piece already. Default: no limit.
 	Waiting int64
 
-	// PieceBytes is how many bytes of a page Reader holds in memory at a time. The default is store.PieceBytes.
+	// PieceBytes is how many bytes of a page Reader holds in memory at a time. The default is
+	// store.PieceBytes.
 	PieceBytes int64
 
 	Uncompressed bool // never compress responses
@@ -101,11 +113,13 @@ type Options struct {
 	Uncached     bool // forbid all caching
 	Private      bool // forbid shared caches to keep pages
 
-	// Origins lists the origins of the web pages that may read and write. The default, "*", allows all.
+	// Origins lists the origins of the web pages that may read and write. The default, "*", allows
+	// all.
 	Origins []string
 	// Credentials lets browsers send cookies and client certificates, unless Origins has "*".
 	Credentials bool
-	// PublicURL is the server's URL, for Location headers; its origin may write even if not in Origins.
+	// PublicURL is the server's URL, for Location headers; its origin may write even if not in
+	// Origins.
 	PublicURL string
 
 	Now    func() time.Time // default time.Now

@@ -11,17 +11,17 @@ import (
 	"ursula/core/store"
 )
 
-// responseStall is how long a client may take for one write (see progressStep) before its response counts as stalled. A stalled
-// response may be aborted if other requests are waiting for memory.
+// responseStall is how long a client may take for one write (see progressStep) before its response
+// counts as stalled. A stalled response may be aborted if other requests are waiting for memory.
 const responseStall = 5 * time.Second
 
-// writeDeadline is a function that sets the write deadline of a response. It is used to abort a write that is blocked
-// because the client does not read.
+// writeDeadline is a function that sets the write deadline of a response. It is used to abort a
+// write that is blocked because the client does not read.
 type writeDeadline func(time.Time) error
 
-// newWriteDeadline returns the function that sets w's write deadline. Other requests call it to abort the response when
-// they need the response's memory. If the response has reserved no memory, they have no reason to abort it, and
-// newWriteDeadline returns nil.
+// newWriteDeadline returns the function that sets w's write deadline. Other requests call it to
+// abort the response when they need the response's memory. If the response has reserved no memory,
+// they have no reason to abort it, and newWriteDeadline returns nil.
 func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 	if mem.all == 0 {
 		return nil
@@ -29,21 +29,24 @@ func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 	return http.NewResponseController(w).SetWriteDeadline
 }
 
-// Interrupt aborts the response. It sets a deadline in the past, which makes the current write and later ones fail.
+// Interrupt aborts the response. It sets a deadline in the past, which makes the current write and
+// later ones fail.
 func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
-// finish must be called after the last write of a response. It keeps the connection usable for the next request.
+// finish must be called after the last write of a response. It keeps the connection usable for the
+// next request.
 //
-// When another request needs this response's memory, it aborts the response by setting a write deadline in the past.
-// That may happen just after the last write has succeeded. The deadline would then break the next response on the
-// connection, so finish clears it.
+// When another request needs this response's memory, it aborts the response by setting a write
+// deadline in the past. That may happen just after the last write has succeeded. The deadline would
+// then break the next response on the connection, so finish clears it.
 func (set writeDeadline) finish(mem *reservation) {
 	if mem.endTransfer() {
 		_ = set(time.Time{})
 	}
 }
 
-// pageWriter loads pages and writes them to clients. It charges their memory to the budget that all responses share.
+// pageWriter loads pages and writes them to clients. It charges their memory to the budget that all
+// responses share.
 type pageWriter struct {
 	responses    *memory
 	searches     searches
@@ -118,7 +121,8 @@ func encodesInPieces(page *store.Page, maxRecords uint64) bool {
 	return page.Info.JSON && !page.Offsets && maxRecords == 0
 }
 
-// setTag sets the ETag header to the page's entity tag. If the response will be compressed, it marks the tag as weak.
+// setTag sets the ETag header to the page's entity tag. If the response will be compressed, it
+// marks the tag as weak.
 func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page, q *query) {
 	tag := pageTag(page, q)
 	if p.isCompressible(page) {
@@ -133,9 +137,10 @@ func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page,
 	head["Etag"] = []string{tag}
 }
 
-// writePage streams a page to the client, starting with the piece that is already loaded. If a later piece cannot be
-// read, writePage aborts the connection. The client then gets fewer bytes than Content-Length says, or an unfinished
-// response of unknown length, so it never mistakes a partial page for a complete one.
+// writePage streams a page to the client, starting with the piece that is already loaded. If a
+// later piece cannot be read, writePage aborts the connection. The client then gets fewer bytes
+// than Content-Length says, or an unfinished response of unknown length, so it never mistakes a
+// partial page for a complete one.
 func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, lines bool) {
 	body := newPageBody(page, lines)
 	if p.compresses(r, page) {
@@ -173,11 +178,11 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 // messageEnd follows each message in a JSON stream.
 const messageEnd = ",\n"
 
-// pageBody encodes a page as a response body. The bytes of a non-JSON stream are sent unchanged. JSON messages are sent
-// as an array or as NDJSON lines.
+// pageBody encodes a page as a response body. The bytes of a non-JSON stream are sent unchanged.
+// JSON messages are sent as an array or as NDJSON lines.
 //
-// The array of a nonempty page has exactly as many bytes as the stored messages: it gains two brackets, and loses the
-// two-byte separator after the last message.
+// The array of a nonempty page has exactly as many bytes as the stored messages: it gains two
+// brackets, and loses the two-byte separator after the last message.
 type pageBody struct {
 	page *store.Page
 	size uint64
@@ -203,9 +208,9 @@ func newPageBody(page *store.Page, asLines bool) pageBody {
 	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
 }
 
-// describe sets the Content-Type, Content-Encoding and Content-Length headers. first is the page's first piece in
-// encoded form. If the page has only that piece, first is the whole body, so the length is known even for a converted
-// or compressed body.
+// describe sets the Content-Type, Content-Encoding and Content-Length headers. first is the page's
+// first piece in encoded form. If the page has only that piece, first is the whole body, so the
+// length is known even for a converted or compressed body.
 func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setContentType(head, b.page.Info.ContentType)
 	if b.lines != nil {
@@ -224,8 +229,8 @@ func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setUint(head, "Content-Length", size)
 }
 
-// parts returns the encoded bytes for the page's current piece. They are copied only if they are compressed or
-// converted.
+// parts returns the encoded bytes for the page's current piece. They are copied only if they are
+// compressed or converted.
 func (b *pageBody) parts() [][]byte {
 	parts := b.plain()
 	if b.compressor != nil {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// net/http serves one request of a connection at a time, so a client with two connections never exceeds a limit of two.
+// net/http serves one request of a connection at a time, so a client with two connections never
+// exceeds a limit of two.
 func TestAPipelineLeavesConcurrencyForOtherConnections(t *testing.T) {
 	p := openPublicPort(t, true, "concurrent = 2")
 	p.commits.Lock()

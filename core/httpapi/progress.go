@@ -8,12 +8,13 @@ import (
 	"ursula/core/store"
 )
 
-// progressStep is the maximum size of one write. Progress is recorded only between writes, so a large message or fold
-// sent in one write would look stalled, and be evicted, even if the client reads steadily.
+// progressStep is the maximum size of one write. Progress is recorded only between writes, so a
+// large message or fold sent in one write would look stalled, and be evicted, even if the client
+// reads steadily.
 const progressStep = store.PieceBytes
 
-// sender writes a response, and records its client's progress. While a write is blocked, another request may abort the
-// response to get its memory.
+// sender writes a response, and records its client's progress. While a write is blocked, another
+// request may abort the response to get its memory.
 type sender struct {
 	w      http.ResponseWriter
 	conn   *writev.Conn
@@ -21,12 +22,14 @@ type sender struct {
 	client writeDeadline
 }
 
-// newSender returns a sender for a response whose memory is reserved. Call finish after the last write.
+// newSender returns a sender for a response whose memory is reserved. Call finish after the last
+// write.
 func newSender(w http.ResponseWriter, r *http.Request, mem *reservation) sender {
 	return sender{w, writev.Of(r), mem, newWriteDeadline(w, mem)}
 }
 
-// Write implements io.Writer. After an error the caller must abort the response, because net/http may count it as sent.
+// Write implements io.Writer. After an error the caller must abort the response, because net/http
+// may count it as sent.
 func (s *sender) Write(p []byte) (n int, err error) {
 	for step := range slices.Chunk(p, progressStep) {
 		s.mem.markProgress(s.client)
@@ -52,7 +55,8 @@ func sendBody(w http.ResponseWriter, r *http.Request, mem *reservation, body []b
 	}
 }
 
-// sendInSteps sends p in writes of at most progressStep bytes. It calls progress before each write, and stops if that fails.
+// sendInSteps sends p in writes of at most progressStep bytes. It calls progress before each write,
+// and stops if that fails.
 func sendInSteps(to wire, p []byte, progress func() error) error {
 	for ; ; p = p[progressStep:] {
 		if err := progress(); err != nil {
@@ -82,8 +86,8 @@ func beginInSteps(to wire, p []byte, progress func() error) error {
 	return nil
 }
 
-// checkProgress calls markProgress between two writes, and fails if the response was evicted. The next write would miss the
-// eviction, because it resets the deadline.
+// checkProgress calls markProgress between two writes, and fails if the response was evicted. The
+// next write would miss the eviction, because it resets the deadline.
 func (s *reservation) checkProgress(source any) error {
 	s.markProgress(source)
 	if s.isEvicted() {

@@ -70,7 +70,8 @@ func TestOnlyStalledReadersOfLargeUnitsAreEvicted(t *testing.T) {
 
 const largeUnit = 1 << 20
 
-// serveLargeUnits serves closed streams over pipes, which hold nothing for a client that does not read.
+// serveLargeUnits serves closed streams over pipes, which hold nothing for a client that does not
+// read.
 func serveLargeUnits(t *testing.T, version int) (*Handler, *http.Client) {
 	st, settings := httpapitest.New(), new(sameSettings)
 	settings.Store(&namespace.Settings{MessageOffsets: true, Yjs: true})

@@ -100,8 +100,8 @@ func BenchmarkAsyncAppend(b *testing.B) {
 	b.Run("json", func(b *testing.B) { run(b, "application/json", `{"k":"`+payload[:248]+`"}`) })
 }
 
-// BenchmarkAppendBatch is what 100 JSON records of 256 bytes cost in one batch and singly, with a store in memory, from the request to the
-// state. The time is that of a record.
+// BenchmarkAppendBatch is what 100 JSON records of 256 bytes cost in one batch and singly, with a
+// store in memory, from the request to the state. The time is that of a record.
 func BenchmarkAppendBatch(b *testing.B) {
 	record := `"` + strings.Repeat("r", 254) + `"`
 	records := strings.SplitAfter(strings.Repeat(record+" ", 100), " ")[:100]

@@ -21,8 +21,8 @@ const (
 	events
 )
 
-// query describes a GET of a stream. It holds the parsed URL parameters, the stream that the URL names, and the
-// request's permission (access.Grant).
+// query describes a GET of a stream. It holds the parsed URL parameters, the stream that the URL
+// names, and the request's permission (access.Grant).
 type query struct {
 	target    target
 	grant     access.Grant
@@ -36,13 +36,14 @@ type query struct {
 	limit     uint64        // max_bytes; 0 when absent
 	records   recordQuery
 	lines     bool // JSON messages are wanted as lines, and not as an array
-	// knowsEnd means that, if the stream is closed at q.from, the SSE client already knows (see sse.AppendOpenID).
+	// knowsEnd means that, if the stream is closed at q.from, the SSE client already knows (see
+	// sse.AppendOpenID).
 	knowsEnd bool
 	hasToken bool // the URL contains an access token
 }
 
-// parseQuery parses the URL query of a GET of a stream. It ignores unknown parameters. It fails if a parameter such as
-// offset, live or max_bytes is repeated, empty or malformed.
+// parseQuery parses the URL query of a GET of a stream. It ignores unknown parameters. It fails if
+// a parameter such as offset, live or max_bytes is repeated, empty or malformed.
 func parseQuery(raw string) (query, error) {
 	var q query
 	for raw != "" {
@@ -135,8 +136,9 @@ func (q *query) setLimit(value string) error {
 	return nil
 }
 
-// setTimeout parses the timeout_ms parameter. It does not refuse a number for being too small or too large: a long-poll
-// waits for at least a millisecond, and never longer than the server's own timeout.
+// setTimeout parses the timeout_ms parameter. It does not refuse a number for being too small or
+// too large: a long-poll waits for at least a millisecond, and never longer than the server's own
+// timeout.
 func (q *query) setTimeout(value string) error {
 	ms, err := number(value, "timeout_ms")
 	q.timeout = time.Duration(min(max(ms, 1), math.MaxInt32)) * time.Millisecond
@@ -152,8 +154,8 @@ func (q *query) request(maxBytes uint64, searches store.Limiter) store.ReadReque
 	return r
 }
 
-// unescaped percent-decodes text. It returns malformed text unchanged; if that is the value of a known parameter, the
-// parameter's parser rejects it.
+// unescaped percent-decodes text. It returns malformed text unchanged; if that is the value of a
+// known parameter, the parameter's parser rejects it.
 func unescaped(text string) string {
 	if !strings.ContainsAny(text, "%+") {
 		return text

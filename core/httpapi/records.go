@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// tokenRecords is a value of the Stream-Extensions header. It tells a client that it can read the stream by record
-// number.
+// tokenRecords is a value of the Stream-Extensions header. It tells a client that it can read the
+// stream by record number.
 const tokenRecords = "json-record-coordinates-v1"
 
 // Errors of reads by record number.
@@ -23,8 +23,8 @@ var (
 	errBeyondRecord = errors.New("stream does not have so many records")
 )
 
-// recordError is the error for a requested record number that the stream does not have. It carries the stream's state,
-// so that the response can tell the client the valid range.
+// recordError is the error for a requested record number that the stream does not have. It carries
+// the stream's state, so that the response can tell the client the valid range.
 type recordError struct {
 	error
 	info stream.Info
@@ -39,16 +39,16 @@ func (e *recordError) explain(head http.Header) {
 	setUint(head, hRecordNext, e.info.Records)
 }
 
-// advertiseRecords tells the client, in the Stream-Extensions header, that it can read the stream by record number. It
-// does nothing if the stream's records have no numbers.
+// advertiseRecords tells the client, in the Stream-Extensions header, that it can read the stream
+// by record number. It does nothing if the stream's records have no numbers.
 func advertiseRecords(head http.Header, info *stream.Info) {
 	if info.Counted {
 		advertise(head, tokenRecords)
 	}
 }
 
-// setRecords sets the response headers with the numbers of the records that a create or an append added. It does
-// nothing if the stream's records have no numbers.
+// setRecords sets the response headers with the numbers of the records that a create or an append
+// added. It does nothing if the stream's records have no numbers.
 func setRecords(head http.Header, r stream.Records) {
 	if !r.Counted {
 		return
@@ -60,8 +60,9 @@ func setRecords(head http.Header, r stream.Records) {
 	}
 }
 
-// createdRecords returns the range of record numbers that a create request added to the stream. initial is the number
-// of records in the request body. The range is empty if the stream already existed.
+// createdRecords returns the range of record numbers that a create request added to the stream.
+// initial is the number of records in the request body. The range is empty if the stream already
+// existed.
 func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	r := stream.Records{From: result.Info.Records, To: result.Info.Records, Counted: result.Info.Counted}
 	if result.Created && r.Counted {
@@ -70,14 +71,15 @@ func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	return r
 }
 
-// describeRetained sets the headers that say what the stream retains, and whether it can be read by record number.
+// describeRetained sets the headers that say what the stream retains, and whether it can be read by
+// record number.
 func describeRetained(head http.Header, info *stream.Info) {
 	advertiseRecords(head, info)
 	setRetained(head, info)
 }
 
-// setRetained sets the header with the stream's earliest retained offset. If the stream numbers its records, it also
-// sets the headers with the range of retained record numbers.
+// setRetained sets the header with the stream's earliest retained offset. If the stream numbers its
+// records, it also sets the headers with the range of retained record numbers.
 func setRetained(head http.Header, info *stream.Info) {
 	setRetainedOffset(head, info)
 	if info.Counted {
@@ -86,8 +88,8 @@ func setRetained(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeHistory sets two kinds of headers on a HEAD response: the range that the stream retains, and the running
-// SHA-256 of its bytes if it has one.
+// describeHistory sets two kinds of headers on a HEAD response: the range that the stream retains,
+// and the running SHA-256 of its bytes if it has one.
 func describeHistory(head http.Header, info *stream.Info) {
 	describeRetained(head, info)
 	if info.Digest != nil {
@@ -97,8 +99,8 @@ func describeHistory(head http.Header, info *stream.Info) {
 	}
 }
 
-// recordMatch parses Stream-Record-Match, the number of records that the stream must have for the append to succeed. It
-// returns nil if the header is absent.
+// recordMatch parses Stream-Record-Match, the number of records that the stream must have for the
+// append to succeed. It returns nil if the header is absent.
 func recordMatch(head http.Header) (*uint64, error) {
 	text, found := header(head, hRecordMatch)
 	if !found {
@@ -111,7 +113,8 @@ func recordMatch(head http.Header) (*uint64, error) {
 	return &number, nil
 }
 
-// recordQuery holds the query parameters of a read by record number. For a read by offset, it is the zero value.
+// recordQuery holds the query parameters of a read by record number. For a read by offset, it is
+// the zero value.
 type recordQuery struct {
 	by         recordStart
 	number     uint64 // number of the first record; with fromTail, how many records before the tail
@@ -121,8 +124,8 @@ type recordQuery struct {
 	first uint64
 }
 
-// recordStart says how a read specifies where it starts: by an offset, by a record number, or as a number of records
-// before the tail.
+// recordStart says how a read specifies where it starts: by an offset, by a record number, or as a
+// number of records before the tail.
 type recordStart uint8
 
 const (
@@ -170,7 +173,8 @@ func number(value, name string) (uint64, error) {
 	return n, nil
 }
 
-// checkRecords refuses a query that mixes the parameters of a read by record number with those of a read by offset.
+// checkRecords refuses a query that mixes the parameters of a read by record number with those of a
+// read by offset.
 func (q *query) checkRecords() error {
 	r := &q.records
 	switch {
@@ -186,8 +190,9 @@ func (q *query) checkRecords() error {
 	return nil
 }
 
-// resolve returns the number of the record at which the read starts, given the stream's state (info). If the client named
-// that record by its number, and it has been trimmed or is beyond the tail, the result is an error.
+// resolve returns the number of the record at which the read starts, given the stream's state
+// (info). If the client named that record by its number, and it has been trimmed or is beyond the
+// tail, the result is an error.
 func (r *recordQuery) resolve(info *stream.Info) (uint64, error) {
 	first := info.FirstRecord
 	switch {
@@ -201,8 +206,9 @@ func (r *recordQuery) resolve(info *stream.Info) (uint64, error) {
 	return r.number, nil
 }
 
-// checkPage rejects a read by record number if the page's stream has no record numbers. The stream may have been
-// recreated since the first record was looked up, and an offset at position 0 is valid in any incarnation.
+// checkPage rejects a read by record number if the page's stream has no record numbers. The stream
+// may have been recreated since the first record was looked up, and an offset at position 0 is
+// valid in any incarnation.
 func (r *recordQuery) checkPage(page *store.Page) error {
 	if r.by != byOffset && !page.Info.Counted {
 		return stream.ErrUncounted
@@ -210,8 +216,8 @@ func (r *recordQuery) checkPage(page *store.Page) error {
 	return nil
 }
 
-// maxRecordPage bounds the bytes of the response to a read by record number. A single record that exceeds the limit is
-// still sent whole.
+// maxRecordPage bounds the bytes of the response to a read by record number. A single record that
+// exceeds the limit is still sent whole.
 const maxRecordPage = maxPoll
 
 // Content types of records.
@@ -221,8 +227,8 @@ const (
 	typeEnvelope  = "application/vnd.durable-stream-record+json"
 )
 
-// writeRecords responds with the complete records in a page, at most max_records of them. It reads the page before it
-// responds, because the response headers include the number of records.
+// writeRecords responds with the complete records in a page, at most max_records of them. It reads
+// the page before it responds, because the response headers include the number of records.
 func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	if err := q.records.checkPage(page); err != nil {
 		return err
@@ -269,8 +275,8 @@ func firstRecords(stored []byte, count uint64) []byte {
 	return stored[:length]
 }
 
-// envelopeBytes estimates the size of an envelope: the JSON object {"record":N,"value":...} that wraps a record to give
-// its number.
+// envelopeBytes estimates the size of an envelope: the JSON object {"record":N,"value":...} that
+// wraps a record to give its number.
 const envelopeBytes = 32
 
 // size estimates the size of the given records after recordQuery.render has encoded them.
@@ -281,8 +287,8 @@ func (r *recordQuery) size(stored []byte) int64 {
 	return int64(len(stored)) + envelopeBytes*int64(stream.CountRecords(stored))
 }
 
-// describeRecords sets the response headers for a read by record number. count is the number of records in the
-// response.
+// describeRecords sets the response headers for a read by record number. count is the number of
+// records in the response.
 func describeRecords(head http.Header, page *store.Page, q *query, count uint64) {
 	setPosition(head, page)
 	setUint(head, hRecordFirst, page.Info.FirstRecord)
@@ -295,8 +301,9 @@ func describeRecords(head http.Header, page *store.Page, q *query, count uint64)
 	}
 }
 
-// recordsOf reads a page piece by piece, and returns a copy of its bytes. If maxRecords is not 0, it stops as soon as
-// it has at least that many complete records. It always copies whole pieces, so the caller must cut off any surplus.
+// recordsOf reads a page piece by piece, and returns a copy of its bytes. If maxRecords is not 0,
+// it stops as soon as it has at least that many complete records. It always copies whole pieces, so
+// the caller must cut off any surplus.
 func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []byte, _ error) {
 	if maxRecords == 0 {
 		all = make([]byte, 0, page.Next-page.From)
@@ -318,8 +325,8 @@ func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []
 	return all, err
 }
 
-// render appends the given records to dst as NDJSON. If the client asked for envelopes, it wraps each record in an
-// object with its number.
+// render appends the given records to dst as NDJSON. If the client asked for envelopes, it wraps
+// each record in an object with its number.
 func (r *recordQuery) render(dst, stored []byte) []byte {
 	if !r.envelope {
 		return stream.AppendLines(dst, stored)
@@ -334,7 +341,8 @@ func (r *recordQuery) render(dst, stored []byte) []byte {
 	return dst
 }
 
-// appendEnvelope appends one stored JSON record to dst, wrapped as {"record":number,"value":record}.
+// appendEnvelope appends one stored JSON record to dst, wrapped as
+// {"record":number,"value":record}.
 func appendEnvelope(dst []byte, number uint64, stored []byte) []byte {
 	dst = strconv.AppendUint(append(dst, `{"record":`...), number, 10)
 	dst = append(dst, `,"value":`...)

@@ -64,7 +64,8 @@ func TestAppendsByRecord(t *testing.T) {
 	s.expect(s.do("GET", "a", ""), 200)
 }
 
-// Each of many appends at once gets numbers of its own, without a gap, and they are those of its messages.
+// Each of many appends at once gets numbers of its own, without a gap, and they are those of its
+// messages.
 func TestRecordsOfConcurrentAppends(t *testing.T) {
 	s := serve(t, nil)
 	s.create("a", jsonBody, "")
@@ -209,7 +210,8 @@ func TestRecordsOfForks(t *testing.T) {
 	}
 }
 
-// The digest is that of what a client reads as lines, or as bytes, from the position that HEAD names.
+// The digest is that of what a client reads as lines, or as bytes, from the position that HEAD
+// names.
 func TestAClientChecksTheDigest(t *testing.T) {
 	s := serve(t, func(o *Options) { o.PieceBytes = 64 })
 	s.store.Piece = 64
@@ -378,7 +380,8 @@ func TestALargeRecordAsAnEvent(t *testing.T) {
 	}
 }
 
-// emptyCheckpoint describes streams as an edge does from a checkpoint that precedes their first append.
+// emptyCheckpoint describes streams as an edge does from a checkpoint that precedes their first
+// append.
 type emptyCheckpoint struct{ store.Reader }
 
 func (e emptyCheckpoint) Head(ctx context.Context, name stream.Name) (stream.Info, error) {

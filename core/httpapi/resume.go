@@ -9,15 +9,15 @@ import (
 	"ursula/core/stream"
 )
 
-// resumeAdvisor tells a client where to continue after a read has failed because of its offset. It does so by adding
-// headers to the error response.
+// resumeAdvisor tells a client where to continue after a read has failed because of its offset. It
+// does so by adding headers to the error response.
 type resumeAdvisor struct {
 	present store.Reader
 	public  publicURL
 }
 
-// goneOffsetError is the error for an offset that belongs to another stream, such as a deleted one of the same name
-// (stream.ErrForeignOffset). It adds the offset at which the client can resume.
+// goneOffsetError is the error for an offset that belongs to another stream, such as a deleted one
+// of the same name (stream.ErrForeignOffset). It adds the offset at which the client can resume.
 type goneOffsetError struct{ resume stream.Offset }
 
 func (e goneOffsetError) Error() string {
@@ -28,10 +28,10 @@ func (e goneOffsetError) Error() string {
 // Unwrap makes errors.Is match stream.ErrForeignOffset.
 func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
 
-// suggestResume handles err, the error of a read. If the read's offset does not belong to the stream
-// (stream.ErrForeignOffset), it looks up the offset at which the client should resume. It puts that offset into a
-// response header and into the error that it returns. If err is any other error, or the lookup fails, it returns err
-// unchanged.
+// suggestResume handles err, the error of a read. If the read's offset does not belong to the
+// stream (stream.ErrForeignOffset), it looks up the offset at which the client should resume. It
+// puts that offset into a response header and into the error that it returns. If err is any other
+// error, or the lookup fails, it returns err unchanged.
 func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
 	if !errors.Is(err, stream.ErrForeignOffset) {
 		return err
@@ -49,9 +49,9 @@ func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t 
 	return goneOffsetError{resume}
 }
 
-// suggestBootstrap adds headers to the error response if err says that the client asked for trimmed data. They show the
-// client two ways to go on: from the earliest retained offset, or with a bootstrap response, which starts with the
-// stream's snapshot. It does nothing for other errors.
+// suggestBootstrap adds headers to the error response if err says that the client asked for trimmed
+// data. They show the client two ways to go on: from the earliest retained offset, or with a
+// bootstrap response, which starts with the stream's snapshot. It does nothing for other errors.
 func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request, t target, err error) {
 	if !isTrimmed(err) {
 		return
@@ -67,8 +67,8 @@ func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request,
 	head["Link"] = []string{"<" + a.public.base(r) + t.subresource(partBootstrap, "", tokenQuery(r)) + `>; rel="alternate"`}
 }
 
-// explainTrimmed tells a client that asked for trimmed data where it can continue. It sets Stream-Next-Offset to first,
-// the earliest retained offset. It does nothing for other errors.
+// explainTrimmed tells a client that asked for trimmed data where it can continue. It sets
+// Stream-Next-Offset to first, the earliest retained offset. It does nothing for other errors.
 func explainTrimmed(head http.Header, err error, first stream.Offset) {
 	if isTrimmed(err) {
 		head["Cache-Control"] = noStore
@@ -76,7 +76,8 @@ func explainTrimmed(head http.Header, err error, first stream.Offset) {
 	}
 }
 
-// isTrimmed reports whether a client asked for an offset or a record that the stream no longer retains.
+// isTrimmed reports whether a client asked for an offset or a record that the stream no longer
+// retains.
 func isTrimmed(err error) bool {
 	return errors.Is(err, stream.ErrTrimmed) || errors.Is(err, errTrimmed)
 }

@@ -10,10 +10,12 @@ import (
 	"ursula/core/stream"
 )
 
-// A root is a URL path below which one bucket serves the whole protocol: streams with paths of any depth, and __ds.
-// Every bucket has the root that RootOf returns. The built-in bucket also has Root and AliasRoot.
+// A root is a URL path below which one bucket serves the whole protocol: streams with paths of any
+// depth, and __ds. Every bucket has the root that RootOf returns. The built-in bucket also has Root
+// and AliasRoot.
 
-// AliasRoot is another root of the built-in bucket. The Durable Streams project's durable proxy hard-codes this path.
+// AliasRoot is another root of the built-in bucket. The Durable Streams project's durable proxy
+// hard-codes this path.
 const AliasRoot = "/v1/streams/"
 
 // The parts of a bucket's root before and after its name.
@@ -25,8 +27,8 @@ const (
 // RootOf returns the root that contains a bucket's name. It ends with a slash.
 func RootOf(bucket string) string { return rootPrefix + bucket + rootSuffix }
 
-// CutRoot splits a percent-decoded URL path into a root, the root's bucket, and the rest. It does not validate the
-// bucket's name.
+// CutRoot splits a percent-decoded URL path into a root, the root's bucket, and the rest. It does
+// not validate the bucket's name.
 func CutRoot(path string) (root, bucket, below string, found bool) {
 	for _, root := range [...]string{Root, AliasRoot} {
 		if below, found := strings.CutPrefix(path, root); found {
@@ -48,7 +50,8 @@ var (
 	errControlTooEarly = store.Unavailable(fmt.Sprintf("subscriptions outside "+Root+" work "+afterUpgrade, feature.Applications))
 )
 
-// checkDepth rejects a deep name (see stream.Name.IsDeep) until all members support it. Older members would route it to the wrong group.
+// checkDepth rejects a deep name (see stream.Name.IsDeep) until all members support it. Older
+// members would route it to the wrong group.
 func checkDepth(name stream.Name, featureVersion func() uint64) error {
 	if name.IsDeep() && featureVersion() < feature.Applications {
 		return errDeepTooEarly
@@ -56,18 +59,20 @@ func checkDepth(name stream.Name, featureVersion func() uint64) error {
 	return nil
 }
 
-// isUnknownToEarlierNode reports whether err comes from an older node that routes a deep name to a different group. No
-// such stream can exist while that node is a member.
+// isUnknownToEarlierNode reports whether err comes from an older node that routes a deep name to a
+// different group. No such stream can exist while that node is a member.
 func isUnknownToEarlierNode(name stream.Name, err error, featureVersion func() uint64) bool {
 	return errors.Is(err, stream.ErrMoved) && checkDepth(name, featureVersion) != nil
 }
 
-// checkFeatureVersion rejects a URL that needs a higher feature version than the cluster has. Subscription requests are
-// forwarded with their path, and workers may call back any member, so all members must support the request's root.
+// checkFeatureVersion rejects a URL that needs a higher feature version than the cluster has.
+// Subscription requests are forwarded with their path, and workers may call back any member, so all
+// members must support the request's root.
 func (h *Handler) checkFeatureVersion(t target) error {
 	switch {
 	case h.elsewhere != nil:
-		// A forwarding server may not know the feature version, and forwards reads of streams that it cannot find.
+		// A forwarding server may not know the feature version, and forwards reads of streams that
+		// it cannot find.
 		return nil
 	case t.part == reserved && t.root != Root && h.featureVersion() < feature.Applications:
 		return errControlTooEarly

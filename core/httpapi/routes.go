@@ -9,8 +9,8 @@ import (
 	"ursula/docs"
 )
 
-// routes is a bit set of routes. A route is an HTTP method together with a kind of URL, such as PUT of a stream. Each
-// route is one bit, so a single route has this type too.
+// routes is a bit set of routes. A route is an HTTP method together with a kind of URL, such as PUT
+// of a stream. Each route is one bit, so a single route has this type too.
 type routes uint32
 
 const (
@@ -40,13 +40,13 @@ const (
 
 	allRoutes routes = 1<<iota - 1
 
-	// positioned is the set of routes whose URL can contain an offset or a record number, to name a point in the
-	// stream.
+	// positioned is the set of routes whose URL can contain an offset or a record number, to name a
+	// point in the stream.
 	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
 )
 
-// resource holds, for one kind of URL such as a stream or a bucket, the route of each HTTP method. The field of an
-// unsupported method is 0.
+// resource holds, for one kind of URL such as a stream or a bucket, the route of each HTTP method.
+// The field of an unsupported method is 0.
 type resource struct{ get, head, put, post, patch, delete routes }
 
 // routeOf returns the route of a request, or 0 if there is none.
@@ -103,22 +103,23 @@ func resourceOf(u *url.URL, t target) resource {
 	return resource{}
 }
 
-// IsStream reports whether a URL names a stream itself. It is false for a bucket, and for a subresource of a stream,
-// such as its snapshot or attributes.
+// IsStream reports whether a URL names a stream itself. It is false for a bucket, and for a
+// subresource of a stream, such as its snapshot or attributes.
 func IsStream(u *url.URL) bool {
 	t, err := parseTarget(u)
 	return err == nil && t.name != "" && t.part == ""
 }
 
-// Values of the Stream-Extensions response header, which lists protocol extensions. A response gets tokenAffinity if
-// the request's URL has an affinity key (see target.affine), and tokenTransaction if the URL names a transaction (see
-// advertisePath).
+// Values of the Stream-Extensions response header, which lists protocol extensions. A response gets
+// tokenAffinity if the request's URL has an affinity key (see target.affine), and tokenTransaction
+// if the URL names a transaction (see advertisePath).
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"
 )
 
-// advertise adds an extension to the response's Stream-Extensions header, unless it is already listed.
+// advertise adds an extension to the response's Stream-Extensions header, unless it is already
+// listed.
 func advertise(head http.Header, token string) {
 	if known := head[hStreamExtensions]; known != nil {
 		if strings.Contains(known[0], token) {
@@ -129,8 +130,9 @@ func advertise(head http.Header, token string) {
 	head[hStreamExtensions] = []string{token}
 }
 
-// advertisePath adds two protocol extensions to the Stream-Extensions response header: path affinity if the request's
-// URL has an affinity key, and transactions if it names a transaction. Error responses get the header too.
+// advertisePath adds two protocol extensions to the Stream-Extensions response header: path
+// affinity if the request's URL has an affinity key, and transactions if it names a transaction.
+// Error responses get the header too.
 func advertisePath(head http.Header, t target) {
 	if t.affine {
 		head[hStreamExtensions] = byAffinity
@@ -157,7 +159,8 @@ func describeAPI(w http.ResponseWriter, r *http.Request) error {
 	return document(w, r, "application/yaml", docs.OpenAPI)
 }
 
-// greet serves "/" with a short text that tells a human visitor the URLs under which streams are served.
+// greet serves "/" with a short text that tells a human visitor the URLs under which streams are
+// served.
 func greet(w http.ResponseWriter, r *http.Request) error {
 	text := strings.ReplaceAll(greeting, "ROOT", base(r)+Root)
 	return document(w, r, "text/plain; charset=utf-8", strings.ReplaceAll(text, "BASE", base(r)))

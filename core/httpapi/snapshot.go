@@ -98,8 +98,8 @@ func snapshotDigest(contentType string, content []byte) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// readSnapshot serves the stream snapshot at the offset or record number in the URL. If the URL has neither, it
-// redirects to the newest snapshot.
+// readSnapshot serves the stream snapshot at the offset or record number in the URL. If the URL has
+// neither, it redirects to the newest snapshot.
 func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
 	if t.at == "" && !r.URL.Query().Has("record") {
 		return h.redirect(w, r, t)
@@ -128,8 +128,9 @@ func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t
 	return nil
 }
 
-// snapshotAt returns the stream's state if it has a snapshot at the offset in the URL. For any other offset, including
-// one of a deleted stream of the same name, it returns store.ErrSnapshotNotFound.
+// snapshotAt returns the stream's state if it has a snapshot at the offset in the URL. For any
+// other offset, including one of a deleted stream of the same name, it returns
+// store.ErrSnapshotNotFound.
 func (h *snapshotHandler) snapshotAt(r *http.Request, t target) (info stream.Info, err error) {
 	info, at, err := h.locator.position(r, t)
 	if errors.Is(err, stream.ErrForeignOffset) || err == nil && (info.Snapshot == nil || info.Snapshot.At != at) {
@@ -155,8 +156,9 @@ func (h *snapshotHandler) redirect(w http.ResponseWriter, r *http.Request, t tar
 	return nil
 }
 
-// deleteSnapshot serves DELETE of a stream snapshot, and always fails. The newest snapshot must stay, because new
-// clients start from it. Older snapshots are not kept, so there is no other one to delete.
+// deleteSnapshot serves DELETE of a stream snapshot, and always fails. The newest snapshot must
+// stay, because new clients start from it. Older snapshots are not kept, so there is no other one
+// to delete.
 func (h *snapshotHandler) deleteSnapshot(r *http.Request, t target) error {
 	if _, err := h.snapshotAt(r, t); err != nil {
 		return err

@@ -9,7 +9,8 @@ import (
 	"ursula/core/stream"
 )
 
-// streamList is the JSON response to a request that lists a bucket's streams. A long list takes several responses.
+// streamList is the JSON response to a request that lists a bucket's streams. A long list takes
+// several responses.
 type streamList struct {
 	Bucket  string           `json:"bucket_id"`
 	Prefix  string           `json:"prefix"`
@@ -96,8 +97,9 @@ func (h *streamLister) servePage(w http.ResponseWriter, r *http.Request, t targe
 	})
 }
 
-// anySuffix is the wildcard that matches any text in the access policy's name patterns. A listing reveals all names
-// with a given prefix. So to authorize it, the handler asks the policy about that prefix followed by anySuffix.
+// anySuffix is the wildcard that matches any text in the access policy's name patterns. A listing
+// reveals all names with a given prefix. So to authorize it, the handler asks the policy about that
+// prefix followed by anySuffix.
 const anySuffix = "**"
 
 func (h *streamLister) entryOf(i *stream.Info) streamDocument {

@@ -15,7 +15,8 @@ import (
 
 // target is the resource that a URL names: a stream, a bucket, or a subresource of one.
 type target struct {
-	// root is the protocol root that the URL begins with (see CutRoot); "" for a short URL, /{bucket}/....
+	// root is the protocol root that the URL begins with (see CutRoot); "" for a short URL,
+	// /{bucket}/....
 	root   string
 	bucket string
 	name   stream.Name // "" for a bucket; for $transaction, "bucket/affinity-key"
@@ -23,9 +24,11 @@ type target struct {
 	// at is the subresource's offset, from the path or, below a root, from ?offset=; may be "".
 	at     string
 	affine bool // the path is {affinity key}/{name}; streams with one key share a Raft group
-	// client identifies whose limits the request counts against (access.Grant.Client). It is set once the request is allowed.
+	// client identifies whose limits the request counts against (access.Grant.Client). It is set
+	// once the request is allowed.
 	client string
-	// signed means that the request was allowed by the token of a signed URL; set only for PUT of a stream.
+	// signed means that the request was allowed by the token of a signed URL; set only for PUT of a
+	// stream.
 	signed bool
 }
 
@@ -41,9 +44,10 @@ const (
 	partBuckets     = "buckets"      // subresource of the server
 )
 
-// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. A short URL cannot
-// have them as the last segment of a stream name that has an affinity key, because the URL would be ambiguous. For example,
-// /{bucket}/a/snapshot could mean the snapshot of stream "a", or the stream "snapshot" with the affinity key "a".
+// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. A
+// short URL cannot have them as the last segment of a stream name that has an affinity key, because
+// the URL would be ambiguous. For example, /{bucket}/a/snapshot could mean the snapshot of stream
+// "a", or the stream "snapshot" with the affinity key "a".
 var streamParts = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
 
 const (
@@ -54,8 +58,8 @@ const (
 	maxBucketedName = 122 // maximum bytes of "bucket/name", in a short URL
 )
 
-// reservedBuckets are names that no bucket may have. A bucket's name is the first segment of its URL, and servers and
-// proxies need these paths for themselves.
+// reservedBuckets are names that no bucket may have. A bucket's name is the first segment of its
+// URL, and servers and proxies need these paths for themselves.
 var reservedBuckets = []string{reserved, "admin", "console", "health", "healthz", "metrics", "readyz"}
 
 var errBucketName = errors.New("no bucket can have this name: streams are at " + Root + "{path} and /{bucket}/{path}, where a " +
@@ -67,8 +71,8 @@ func IsBucketName(name string) bool {
 		!slices.Contains(reservedBuckets, name)
 }
 
-// CutBucket returns the part of a URL path after the bucket name, or "" for the bucket itself. found is false if the
-// path does not start with a valid bucket name, as for paths below Root.
+// CutBucket returns the part of a URL path after the bucket name, or "" for the bucket itself.
+// found is false if the path does not start with a valid bucket name, as for paths below Root.
 func CutBucket(path string) (below string, found bool) {
 	bucket, below, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	return below, IsBucketName(bucket)
@@ -124,9 +128,9 @@ func (t target) pathOf(name stream.Name) (path string, ok bool) {
 	return "", false
 }
 
-// subresource returns the URL path of one of the stream's subresources. part is the subresource's name. at is an offset
-// and query is a query string; both may be empty. Below a root, the offset goes into the query. In a short URL, it is
-// the last path segment.
+// subresource returns the URL path of one of the stream's subresources. part is the subresource's
+// name. at is an offset and query is a query string; both may be empty. Below a root, the offset
+// goes into the query. In a short URL, it is the last path segment.
 func (t target) subresource(part, at, query string) string {
 	path := t.url() + "/" + part
 	if t.root != "" {
@@ -144,12 +148,12 @@ func (t target) subresource(part, at, query string) string {
 	return path
 }
 
-// rootTarget parses a URL below a root. t has the root and its bucket, and path is the percent-decoded part after the
-// root. Almost any path may be the name of a stream, so subresources and the subscription API are all below the
-// reserved segment __ds.
+// rootTarget parses a URL below a root. t has the root and its bucket, and path is the
+// percent-decoded part after the root. Almost any path may be the name of a stream, so subresources
+// and the subscription API are all below the reserved segment __ds.
 //
-// The exception is {key}/$transaction outside the built-in bucket. Access rules know a transaction by that name, so a
-// permission for the transaction would also cover a stream of that name.
+// The exception is {key}/$transaction outside the built-in bucket. Access rules know a transaction
+// by that name, so a permission for the transaction would also cover a stream of that name.
 func rootTarget(u *url.URL, t target, path string) (_ target, err error) {
 	if t.bucket != stream.DefaultBucket && !IsBucketName(t.bucket) {
 		return target{}, errBucketName
@@ -179,7 +183,8 @@ func rootTarget(u *url.URL, t target, path string) (_ target, err error) {
 	return t, err
 }
 
-// transactionMember returns the name of the stream with the given last segment in the transaction that t names.
+// transactionMember returns the name of the stream with the given last segment in the transaction
+// that t names.
 func (t target) transactionMember(segment string) (stream.Name, error) {
 	if t.root == "" || segment == partTransaction {
 		return bucketedName(t.bucket, []string{t.name.Path(), segment})
@@ -187,8 +192,8 @@ func (t target) transactionMember(segment string) (stream.Name, error) {
 	return streamName(t.bucket, t.name.Path()+"/"+segment)
 }
 
-// bucketTarget parses a short URL, which has the form /{bucket}/..., for any bucket but the built-in one. path holds the segments
-// after the bucket's name.
+// bucketTarget parses a short URL, which has the form /{bucket}/..., for any bucket but the
+// built-in one. path holds the segments after the bucket's name.
 func bucketTarget(bucket string, path []string) (t target, err error) {
 	if !IsBucketName(bucket) {
 		return t, errBucketName
@@ -213,8 +218,8 @@ func bucketTarget(bucket string, path []string) (t target, err error) {
 	return t, err
 }
 
-// cutPart splits path segments into those of the stream, the subresource's name, and the subresource's offset. The last
-// two are empty if absent.
+// cutPart splits path segments into those of the stream, the subresource's name, and the
+// subresource's offset. The last two are empty if absent.
 func cutPart(path []string) (rest []string, part, at string) {
 	last := len(path) - 1
 	if last >= 2 && (path[last-1] == partSnapshot || path[last-1] == partRetention) {
@@ -226,8 +231,9 @@ func cutPart(path []string) (rest []string, part, at string) {
 	return path, "", ""
 }
 
-// bucketedName validates and returns the name of a stream outside the built-in bucket. path holds the URL segments
-// after the bucket: either the stream's name alone, or an affinity key and the name.
+// bucketedName validates and returns the name of a stream outside the built-in bucket. path holds
+// the URL segments after the bucket: either the stream's name alone, or an affinity key and the
+// name.
 func bucketedName(bucket string, path []string) (stream.Name, error) {
 	name, err := stream.MakeName(bucket, strings.Join(path, "/"))
 	switch {
@@ -243,7 +249,8 @@ func bucketedName(bucket string, path []string) (stream.Name, error) {
 	return name, nil
 }
 
-// maxSegments is the number of segments in the longest path, /{bucket}/{affinity}/{stream}/snapshot/{offset}.
+// maxSegments is the number of segments in the longest path,
+// /{bucket}/{affinity}/{stream}/snapshot/{offset}.
 const maxSegments = 5
 
 // splitPath returns the segments of a path, decoded one by one.
@@ -262,7 +269,8 @@ func splitPath(u *url.URL) ([]string, error) {
 	return segments, nil
 }
 
-// suggestRoot returns the end of the error message for a short URL with an encoded slash: the URL that works.
+// suggestRoot returns the end of the error message for a short URL with an encoded slash: the URL
+// that works.
 func suggestRoot(u *url.URL) string {
 	const hint = "; an encoded slash works only below a root: use "
 	path := strings.TrimPrefix(u.EscapedPath(), "/")
@@ -291,9 +299,10 @@ func StreamOf(u *url.URL) (stream.Name, error) {
 	return t.name, nil
 }
 
-// tokenQuery returns "token=..." if the request has an access token in its URL, and otherwise "". Links in the response
-// need this query to stay usable for such a client. A token from the Authorization header is never copied into a URL.
-// The caller must forbid caching of a response that contains the token.
+// tokenQuery returns "token=..." if the request has an access token in its URL, and otherwise "".
+// Links in the response need this query to stay usable for such a client. A token from the
+// Authorization header is never copied into a URL. The caller must forbid caching of a response
+// that contains the token.
 func tokenQuery(r *http.Request) string {
 	token := access.QueryToken(r.URL.RawQuery)
 	if token == "" {
@@ -304,9 +313,9 @@ func tokenQuery(r *http.Request) string {
 
 // setLocation sets the Location header to the URL of a stream that the request has created.
 //
-// If the request used a signed URL, the Location includes that URL's token, so that the client can follow the
-// Location. Any other access token is left out, because it may belong to an application backend. The backend may pass
-// the Location on to its users, who must not get the backend's token.
+// If the request used a signed URL, the Location includes that URL's token, so that the client can
+// follow the Location. Any other access token is left out, because it may belong to an application
+// backend. The backend may pass the Location on to its users, who must not get the backend's token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url()
 	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) {
@@ -325,16 +334,18 @@ func streamName(bucket, path string) (stream.Name, error) {
 	return stream.MakeName(bucket, path)
 }
 
-// publicURL is the URL under which clients reach the server, as configured in Options.PublicURL. It may be empty.
+// publicURL is the URL under which clients reach the server, as configured in Options.PublicURL. It
+// may be empty.
 type publicURL string
 
-// base returns the server's URL for use in links: the configured public URL, or else the URL that the request used.
+// base returns the server's URL for use in links: the configured public URL, or else the URL that
+// the request used.
 func (u publicURL) base(r *http.Request) string {
 	return cmp.Or(strings.TrimSuffix(string(u), "/"), base(r))
 }
 
-// base returns the scheme and host with which the client addressed the server. Behind a trusted proxy, these are the
-// values that the proxy reported (see package proxies).
+// base returns the scheme and host with which the client addressed the server. Behind a trusted
+// proxy, these are the values that the proxy reported (see package proxies).
 func base(r *http.Request) string {
 	if r.TLS != nil || r.URL.Scheme == "https" {
 		return "https://" + r.Host

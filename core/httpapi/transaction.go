@@ -20,8 +20,8 @@ const maxOperations = 64
 
 var errTransaction = errors.New("invalid transaction")
 
-// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams below
-// /{bucket}/{key}/. The segment {key}, the affinity key, keeps them in one Raft group.
+// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams
+// below /{bucket}/{key}/. The segment {key}, the affinity key, keeps them in one Raft group.
 func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
@@ -69,8 +69,8 @@ func acknowledge(c *stream.Command, result *stream.Result) frameResult {
 	return a
 }
 
-// transactionBody reads a transaction's request body, and stores its appends in c. For each append, it checks that the
-// client may append to that stream.
+// transactionBody reads a transaction's request body, and stores its appends in c. For each append,
+// it checks that the client may append to that stream.
 func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, t target) error {
 	contentType, err := parseContentType(r.Header)
 	if err == nil && !stream.IsJSON(contentType) {
@@ -109,11 +109,11 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	return nil
 }
 
-// operations decodes a transaction's body into its appends. For the decoded form, it reserves memory of three times the
-// body's size.
+// operations decodes a transaction's body into its appends. For the decoded form, it reserves
+// memory of three times the body's size.
 //
-// Decoding stops as soon as the number of operations exceeds maxOperations. Otherwise a body with very many tiny
-// operations could take about thirty times its size, far more than was reserved.
+// Decoding stops as soon as the number of operations exceeds maxOperations. Otherwise a body with
+// very many tiny operations could take about thirty times its size, far more than was reserved.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
@@ -140,10 +140,12 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 	return all, nil
 }
 
-// expect reads the given JSON tokens from d, and fails on any other token. A nil token stands for the end of the input.
+// expect reads the given JSON tokens from d, and fails on any other token. A nil token stands for
+// the end of the input.
 //
-// It is meant for documents with a single array, such as {"operations": [...]}. The argument named "list" is the key of
-// that array ("operations" in the example). It is used only in the error message.
+// It is meant for documents with a single array, such as {"operations": [...]}. The argument named
+// "list" is the key of that array ("operations" in the example). It is used only in the error
+// message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()
@@ -178,8 +180,9 @@ type producer struct {
 	Seq   uint64 `json:"producer_seq"`
 }
 
-// command converts the operation into an append command that has no data yet. The operation has only the last segment
-// of the stream's name. The bucket and the affinity key come from t, the transaction's parsed URL.
+// command converts the operation into an append command that has no data yet. The operation has
+// only the last segment of the stream's name. The bucket and the affinity key come from t, the
+// transaction's parsed URL.
 func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	if strings.Contains(o.Stream, "/") {
 		return c, fmt.Errorf("%w: a slash in %.80q", stream.ErrName, o.Stream)
@@ -207,7 +210,8 @@ func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	return c, o.check()
 }
 
-// check validates the operation's fields, with the same limits as for the corresponding headers of a single append.
+// check validates the operation's fields, with the same limits as for the corresponding headers of
+// a single append.
 func (o *transactionAppend) check() error {
 	switch p := o.Producer; {
 	case len(o.Payload) == 0:

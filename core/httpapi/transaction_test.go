@@ -26,7 +26,8 @@ func (s *server) affine(contentTypes map[string]string) {
 	}
 }
 
-// transact posts operations, each as the JSON of its fields without braces. {...} is encoded as base64.
+// transact posts operations, each as the JSON of its fields without braces. {...} is encoded as
+// base64.
 func (s *server) transact(operations ...string) reply {
 	for i, o := range operations {
 		before, payload, found := strings.Cut(o, "«")

@@ -97,7 +97,8 @@ func TestDelete(t *testing.T) {
 	s.expect(s.do("GET", "s", ""), 404)
 }
 
-// former is a reader that has not heard yet that a stream was deleted and made again: the last one was closed, and of JSON.
+// former is a reader that has not heard yet that a stream was deleted and made again: the last one
+// was closed, and of JSON.
 type former struct{ store.Reader }
 
 // Head implements store.Reader.

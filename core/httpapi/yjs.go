@@ -12,14 +12,16 @@ import (
 	"ursula/core/stream"
 )
 
-// This file recognises the requests of the official Yjs provider. Package configured implements the bucket setting "yjs".
+// This file recognises the requests of the official Yjs provider. Package configured implements the
+// bucket setting "yjs".
 
 const (
 	snapshotSentinel = "snapshot"  // the offset that redirects to the newest snapshot
 	snapshotSuffix   = "_snapshot" // follows the offset of a snapshot
 )
 
-// asksForSnapshot reports whether the offset in a read's URL is snapshotSentinel or ends with snapshotSuffix.
+// asksForSnapshot reports whether the offset in a read's URL is snapshotSentinel or ends with
+// snapshotSuffix.
 func asksForSnapshot(u *url.URL) bool {
 	if !strings.Contains(u.RawQuery, snapshotSentinel) {
 		return false
@@ -53,8 +55,8 @@ func (h *snapshotHandler) serveByOffset(w http.ResponseWriter, r *http.Request, 
 	})
 }
 
-// discover redirects to the newest snapshot, or to the start of the stream if it has none. The Location consists only
-// of a query, so that the client keeps its path even behind a proxy.
+// discover redirects to the newest snapshot, or to the start of the stream if it has none. The
+// Location consists only of a query, so that the client keeps its path even behind a proxy.
 func (h *snapshotHandler) discover(w http.ResponseWriter, r *http.Request, t target, query url.Values) error {
 	info, err := h.present.Head(r.Context(), t.name)
 	if err != nil {
@@ -75,7 +77,8 @@ func (h *snapshotHandler) discover(w http.ResponseWriter, r *http.Request, t tar
 	return nil
 }
 
-// mayTargetDocument reports whether an append needs appendToDocument if its bucket has the setting "yjs".
+// mayTargetDocument reports whether an append needs appendToDocument if its bucket has the setting
+// "yjs".
 func mayTargetDocument(r *http.Request, c *stream.Command) bool {
 	if c.Producer.ID == "" || !c.Close && !isProviderID(c.Name, c.Producer.ID) {
 		return false
@@ -85,11 +88,12 @@ func mayTargetDocument(r *http.Request, c *stream.Command) bool {
 	return contentType == "" || namespace.IsDocument(contentType)
 }
 
-// isProviderID reports whether a producer id has the Yjs provider's form "{document}-{number}", where {document} is a
-// suffix of the stream's path, and {number} is a random 32-bit integer.
+// isProviderID reports whether a producer id has the Yjs provider's form "{document}-{number}",
+// where {document} is a suffix of the stream's path, and {number} is a random 32-bit integer.
 //
-// Applications use similar ids with a small counter, so a short number matches only under the provider's own path, docs/{document}. A long
-// number matches under any path, because a proxy may rewrite the path, and deduplicating the provider's appends would lose edits.
+// Applications use similar ids with a small counter, so a short number matches only under the
+// provider's own path, docs/{document}. A long number matches under any path, because a proxy may
+// rewrite the path, and deduplicating the provider's appends would lose edits.
 func isProviderID(name stream.Name, id string) bool {
 	withHyphen := strings.TrimRight(id, "0123456789")
 	document, found := strings.CutSuffix(withHyphen, "-")
@@ -107,16 +111,19 @@ func isProviderID(name stream.Name, id string) bool {
 	return hasPathSuffix(name, document)
 }
 
-// maxCounterDigits is the length up to which a number looks like a counter. Only one in four million random 32-bit numbers is that short.
+// maxCounterDigits is the length up to which a number looks like a counter. Only one in four
+// million random 32-bit numbers is that short.
 const maxCounterDigits = 3
 
-// hasPathSuffix reports whether name ends with the given path segments. It ignores spaces, because JavaScript's fetch trims them from headers and URLs.
+// hasPathSuffix reports whether name ends with the given path segments. It ignores spaces, because
+// JavaScript's fetch trims them from headers and URLs.
 func hasPathSuffix(name stream.Name, segments string) bool {
 	before, found := strings.CutSuffix(strings.ReplaceAll(string(name), " ", ""), strings.ReplaceAll(segments, " ", ""))
 	return found && strings.HasSuffix(before, "/")
 }
 
-// fromLatin1 converts a header value to UTF-8 from Latin-1, the encoding that JavaScript's fetch uses.
+// fromLatin1 converts a header value to UTF-8 from Latin-1, the encoding that JavaScript's fetch
+// uses.
 func fromLatin1(value string) string {
 	text := make([]rune, len(value))
 	for i := range text {
@@ -125,7 +132,8 @@ func fromLatin1(value string) string {
 	return string(text)
 }
 
-// appendToDocument is configured.Writes.AppendToDocument. It tells the client that Stream-Closed was ignored.
+// appendToDocument is configured.Writes.AppendToDocument. It tells the client that Stream-Closed
+// was ignored.
 func (a *appender) appendToDocument(w http.ResponseWriter, r *http.Request, c *stream.Command) (stream.Result, error) {
 	result, isDocument, err := a.settings.AppendToDocument(r.Context(), c, isProviderID(c.Name, c.Producer.ID))
 	// compareAndAppend may call again.

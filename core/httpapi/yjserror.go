@@ -19,11 +19,12 @@ type yjsError struct{ error }
 // Unwrap returns the marked error.
 func (e yjsError) Unwrap() error { return e.error }
 
-// markDocumentError wraps err in a yjsError if the request is for a stream in a bucket with the setting "yjs". Unauthorized
-// clients must not learn that setting, so access errors are always wrapped, and errors for hidden streams never are.
+// markDocumentError wraps err in a yjsError if the request is for a stream in a bucket with the
+// setting "yjs". Unauthorized clients must not learn that setting, so access errors are always
+// wrapped, and errors for hidden streams never are.
 //
-// It fetches uncached settings only if the error is for missing or trimmed data, and never for a POST: event loops
-// write the errors of appends, and must not block.
+// It fetches uncached settings only if the error is for missing or trimmed data, and never for a
+// POST: event loops write the errors of appends, and must not block.
 func markDocumentError(settings configured.Settings, r *http.Request, err error) error {
 	t, invalid := parseTarget(r.URL)
 	if _, hidden := errors.AsType[hiddenError](err); hidden || invalid != nil || t.name == "" || t.part != "" {
@@ -44,7 +45,8 @@ func markDocumentError(settings configured.Settings, r *http.Request, err error)
 	return err
 }
 
-// isAccessError reports whether err comes from the access policy, or from a check that runs before it.
+// isAccessError reports whether err comes from the access policy, or from a check that runs before
+// it.
 func isAccessError(err error) bool {
 	refusals := [...]error{access.ErrUnauthenticated, access.ErrDenied, access.ErrThrottled, access.ErrUnverifiable, errOrigin, errMethod, errDraining}
 	return slices.ContainsFunc(refusals[:], func(refusal error) bool { return errors.Is(err, refusal) })

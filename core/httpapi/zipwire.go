@@ -11,8 +11,8 @@ import (
 // byDecoder lists the request headers that decide whether events are compressed.
 var byDecoder = []string{"Accept-Encoding, User-Agent"}
 
-// negotiate decides whether the events of a response are compressed, and sets the headers that say so. It returns nil if
-// they are not.
+// negotiate decides whether the events of a response are compressed, and sets the headers that say
+// so. It returns nil if they are not.
 func (s *sseConns) negotiate(head http.Header, r *http.Request) *zipWire {
 	if s.compressor == nil {
 		return nil
@@ -25,14 +25,16 @@ func (s *sseConns) negotiate(head http.Header, r *http.Request) *zipWire {
 	return &zipWire{body: s.compressor.NewBody()}
 }
 
-// decodesEvents reports whether a client is known to deliver each compressed event immediately, and to treat a missing gzip trailer, as after a
-// server crash, as a normal EOF. Accept-Encoding is not enough: many HTTP libraries send it by default and do neither (see DESIGN.md).
+// decodesEvents reports whether a client is known to deliver each compressed event immediately, and
+// to treat a missing gzip trailer, as after a server crash, as a normal EOF. Accept-Encoding is not
+// enough: many HTTP libraries send it by default and do neither (see DESIGN.md).
 func decodesEvents(userAgent string) bool {
 	product, _, _ := strings.Cut(userAgent, "/")
 	return slices.Contains([]string{"Mozilla", "curl", "python-httpx"}, product)
 }
 
-// zipWire is a wire that compresses with gzip. A nil *zipWire means no compression; only the methods that say so accept it.
+// zipWire is a wire that compresses with gzip. A nil *zipWire means no compression; only the
+// methods that say so accept it.
 type zipWire struct {
 	body    eventzip.Body
 	to      eventWire
@@ -56,7 +58,8 @@ func (z *zipWire) unwrap(w wire) wire {
 	return z.to
 }
 
-// encode compresses p, or returns it unchanged if z is nil. The caller must write the result to the connection.
+// encode compresses p, or returns it unchanged if z is nil. The caller must write the result to the
+// connection.
 func (z *zipWire) encode(p []byte) []byte {
 	if z == nil {
 		return p
@@ -79,8 +82,8 @@ func (z *zipWire) Interrupt() { z.to.Interrupt() }
 
 func (z *zipWire) end() { z.to.end() }
 
-// finish sends the gzip trailer, unless an event is incomplete. It is separate from end because it may block, and so
-// must run while the response can still be interrupted. z may be nil.
+// finish sends the gzip trailer, unless an event is incomplete. It is separate from end because it
+// may block, and so must run while the response can still be interrupted. z may be nil.
 func (z *zipWire) finish() {
 	if z != nil && !z.partial {
 		_ = z.to.send(z.body.End()) // the response ends either way

@@ -17,7 +17,8 @@ const browser = "Mozilla/5.0 (X11; Linux x86_64)"
 
 func compressSSE(o *Options) { o.CompressSSE = true }
 
-// openZipped requests events as a browser does. Reading them fails if the body ends without a valid trailer.
+// openZipped requests events as a browser does. Reading them fails if the body ends without a valid
+// trailer.
 func (s *server) openZipped(method, path, body string) *sseReader {
 	s.t.Helper()
 	res := s.open(method, path, body, "User-Agent", browser, "Accept-Encoding", "gzip, deflate, br, zstd")
@@ -162,7 +163,8 @@ func TestASlowClientGetsCompressedEventsWhole(t *testing.T) {
 	}
 }
 
-// A trailer would complete the write, after which the connection ends normally, and some clients accept the part.
+// A trailer would complete the write, after which the connection ends normally, and some clients
+// accept the part.
 func TestNoTrailerFollowsAPartOfAnEvent(t *testing.T) {
 	for name, cut := range map[string]func(*liveReader){
 		"begun":   func(r *liveReader) { _ = r.wire.begin([]byte("data:")) },

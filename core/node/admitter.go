@@ -13,17 +13,18 @@ import (
 	"ursula/core/stream"
 )
 
-// admitter admits the commands of clients, in three stages: reserve, once for a request; proposer.admit, for each group that the
-// command is sent to; and proposer.admitAsLeader, for each attempt on the leader. Goroutines (writer) and event loops (begin) run
-// all of them, so a new check belongs in one of them.
+// admitter admits the commands of clients, in three stages: reserve, once for a request;
+// proposer.admit, for each group that the command is sent to; and proposer.admitAsLeader, for each
+// attempt on the leader. Goroutines (writer) and event loops (begin) run all of them, so a new
+// check belongs in one of them.
 type admitter struct {
 	proposer *proposer
 	memory   *memory
 	expiry   *expiry
 }
 
-// reserve checks that the cluster can take a command, and reserves memory for its data. The caller releases size. Unless mayWait
-// is set, reserve does not block.
+// reserve checks that the cluster can take a command, and reserves memory for its data. The caller
+// releases size. Unless mayWait is set, reserve does not block.
 func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, mayWait bool) (size int64, err error) {
 	// This node may see the upgrade of a group before that of the member list.
 	if groups := a.proposer.groups; c.SeqSpan > 0 && groups.FeatureVersion() < feature.Index && groups.At(id).FeatureVersion() < feature.Index {
@@ -39,9 +40,10 @@ func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, ma
 	return size, replica.Unavailable(err)
 }
 
-// begin admits proposals for a group, and passes on those that need not wait: to send, which must forward them to another node,
-// or else to the local replica, which the caller has seen to lead. It has the contract of forward.Node.BeginHere. It refuses
-// nothing: a command that fails a check gets forward.ErrWaits, and a goroutine admits it again.
+// begin admits proposals for a group, and passes on those that need not wait: to send, which must
+// forward them to another node, or else to the local replica, which the caller has seen to lead. It
+// has the contract of forward.Node.BeginHere. It refuses nothing: a command that fails a check gets
+// forward.ErrWaits, and a goroutine admits it again.
 func (a *admitter) begin(g *replica.Group, proposals []group.Proposal, reply group.Reply, send func([]*group.Proposal, group.Reply) error) error {
 	in := &admission{Reply: reply, admitter: a, group: g, leads: send == nil, admitted: make([]*group.Proposal, 0, len(proposals))}
 	var waiting []stream.Name
@@ -65,14 +67,16 @@ func (a *admitter) begin(g *replica.Group, proposals []group.Proposal, reply gro
 	return err
 }
 
-// scheduleExpiry schedules the expiry of a stream that a command has created. It matters only on the leader.
+// scheduleExpiry schedules the expiry of a stream that a command has created. It matters only on
+// the leader.
 func (a *admitter) scheduleExpiry(r *stream.Result, err error) {
 	if err == nil && r.Info != nil {
 		a.expiry.schedule(r.Info.Expiry, a.proposer.now())
 	}
 }
 
-// admission holds admitted commands, which count against the memory and the journal until their outcomes are known.
+// admission holds admitted commands, which count against the memory and the journal until their
+// outcomes are known.
 type admission struct {
 	group.Reply
 	*admitter

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// A node drops its replica, which forgets everything, and opens another one. A member that was cut off before all that
-// still counts it as a voter, and lacks what the group has committed since: the two of them elect nobody.
+// A node drops its replica, which forgets everything, and opens another one. A member that was cut
+// off before all that still counts it as a voter, and lacks what the group has committed since: the
+// two of them elect nobody.
 func TestAForgetfulReplicaElectsNobody(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		const group = 0 // has replicas on a, b and c

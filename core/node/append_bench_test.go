@@ -14,7 +14,8 @@ type outcomes chan error
 
 func (o outcomes) Appended(_ stream.Result, err error) { o <- err }
 
-// BenchmarkAppend is what the node does for a small append, from a goroutine and from an event loop.
+// BenchmarkAppend is what the node does for a small append, from a goroutine and from an event
+// loop.
 func BenchmarkAppend(b *testing.B) {
 	run := func(b *testing.B, send func(*Node, []*store.Append)) {
 		disk := faultfs.New()

@@ -14,17 +14,17 @@ import (
 	"ursula/core/stream"
 )
 
-// appender implements store.Appender. It makes one attempt without blocking, in which the appends for a group share a log
-// entry, and a call if another node leads. An append without a final outcome then goes through writer.Append, on a
-// goroutine, so waits and retries exist only there.
+// appender implements store.Appender. It makes one attempt without blocking, in which the appends
+// for a group share a log entry, and a call if another node leads. An append without a final
+// outcome then goes through writer.Append, on a goroutine, so waits and retries exist only there.
 type appender struct {
 	groups   *replica.Set
 	admitter *admitter
 	writer   *writer
 }
 
-// An attempt takes further pipelines up to attemptBytes, so that a call fits into one frame of the transport. Each append
-// counts for appendOverhead besides its data.
+// An attempt takes further pipelines up to attemptBytes, so that a call fits into one frame of the
+// transport. Each append counts for appendOverhead besides its data.
 const (
 	attemptBytes   = 56 << 10
 	appendOverhead = 128
@@ -35,8 +35,8 @@ type pipeline struct {
 	appends []*store.Append
 	bytes   int
 	group   uint32
-	// resendable is 1 if all appends can be resent, and otherwise 0. The two kinds do not share a call, because only a
-	// call that can be resent is abandoned when its leader is replaced.
+	// resendable is 1 if all appends can be resent, and otherwise 0. The two kinds do not share a
+	// call, because only a call that can be resent is abandoned when its leader is replaced.
 	resendable int
 }
 
@@ -92,7 +92,8 @@ func (a *appender) pipelineOf(appends []*store.Append) pipeline {
 	return p
 }
 
-// begin starts an attempt for pipelines of one group. If it has forwarded them, it returns the outbox to flush.
+// begin starts an attempt for pipelines of one group. If it has forwarded them, it returns the
+// outbox to flush.
 func (a *appender) begin(pipelines []pipeline) (outbox rpc.Outbox) {
 	at := newAttempt(a.writer, pipelines)
 	g := a.groups.At(pipelines[0].group)
@@ -112,7 +113,8 @@ func (a *appender) begin(pipelines []pipeline) (outbox rpc.Outbox) {
 	return outbox
 }
 
-// startCall forwards proposals to the group's leader. It fails if that is this node, which has not admitted them as the leader.
+// startCall forwards proposals to the group's leader. It fails if that is this node, which has not
+// admitted them as the leader.
 func startCall(g *replica.Group, proposals []*group.Proposal, reply group.Reply) (rpc.Outbox, error) {
 	if g.Remote != nil {
 		return g.Remote.Start(proposals, reply)
@@ -144,8 +146,9 @@ func newAttempt(w *writer, pipelines []pipeline) *attempt {
 
 // Done implements group.Reply.
 //
-// Retries keep a pipeline in order, because no append in it succeeds after one that needs a retry: a failure of the entry
-// or the call hits all of them, and a wait or a split hits all later ones for the stream.
+// Retries keep a pipeline in order, because no append in it succeeds after one that needs a retry:
+// a failure of the entry or the call hits all of them, and a wait or a split hits all later ones
+// for the stream.
 func (at *attempt) Done() {
 	for i := 0; i < len(at.appends); {
 		p := &at.proposals[i]

@@ -84,8 +84,8 @@ func wantAppended(t *testing.T, n *Node, appends []*store.Append, errs ...error)
 	}
 }
 
-// onEachRoute runs a test with a new stream through each node: its leader, the followers, and nodes that have no replica,
-// like an edge.
+// onEachRoute runs a test with a new stream through each node: its leader, the followers, and nodes
+// that have no replica, like an edge.
 func onEachRoute(t *testing.T, fault error, test func(t *testing.T, through, leader *Node, name stream.Name)) {
 	onMoving(t, func(c *trio) { withOneGroup(c); withStarter(fault)(c) }, func(t *testing.T, m *moving) {
 		for i, p := range m.peers {
@@ -151,8 +151,8 @@ func TestPipelinesOfManyStreamsStayInOrder(t *testing.T) {
 	onTrio(t, withStarter(nil), func(t *testing.T, c *trio) { test(t, c.peers[0].Node) })
 }
 
-// Before the cluster is upgraded, only the range of sequence numbers cannot be proposed at once. The next append must not
-// overtake it.
+// Before the cluster is upgraded, only the range of sequence numbers cannot be proposed at once.
+// The next append must not overtake it.
 func TestAnAppendThatWaitsHoldsBackItsPipeline(t *testing.T) {
 	onTrio(t, func(c *trio) {
 		c.tune = func(o *Options) { o.Cluster.FeatureVersion = func() uint64 { return 1 } }

@@ -72,7 +72,8 @@ func (d dying) Apply(ctx context.Context, c stream.Command) (uint64, error) {
 	return d.Cluster.Apply(ctx, c)
 }
 
-// The figures of a bucket begin with it, also if no group has heard that another one of its name was deleted.
+// The figures of a bucket begin with it, also if no group has heard that another one of its name
+// was deleted.
 func TestFiguresOfANewBucket(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		ctx := t.Context()

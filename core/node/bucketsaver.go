@@ -14,8 +14,9 @@ import (
 // bucketSavePause is the least time between two checkpoints that changes of buckets cause.
 const bucketSavePause = 5 * time.Second
 
-// bucketSaver has group 0 write a checkpoint soon after a bucket has changed. A restore combines checkpoints of different
-// moments, and outdated settings could expose or delete the newer data of other groups.
+// bucketSaver has group 0 write a checkpoint soon after a bucket has changed. A restore combines
+// checkpoints of different moments, and outdated settings could expose or delete the newer data of
+// other groups.
 //
 // Only the leader acts. If it fails first, its successor begins with a checkpoint anyway.
 type bucketSaver struct {
@@ -30,8 +31,8 @@ func (s *bucketSaver) applied(group uint32) {
 	}
 }
 
-// unsaved returns group 0 if this node leads it, and a bucket has changed since its last checkpoint began. The flusher
-// repeats a checkpoint that fails.
+// unsaved returns group 0 if this node leads it, and a bucket has changed since its last checkpoint
+// began. The flusher repeats a checkpoint that fails.
 func (s *bucketSaver) unsaved() *coldGroup {
 	c := s.store.get(replica.MetadataGroup)
 	if s.store.roots == nil || c == nil || c.g.Engine.Term() == 0 {

@@ -9,16 +9,20 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// Budgets bound a node's memory apart from its hot bytes. Sizes are in bytes. The zero value suits a large machine.
+// Budgets bound a node's memory apart from its hot bytes. Sizes are in bytes. The zero value suits
+// a large machine.
 type Budgets struct {
-	// Ceiling is the most that the node can hold of what it cannot refuse: its journal, snapshots and committed
-	// entries. Beyond that it fails with a *MemoryError. 0: no limit, and Replay and Reads have no effect.
+	// Ceiling is the most that the node can hold of what it cannot refuse: its journal, snapshots
+	// and committed entries. Beyond that it fails with a *MemoryError. 0: no limit, and Replay and
+	// Reads have no effect.
 	Ceiling int64
-	// Replay is the number of hot bytes above which groups take turns to replay their logs; see raftgroup.Memory.
+	// Replay is the number of hot bytes above which groups take turns to replay their logs; see
+	// raftgroup.Memory.
 	Replay int64
 	Reads  int64 // see raftgroup.MemoryOptions
 
-	// Streams is the number of entries in memory at which writes are refused, unless other options ask for more.
+	// Streams is the number of entries in memory at which writes are refused, unless other options
+	// ask for more.
 	Streams      int64
 	LargeEntries int64 // like Streams, but limits the entries' stream.Excess
 	Indexes      int64 // size of each of two caches: for the stream index and for object indexes
@@ -27,8 +31,8 @@ type Budgets struct {
 	Logs         int64 // the Raft logs, while a leader keeps them for a follower
 	CopyPages    bool  // see store.Page.Copy
 
-	// Short reports whether the process is about to run out of memory. Large writes are refused meanwhile. It must not
-	// block, and may be nil.
+	// Short reports whether the process is about to run out of memory. Large writes are refused
+	// meanwhile. It must not block, and may be nil.
 	Short func() bool
 }
 
@@ -62,7 +66,8 @@ func (n *Node) BudgetUses() []BudgetUse {
 // SubscriptionMemory returns the sum of stream.MetadataMemory over the node's replicas.
 func (n *Node) SubscriptionMemory() int64 { return subscriptionMetadata{groups: n.groups}.used() }
 
-// MemoryError says that a node cannot hold the unflushed bytes, stream entries and subscriptions of its groups, or the index of its journal.
+// MemoryError says that a node cannot hold the unflushed bytes, stream entries and subscriptions of
+// its groups, or the index of its journal.
 type MemoryError struct {
 	Enough int64 // bytes that hold all of the journal and the snapshots
 }
@@ -80,10 +85,12 @@ type ceiling struct {
 // fits returns a *MemoryError unless the node can hold the given additional bytes.
 func (c ceiling) fits(bytes int64) error { return c.fitsState(bytes, 0) }
 
-// stateGrowth is the largest expected ratio of memory to stored size for stream entries and subscriptions.
+// stateGrowth is the largest expected ratio of memory to stored size for stream entries and
+// subscriptions.
 const stateGrowth = 8
 
-// fitsState is fits for bytes of data, and for the memory of stream entries and subscriptions that no replica has yet.
+// fitsState is fits for bytes of data, and for the memory of stream entries and subscriptions that
+// no replica has yet.
 func (c ceiling) fitsState(bytes, state int64) error {
 	if cache := c.index.cache; cache != nil {
 		state += cache.Memory()

@@ -48,7 +48,8 @@ func (c Catalog) Needs(key string) (needed bool) {
 	return needed
 }
 
-// Size returns the size of an object as it was written, or 0 if its owner's replica does not know it.
+// Size returns the size of an object as it was written, or 0 if its owner's replica does not know
+// it.
 func (c Catalog) Size(key string) (size int64) {
 	id, ok := coldobject.ParseKey(key)
 	if g := c.Groups.Get(id.Group); ok && g != nil {
@@ -57,8 +58,9 @@ func (c Catalog) Size(key string) (size int64) {
 	return size
 }
 
-// Forgotten implements peerstore.Catalog. Object numbers only rise, and the state machine refuses a flush with an earlier
-// one. So an unknown object that is not above the last number will never be referenced.
+// Forgotten implements peerstore.Catalog. Object numbers only rise, and the state machine refuses a
+// flush with an earlier one. So an unknown object that is not above the last number will never be
+// referenced.
 func (c Catalog) Forgotten(key string) (forgotten bool) {
 	id, ok := coldobject.ParseKey(key)
 	g := c.Groups.Get(id.Group)
@@ -71,8 +73,8 @@ func (c Catalog) Forgotten(key string) (forgotten bool) {
 	return forgotten
 }
 
-// CatchUp returns nil once the replicas that refer to an object have applied all that was committed before the call. A replica that
-// lags may still refer to an object that was rightly deleted.
+// CatchUp returns nil once the replicas that refer to an object have applied all that was committed
+// before the call. A replica that lags may still refer to an object that was rightly deleted.
 func (c Catalog) CatchUp(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()

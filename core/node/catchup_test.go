@@ -19,7 +19,8 @@ import (
 	"ursula/core/stream"
 )
 
-// roundTrip is how long a call of a distantCaller takes. Nothing else takes time, so the virtual clock counts serial calls.
+// roundTrip is how long a call of a distantCaller takes. Nothing else takes time, so the virtual
+// clock counts serial calls.
 const roundTrip = time.Millisecond
 
 type distantCaller struct{ rpc.Caller }
@@ -77,7 +78,8 @@ func handlerOf(n *Node, r *reader) *httpapi.Handler {
 	})
 }
 
-// catchUp makes a live request until so many streams are up to date. It returns the events, and the serial calls before the last.
+// catchUp makes a live request until so many streams are up to date. It returns the events, and the
+// serial calls before the last.
 func catchUp(t *testing.T, h *httpapi.Handler, streams int, method, url, body string) (events string, trips int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -90,7 +92,8 @@ func catchUp(t *testing.T, h *httpapi.Handler, streams int, method, url, body st
 	return w.Body.String(), int(w.at.Sub(began) / roundTrip)
 }
 
-// longChat creates a JSON stream of 2 MB in group 1, and returns its name and its number of messages.
+// longChat creates a JSON stream of 2 MB in group 1, and returns its name and its number of
+// messages.
 func longChat(t *testing.T, n *Node) (stream.Name, int) {
 	c := creation(inGroup(n, 1, "chat"), jsonType)
 	c.Data = bytes.Repeat([]byte(`"token`+strings.Repeat("x", 992)+"\"\n"), 2000)
@@ -116,7 +119,8 @@ func TestRoundTripsOfAnSSECatchUp(t *testing.T) {
 	})
 }
 
-// The feed of these nodes is not connected. On a server, it takes one more round trip to register the streams.
+// The feed of these nodes is not connected. On a server, it takes one more round trip to register
+// the streams.
 func TestRoundTripsOfAnInbox(t *testing.T) {
 	t.Run("with replicas", func(t *testing.T) { countInbox(t, withRoundTrips, 3) })
 	t.Run("without some", func(t *testing.T) { countInbox(t, func(c *trio) { withRoundTrips(c); scattered(c) }, 10) })
@@ -163,7 +167,8 @@ func (p *pager) next(ctx context.Context) (upToDate bool, err error) {
 	return upToDate, err
 }
 
-// duringCatchUps calls test for each node, two pages into a new stream of 20 pages. One node has no replica of its group.
+// duringCatchUps calls test for each node, two pages into a new stream of 20 pages. One node has no
+// replica of its group.
 func duringCatchUps(t *testing.T, expiry stream.Expiry, test func(t *testing.T, writer *Node, p *pager, want []byte)) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
 		for _, peer := range c.peers {

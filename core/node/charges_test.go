@@ -53,7 +53,8 @@ func TestEveryMemberListsDeletedStreamsWithTheirForks(t *testing.T) {
 			}
 		}
 
-		// A member of release 0.7 answers with the visible streams, which must not pass for deleted ones.
+		// A member of release 0.7 answers with the visible streams, which must not pass for deleted
+		// ones.
 		for _, p := range c.peers {
 			c.calls.Serve(p.id, forward.NewServer(release07{p.Peer()}))
 		}

@@ -16,12 +16,14 @@ import (
 	"ursula/core/stream"
 )
 
-// startBytes is the free space below which Claim deletes unused files before the node's first write.
+// startBytes is the free space below which Claim deletes unused files before the node's first
+// write.
 const startBytes = 16 << 20
 
-// Claim is datadir.Claim for a node that is about to start. If the disk is nearly full, it frees what earlier processes have left:
-// the journal's preallocated space, unfinished snapshots and unused index tables. The components that own these files would free
-// them too late, after others have needed the space. Reporting damage is left to those components.
+// Claim is datadir.Claim for a node that is about to start. If the disk is nearly full, it frees
+// what earlier processes have left: the journal's preallocated space, unfinished snapshots and
+// unused index tables. The components that own these files would free them too late, after others
+// have needed the space. Reporting damage is left to those components.
 func Claim(o datadir.Options) (*datadir.Directory, error) {
 	d, err := datadir.Claim(o)
 	if err != nil || !o.Engine.Durable() || !d.Formed() {
@@ -50,8 +52,9 @@ func removeUnfinished(files vfs.FS, dir string) error {
 	return err
 }
 
-// removeUnusedTables removes the index tables that no snapshot refers to. It keeps all if a snapshot cannot be read, or is
-// missing: an operator may put it back. Only the journal tells that one is missing.
+// removeUnusedTables removes the index tables that no snapshot refers to. It keeps all if a
+// snapshot cannot be read, or is missing: an operator may put it back. Only the journal tells that
+// one is missing.
 func removeUnusedTables(files vfs.FS, dir string) error {
 	logs, err := raftlog.OpenReadOnly(files, datadir.JournalPath(dir))
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 
 const quarterChunk = fork.CopyChunk / 4
 
-// apart returns the name of a fork in the built-in bucket, and the node that then leads its group. That node
-// has no replica of the source, so each piece of the copy takes a call.
+// apart returns the name of a fork in the built-in bucket, and the node that then leads its group.
+// That node has no replica of the source, so each piece of the copy takes a call.
 func (c *trio) apart(source stream.Name) (fork stream.Name, leader *peer) {
 	leader = c.without(source)
 	for i := 0; ; i++ {
@@ -34,7 +34,8 @@ func (c *trio) apart(source stream.Name) (fork stream.Name, leader *peer) {
 	}
 }
 
-// A copy of several turns goes on from where it was when its group changes, and the source may be deleted meanwhile.
+// A copy of several turns goes on from where it was when its group changes, and the source may be
+// deleted meanwhile.
 func TestALongCopySurvivesChangesOfItsGroup(t *testing.T) {
 	for change, do := range map[string]func(c *trio, leader *peer, fork stream.Name){
 		"split": func(c *trio, leader *peer, fork stream.Name) { c.split(leader.groups.CurrentGroup(fork), true) },

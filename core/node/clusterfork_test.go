@@ -38,7 +38,8 @@ func TestForksAreDrivenOnAnyNode(t *testing.T) {
 	})
 }
 
-// A fork that no node could pass to another one is refused before its source's snapshot is read. In a group it would wait for ever.
+// A fork that no node could pass to another one is refused before its source's snapshot is read. In
+// a group it would wait for ever.
 func TestAForkIsNotTooLargeForOtherNodes(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		source := stream.Info{Name: "v1/source", First: 1, Snapshot: &stream.Published{At: 1, Size: fork.MaxBytes}}

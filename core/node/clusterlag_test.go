@@ -95,7 +95,8 @@ func askAtOnce(ctx context.Context, p *peer, name stream.Name, end stream.Offset
 	}
 }
 
-// A follower cannot reach the leader, and the third node reaches both. Bytes below the tail are read all the same.
+// A follower cannot reach the leader, and the third node reaches both. Bytes below the tail are
+// read all the same.
 func TestReadsBelowTheTailWithoutALinkToTheLeader(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		mustCreate(t, c.peers[0].Node, creation("v1/s", octets))
@@ -117,8 +118,9 @@ func TestReadsBelowTheTailWithoutALinkToTheLeader(t *testing.T) {
 	})
 }
 
-// A follower's replica still has a deleted stream with an expiry of its own, and the follower has not heard of a change of the bucket's
-// settings. New streams that are made there get the expiry that the bucket has for them.
+// A follower's replica still has a deleted stream with an expiry of its own, and the follower has
+// not heard of a change of the bucket's settings. New streams that are made there get the expiry
+// that the bucket has for them.
 func TestAFollowerThatLagsGivesNoOldExpiry(t *testing.T) {
 	onTrio(t, callsApart, func(t *testing.T, c *trio) {
 		if err := c.peers[0].Buckets().Create(t.Context(), "docs", namespace.Settings{TTL: 3600}); err != nil {
@@ -147,8 +149,8 @@ func TestAFollowerThatLagsGivesNoOldExpiry(t *testing.T) {
 	})
 }
 
-// leaveOutdated recreates a stream and changes a metadata entry while Raft's messages to a follower are lost. The follower has
-// "old old", and the leader "new.". It needs callsApart.
+// leaveOutdated recreates a stream and changes a metadata entry while Raft's messages to a follower
+// are lost. The follower has "old old", and the leader "new.". It needs callsApart.
 func leaveOutdated(t *testing.T, c *trio, name stream.Name) (late *peer) {
 	t.Helper()
 	leader, followers := c.leads(name)
@@ -226,7 +228,8 @@ func TestAFollowerThatLagsPassesReadsOn(t *testing.T) {
 	}
 }
 
-// A lag is found without any read. The node is not ready to start until the replica has caught up, and then uses it again.
+// A lag is found without any read. The node is not ready to start until the replica has caught up,
+// and then uses it again.
 func TestAFollowerThatLagsIsAvoidedUntilItHasCaughtUp(t *testing.T) {
 	onTrio(t, oneGroupWithCallsApart, func(t *testing.T, c *trio) {
 		late := leaveOutdated(t, c, "v1/s")

@@ -40,7 +40,8 @@ func TestANodeWithoutTheGroupKnowsTheMetadata(t *testing.T) {
 	})
 }
 
-// A replica that is behind has an earlier version than its node, which heard of the newest one elsewhere.
+// A replica that is behind has an earlier version than its node, which heard of the newest one
+// elsewhere.
 func TestAnEarlierVersionIsNoNews(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -51,8 +52,8 @@ func TestAnEarlierVersionIsNoNews(t *testing.T) {
 	})
 }
 
-// A node comes back after others got group 0. Its old replica hears of no change, and the nodes that it asks first
-// may have none any more.
+// A node comes back after others got group 0. Its old replica hears of no change, and the nodes
+// that it asks first may have none any more.
 func TestANodeThatComesBackKnowsTheMetadata(t *testing.T) {
 	var stale atomic.Bool
 	remember := func(c *trio) {
@@ -83,8 +84,8 @@ func TestANodeThatComesBackKnowsTheMetadata(t *testing.T) {
 	})
 }
 
-// A node waits for news at its own replica of group 0, which others have from then on. It hears of the next change soon: no
-// group moves anywhere until all nodes know where it is to be.
+// A node waits for news at its own replica of group 0, which others have from then on. It hears of
+// the next change soon: no group moves anywhere until all nodes know where it is to be.
 func TestANodeWhoseReplicaLeavesSoonKnowsTheMetadata(t *testing.T) {
 	onMoving(t, withOneGroup, func(t *testing.T, m *moving) {
 		c := m.peers[2]

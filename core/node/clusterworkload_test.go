@@ -16,12 +16,14 @@ import (
 	"ursula/integration/wire"
 )
 
-// clusterWorkload runs the shared workload on a cluster whose nodes are all up. Each request goes to a random node, and none may fail.
+// clusterWorkload runs the shared workload on a cluster whose nodes are all up. Each request goes
+// to a random node, and none may fail.
 type clusterWorkload struct {
 	workload *clients.Workload
 	cluster  *trio
 	rng      *rand.Rand
-	// metadata is written by the shared clients only through subscriptions, which a node does not serve.
+	// metadata is written by the shared clients only through subscriptions, which a node does not
+	// serve.
 	metadata map[string]string
 }
 
@@ -107,7 +109,8 @@ func (c *clusterWorkload) verify() {
 	}
 }
 
-// wantFinals compares the final streams with reads of random ranges, and with the lists and tails that subscriptions get.
+// wantFinals compares the final streams with reads of random ranges, and with the lists and tails
+// that subscriptions get.
 func (c *clusterWorkload) wantFinals(p *peer, finals []linear.Final) {
 	t := c.cluster.t
 	t.Helper()

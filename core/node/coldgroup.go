@@ -22,7 +22,8 @@ import (
 	"ursula/core/stream"
 )
 
-// coldGroup adapts a replica to the flusher, and holds its node-local state concerning the object store.
+// coldGroup adapts a replica to the flusher, and holds its node-local state concerning the object
+// store.
 type coldGroup struct {
 	g     *replica.Group
 	store *objectStore
@@ -56,7 +57,8 @@ func (c *coldGroup) charge(bytes int64) {
 	}
 }
 
-// release returns the memory of a dropped replica to the budget, although readers may still have some of it.
+// release returns the memory of a dropped replica to the budget, although readers may still have
+// some of it.
 func (c *coldGroup) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,11 +66,12 @@ func (c *coldGroup) release() {
 	c.hot, c.released = 0, true
 }
 
-// objectNumbers numbers a group's objects with the term in the upper half and a counter in the lower. No two leaders
-// share a term, and no process leads twice in one, so no number is used twice.
+// objectNumbers numbers a group's objects with the term in the upper half and a counter in the
+// lower. No two leaders share a term, and no process leads twice in one, so no number is used
+// twice.
 //
-// Two histories of a cluster, such as two restores of one backup, do use the same terms. So each term's counter starts
-// at a random value below counterStarts.
+// Two histories of a cluster, such as two restores of one backup, do use the same terms. So each
+// term's counter starts at a random value below counterStarts.
 type objectNumbers struct {
 	mu   sync.Mutex
 	term uint64 // the last one in which this node was seen to lead
@@ -96,7 +99,8 @@ func (o *objectNumbers) next() uint64 {
 	return o.last
 }
 
-// errOutdated refuses an object from an earlier term: another leader may have deleted it as abandoned since.
+// errOutdated refuses an object from an earlier term: another leader may have deleted it as
+// abandoned since.
 var errOutdated = errors.New("object belongs to an earlier term")
 
 // ID implements cold.Group.
@@ -112,14 +116,15 @@ func (c *coldGroup) Term() uint64 {
 	return term
 }
 
-// NextObject implements cold.Flushable. The number belongs to the last term that Term returned, even if that term has just ended.
+// NextObject implements cold.Flushable. The number belongs to the last term that Term returned,
+// even if that term has just ended.
 func (c *coldGroup) NextObject() uint64 { return c.objects.next() }
 
 // fewPinned is the number of pinned stream entries up to which Unflushed ignores their memory.
 const fewPinned = 128
 
-// Entries above hugeEntry bytes are those of streams with many producers. Such a stream is probably written again at once,
-// so a flush frees nothing: their memory causes at most one every hugePause.
+// Entries above hugeEntry bytes are those of streams with many producers. Such a stream is probably
+// written again at once, so a flush frees nothing: their memory causes at most one every hugePause.
 const (
 	hugeEntry = 2 * stream.MaxAttributes
 	hugePause = 10 * time.Second
@@ -161,11 +166,13 @@ func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
 	return chunks
 }
 
-// Commit implements cold.Flushable. If the term is the same afterwards, the command went through this node's batcher, after all of
-// its earlier proposals. Those that it forwarded in an earlier term can still arrive, but the state rejects such a flush by its
-// term, and such a backup note by its version.
+// Commit implements cold.Flushable. If the term is the same afterwards, the command went through
+// this node's batcher, after all of its earlier proposals. Those that it forwarded in an earlier
+// term can still arrive, but the state rejects such a flush by its term, and such a backup note by
+// its version.
 func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
-	// A compaction moves thousands of idle streams. Appends would wait while the command loaded them.
+	// A compaction moves thousands of idle streams. Appends would wait while the command loaded
+	// them.
 	_ = c.g.FetchFlush(&f) // applying the command reads what is missing, and reports any damage
 	term := f.Object >> stream.ObjectTermShift
 	if c.g.Engine.Term() != term {
@@ -203,8 +210,9 @@ func (c *coldGroup) Sweep(ctx context.Context, objects []uint64) error {
 	return c.store.proposer.Do(ctx, c.g.ID, &stream.Command{Op: stream.OpSweep, Objects: objects})
 }
 
-// Abandoned implements cold.Sweepable. A leader that serves has applied an entry of its own term, so nothing proposed in an earlier one can still
-// commit. The term is read before the state: otherwise a replica that is elected in between would decide from its stale state as a follower.
+// Abandoned implements cold.Sweepable. A leader that serves has applied an entry of its own term,
+// so nothing proposed in an earlier one can still commit. The term is read before the state:
+// otherwise a replica that is elected in between would decide from its stale state as a follower.
 func (c *coldGroup) Abandoned(object uint64) bool {
 	term := c.g.Engine.Term()
 	known := true
@@ -358,7 +366,8 @@ func decodeLineage(value []byte, applied uint64) (manifest.Lineage, error) {
 	return l.At(max(applied, l.Head().First)), nil
 }
 
-// setLineage returns the command that replaces the entry which m has. It leaves the group's time as it is.
+// setLineage returns the command that replaces the entry which m has. It leaves the group's time as
+// it is.
 func setLineage(m *stream.Machine, l manifest.Lineage) *stream.Command {
 	value, err := json.Marshal(l)
 	if err != nil {
@@ -376,8 +385,8 @@ func setsLineage(c *stream.Command) bool {
 	return c.Op == stream.OpMetadata && c.Metadata != nil && len(c.Metadata.Sets) == 1 && c.Metadata.Sets[0].Key == lineageKey
 }
 
-// lineage returns the lineage of a replica. The index is read first: a later one could belong to a span that the entry
-// does not have yet.
+// lineage returns the lineage of a replica. The index is read first: a later one could belong to a
+// span that the entry does not have yet.
 func lineage(g *replica.Group) (l manifest.Lineage, err error) {
 	index := applied(g)
 	g.View(func(m *stream.Machine) { l, err = LineageOf(m, index) })

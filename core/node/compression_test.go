@@ -16,7 +16,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// compresses writes a stream that is flushed, and reports whether the store has compressed objects then.
+// compresses writes a stream that is flushed, and reports whether the store has compressed objects
+// then.
 func compresses(t *testing.T, n *Node, store objstore.Store, name stream.Name) (compressed bool) {
 	t.Helper()
 	mustCreate(t, n, creation(name, octets))

@@ -11,7 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// hooked is an engine that lets a test change the cluster in the middle of a request: see beforeConfirm.
+// hooked is an engine that lets a test change the cluster in the middle of a request: see
+// beforeConfirm.
 type hooked struct{ group.Engine }
 
 type hookKey struct{}
@@ -38,7 +39,8 @@ func beforeConfirm(ctx context.Context, nth int64, do func()) context.Context {
 	})
 }
 
-// Usage must get a group's count and its children from one read. With two reads, a split between them counts streams twice.
+// Usage must get a group's count and its children from one read. With two reads, a split between
+// them counts streams twice.
 func TestUsageWithASplitBeforeEachRead(t *testing.T) {
 	for _, nth := range []int64{1, 2} {
 		t.Run(fmt.Sprint(nth), func(t *testing.T) {

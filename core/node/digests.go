@@ -14,8 +14,9 @@ import (
 // digestsAtOnce limits the proposals of restartDigests that are in progress.
 const digestsAtOnce = 64
 
-// restartDigests removes trimmed bytes from the digests of a replica's streams, where a trim under earlier rules left them. It
-// reports whether there were any. Below feature.Identity it cannot remove them.
+// restartDigests removes trimmed bytes from the digests of a replica's streams, where a trim under
+// earlier rules left them. It reports whether there were any. Below feature.Identity it cannot
+// remove them.
 func restartDigests(ctx context.Context, p *proposer, g *replica.Group) (found bool, err error) {
 	state := g.Engine.Replica().Freeze()
 	defer state.Release()

@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// onTrimmedTrio runs a test on a cluster below feature.Identity, with an idle stream whose digest has trimmed bytes. store is
-// the disk of its object store.
+// onTrimmedTrio runs a test on a cluster below feature.Identity, with an idle stream whose digest
+// has trimmed bytes. store is the disk of its object store.
 func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs.FS, upgrade func())) {
 	var featureVersion atomic.Uint64
 	featureVersion.Store(feature.Identity - 1)
@@ -61,7 +61,8 @@ func (c *trio) scrubFiles() (left []string) {
 	return left
 }
 
-// scrubObjects scrubs the objects of all groups, and returns the streams whose digests are reported.
+// scrubObjects scrubs the objects of all groups, and returns the streams whose digests are
+// reported.
 func (c *trio) scrubObjects() (digests []string) {
 	var progress []func() []cold.ScrubReport
 	for _, p := range c.peers {

@@ -12,8 +12,8 @@ import (
 	"ursula/core/replication/raftnode"
 )
 
-// deleteFiles deletes the log and the snapshots of a released replica that is not open. After an error deleteDropped tries
-// again. The caller holds the group's lock in h.changing.
+// deleteFiles deletes the log and the snapshots of a released replica that is not open. After an
+// error deleteDropped tries again. The caller holds the group's lock in h.changing.
 func (h *Host) deleteFiles(g *replica.Group) error {
 	defer h.journal.compact()
 	h.undeleted.Store(g.ID, g)
@@ -30,8 +30,8 @@ func (h *Host) deleteFiles(g *replica.Group) error {
 	return nil
 }
 
-// deleteDropped returns nil once no group has log entries or snapshots here without an open replica. Nothing else would remove
-// deleted bytes from those.
+// deleteDropped returns nil once no group has log entries or snapshots here without an open
+// replica. Nothing else would remove deleted bytes from those.
 func (h *Host) deleteDropped(ctx context.Context) error {
 	folders, err := datadir.Groups(h.o.FS, h.o.Dir)
 	for _, id := range h.journal.logs.Groups() {

@@ -11,7 +11,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// dropWithoutDeleting moves group 0 from one node to another. The first cannot remove the group's snapshot, from then on.
+// dropWithoutDeleting moves group 0 from one node to another. The first cannot remove the group's
+// snapshot, from then on.
 func (m *moving) dropWithoutDeleting(from, to *peer) {
 	m.t.Helper()
 	if err := from.Host().Replica(0).Compact(m.t.Context()); err != nil {
@@ -51,7 +52,8 @@ func TestAScrubDeletesWhatADroppedReplicaHasLeft(t *testing.T) {
 	})
 }
 
-// The files that a dropped replica has left belong to the next replica of the group once that opens.
+// The files that a dropped replica has left belong to the next replica of the group once that
+// opens.
 func TestAScrubKeepsTheFilesOfAReplicaThatHasReturned(t *testing.T) {
 	onMoving(t, withOneGroup, func(t *testing.T, m *moving) {
 		c, d := m.peers[2], m.peers[3]
@@ -71,7 +73,8 @@ func TestAScrubKeepsTheFilesOfAReplicaThatHasReturned(t *testing.T) {
 	})
 }
 
-// A node has the log of a child, but neither its first state nor its parent. No start opens that log, so no drop deletes it.
+// A node has the log of a child, but neither its first state nor its parent. No start opens that
+// log, so no drop deletes it.
 func TestAScrubDeletesTheLogOfAChildThatCannotOpen(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		c, d := m.peers[2], m.peers[3]
@@ -95,7 +98,8 @@ func (e lateClose) Close() error {
 	return e.Engine.Close()
 }
 
-// A leader adds a node again while that drops its replica. Other members take a log that gets shorter for an old copy of the disk.
+// A leader adds a node again while that drops its replica. Other members take a log that gets
+// shorter for an old copy of the disk.
 func TestTheLogOfADroppedReplicaDoesNotGetShorter(t *testing.T) {
 	var before atomic.Pointer[func()]
 	onMoving(t, func(c *trio) {

@@ -12,8 +12,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// TestReadsFromTheEarliestMessage reads on nodes with and without a replica. A second trim passes the readers while they
-// are in their first piece.
+// TestReadsFromTheEarliestMessage reads on nodes with and without a replica. A second trim passes
+// the readers while they are in their first piece.
 func TestReadsFromTheEarliestMessage(t *testing.T) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
 		const size, messages = 20_000, 8 // the older ones leave memory
@@ -64,7 +64,8 @@ func TestReadsFromTheEarliestMessage(t *testing.T) {
 	})
 }
 
-// Each seek of a client that pages by record begins at the one before, in memory and in cold objects.
+// Each seek of a client that pages by record begins at the one before, in memory and in cold
+// objects.
 func TestSeeksContinueFromTheLastOne(t *testing.T) {
 	scenario.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {

@@ -15,8 +15,8 @@ import (
 	"ursula/core/stream"
 )
 
-// expiry proposes to expire streams that are due, and to remove them after their grace period. To clients a stream is
-// gone at its deadline anyway; this frees its memory.
+// expiry proposes to expire streams that are due, and to remove them after their grace period. To
+// clients a stream is gone at its deadline anyway; this frees its memory.
 type expiry struct {
 	groups   *replica.Set
 	proposer *proposer
@@ -36,13 +36,15 @@ type expiry struct {
 const (
 	// expireAtOnce limits the streams of a group that one poll proposes to expire.
 	expireAtOnce = 1024
-	// maxExpiryPause limits the wait for a deadline: the clock may be corrected, or the space of expired streams may be needed.
+	// maxExpiryPause limits the wait for a deadline: the clock may be corrected, or the space of
+	// expired streams may be needed.
 	maxExpiryPause = 30 * time.Second
 	// minExpiryPause lets streams with nearly the same deadline expire together.
 	minExpiryPause = 100 * time.Millisecond
 )
 
-// schedule moves the next poll forward if a new stream with this expiry needs that. It does not block.
+// schedule moves the next poll forward if a new stream with this expiry needs that. It does not
+// block.
 func (e *expiry) schedule(l stream.Expiry, now int64) {
 	at := l.ExpiresAt
 	if at == 0 {
@@ -78,7 +80,8 @@ func (e *expiry) run(ctx context.Context) {
 	}
 }
 
-// until returns how long to wait for a deadline, which is 0 if there is none, and may be too distant for a Duration.
+// until returns how long to wait for a deadline, which is 0 if there is none, and may be too
+// distant for a Duration.
 func (e *expiry) until(at int64) time.Duration {
 	if at == 0 {
 		return maxExpiryPause
@@ -134,7 +137,8 @@ func (e *expiry) expire(ctx context.Context, g *replica.Group, now int64) (found
 	return len(due), next
 }
 
-// adjustGrace suspends the grace period while the node is over its stream limit or under disk pressure.
+// adjustGrace suspends the grace period while the node is over its stream limit or under disk
+// pressure.
 func (e *expiry) adjustGrace() {
 	grace := e.grace
 	if streams, expired := countStreams(e.groups); e.proposer.limit.exceededBy(streams+expired) || e.journal.pressure() != "" {
@@ -146,11 +150,13 @@ func (e *expiry) adjustGrace() {
 const (
 	// clockJump is the smallest error of a clock that is reported.
 	clockJump = time.Minute
-	// longDowntime is the downtime after which a start reports expired streams, since the clock may have jumped ahead.
+	// longDowntime is the downtime after which a start reports expired streams, since the clock may
+	// have jumped ahead.
 	longDowntime = time.Hour
 )
 
-// clockWatch logs each jump of the wall clock, and its skew against other nodes, once. Expiry still uses the uncorrected clock.
+// clockWatch logs each jump of the wall clock, and its skew against other nodes, once. Expiry still
+// uses the uncorrected clock.
 type clockWatch struct {
 	log   *slog.Logger
 	began time.Time // start time on the monotonic clock
@@ -162,7 +168,8 @@ type clockWatch struct {
 	skewed  map[string]bool // the nodes whose clocks differed at the last check
 }
 
-// check detects clock jumps. changed is the time of the newest change, and expired counts the streams that were just found expired.
+// check detects clock jumps. changed is the time of the newest change, and expired counts the
+// streams that were just found expired.
 func (c *clockWatch) check(now, changed time.Time, expired int) {
 	lead := now.Sub(time.UnixMilli(0)) - time.Since(c.began)
 	jump, past := lead-c.lead, now.Sub(changed)
@@ -179,7 +186,8 @@ func (c *clockWatch) check(now, changed time.Time, expired int) {
 	c.checked, c.behind = true, past < -clockJump
 }
 
-// compare checks the skew of the groups' leaders. It uses each leader's largest measurement, or stale ones would be reported repeatedly.
+// compare checks the skew of the groups' leaders. It uses each leader's largest measurement, or
+// stale ones would be reported repeatedly.
 func (c *clockWatch) compare(replicas []*replica.Group) {
 	ahead := make(map[string]time.Duration)
 	for _, g := range replicas {
@@ -204,7 +212,8 @@ func (c *clockWatch) report(what string, how ...any) {
 	c.log.Warn(what, how...)
 }
 
-// newestChange returns the time of the newest change in the groups that the node leads, or now if there is none.
+// newestChange returns the time of the newest change in the groups that the node leads, or now if
+// there is none.
 func newestChange(groups *replica.Set, now time.Time) time.Time {
 	var newest int64
 	for _, g := range groups.All() {

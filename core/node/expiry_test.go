@@ -124,7 +124,8 @@ func TestWhatIsGoneStaysGone(t *testing.T) {
 	}
 }
 
-// A renewal that was stamped before the deadline can be applied just after a read has found the stream expired.
+// A renewal that was stamped before the deadline can be applied just after a read has found the
+// stream expired.
 func TestAStreamThatIsRenewedDuringAReadIsNotGone(t *testing.T) {
 	for name, look := range map[string]func(context.Context, *Node) error{
 		"head": func(ctx context.Context, n *Node) error { _, err := n.Head(ctx, "v1/a"); return err },
@@ -163,7 +164,8 @@ func TestAStreamThatIsRenewedDuringAReadIsNotGone(t *testing.T) {
 	}
 }
 
-// A stream that has expired does not keep a creation fence open. It is alive again if the next leader's clock is a little behind.
+// A stream that has expired does not keep a creation fence open. It is alive again if the next
+// leader's clock is a little behind.
 func TestAStreamDoesNotOutliveItsBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ahead atomic.Int64

@@ -69,7 +69,8 @@ func (n *lossyNode) info(name stream.Name) stream.Info {
 	return info
 }
 
-// evict appends to another stream until a stream's bytes are only in objects, and returns the first of these.
+// evict appends to another stream until a stream's bytes are only in objects, and returns the first
+// of these.
 func (n *lossyNode) evict(name stream.Name) coldobject.ID {
 	n.t.Helper()
 	info := n.info(name)
@@ -182,7 +183,8 @@ func TestALostFoldOfATrimmedStreamStopsNothingElse(t *testing.T) {
 	})
 }
 
-// A restore that has lost a table of the manifest may leave a stream without the content of its fold.
+// A restore that has lost a table of the manifest may leave a stream without the content of its
+// fold.
 func TestAFoldWithoutContentIsLost(t *testing.T) {
 	for _, retention := range []string{"null", "20000"} {
 		withLossyNode(t, asItIs, func(n *lossyNode) {

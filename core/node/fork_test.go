@@ -184,8 +184,9 @@ func (e meddled) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 	return e.Engine.Propose(ctx, c)
 }
 
-// Requests that find a fork's name taken do not look at the source. If the name is free when their commands arrive, each leaves a
-// pending fork that inherits nothing. A late driver of one must not activate the next.
+// Requests that find a fork's name taken do not look at the source. If the name is free when their
+// commands arrive, each leaves a pending fork that inherits nothing. A late driver of one must not
+// activate the next.
 func TestALateDriverActivatesNoOtherFork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, m := small(t, faultfs.New(), RaftWAL), &meddling{op: stream.OpActivate}
@@ -225,8 +226,9 @@ func TestALateDriverActivatesNoOtherFork(t *testing.T) {
 	})
 }
 
-// Others may complete a fork and write to it before its creator gets the response. With their offset and ETag, the creator would
-// skip their messages, and pass a condition without having seen them.
+// Others may complete a fork and write to it before its creator gets the response. With their
+// offset and ETag, the creator would skip their messages, and pass a condition without having seen
+// them.
 func TestTheResponseDescribesAForkAsItWasCreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, m := small(t, faultfs.New(), RaftWAL), &meddling{op: stream.OpActivate}
@@ -251,7 +253,8 @@ func TestTheResponseDescribesAForkAsItWasCreated(t *testing.T) {
 	})
 }
 
-// A source that is cut while a fork of it is in the making refuses the fork, which then begins with what the source has left.
+// A source that is cut while a fork of it is in the making refuses the fork, which then begins with
+// what the source has left.
 func TestASourceThatIsCutMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n *Node
@@ -282,8 +285,8 @@ func TestASourceThatIsCutMeanwhile(t *testing.T) {
 	})
 }
 
-// obstructed is an engine on which a fork's source is always found trimmed. The last permitted attempt to create the fork
-// meets a creation fence instead.
+// obstructed is an engine on which a fork's source is always found trimmed. The last permitted
+// attempt to create the fork meets a creation fence instead.
 type obstructed struct {
 	group.Engine
 	attempts *atomic.Int64
@@ -300,7 +303,8 @@ func (e obstructed) Propose(ctx context.Context, c *stream.Command) (stream.Resu
 	return e.Engine.Propose(ctx, c)
 }
 
-// An attempt that removes an obstacle is always repeated. The limit on retries must still apply if it was the last one.
+// An attempt that removes an obstacle is always repeated. The limit on retries must still apply if
+// it was the last one.
 func TestForkRetriesEndAfterAnotherObstacle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int64

@@ -66,7 +66,8 @@ func storedRecords(t *testing.T, n *Node, info *stream.Info, from uint64) []stri
 	return records
 }
 
-// A fork across buckets has the source's records and offsets, is charged for them, and leaves the owner free at once.
+// A fork across buckets has the source's records and offsets, is charged for them, and leaves the
+// owner free at once.
 func TestAForkAcrossBucketsGetsItsOwnCopy(t *testing.T) {
 	for _, tc := range []struct {
 		contentType string
@@ -141,7 +142,8 @@ func TestAForkAcrossBucketsGetsItsOwnCopy(t *testing.T) {
 	}
 }
 
-// Whichever step fails, done or not, the reconciler completes the copy without the client, and nothing leaks.
+// Whichever step fails, done or not, the reconciler completes the copy without the client, and
+// nothing leaks.
 func TestInterruptedCopies(t *testing.T) {
 	for _, op := range []stream.Op{stream.OpRetain, stream.OpCopy, stream.OpDetach, stream.OpRelease, stream.OpSettle} {
 		for _, after := range []bool{false, true} {
@@ -304,7 +306,8 @@ func TestDeletingABucketReadsNoUnrelatedForks(t *testing.T) {
 	})
 }
 
-// What a fork copies may not fit beside the flushed bytes that an idle node keeps in memory, however often the request is repeated.
+// What a fork copies may not fit beside the flushed bytes that an idle node keeps in memory,
+// however often the request is repeated.
 func TestRoomIsMadeForWhatAForkCopies(t *testing.T) {
 	const large = 150 << 10
 	for name, fill := range map[string]func(t *testing.T, n *Node){

@@ -83,7 +83,8 @@ func TestADeletionCancelsAPendingFork(t *testing.T) {
 	})
 }
 
-// A fork that release 0.2 created cannot copy a source whose object is lost. It keeps the rest, but not the source's bucket.
+// A fork that release 0.2 created cannot copy a source whose object is lost. It keeps the rest, but
+// not the source's bucket.
 func TestAForkOfLostBytesDoesNotKeepABucket(t *testing.T) {
 	var featureVersion atomic.Uint64
 	var objects shared

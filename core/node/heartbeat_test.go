@@ -12,8 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// inOneBucket gives the nodes a bucket with a manifest, and lets them ask each other for statuses. The
-// test stores the nodes once they are open.
+// inOneBucket gives the nodes a bucket with a manifest, and lets them ask each other for statuses.
+// The test stores the nodes once they are open.
 func (c *trio) inOneBucket() (s shared, nodes map[string]*atomic.Pointer[Node]) {
 	s, nodes = newShared(c.t, faultfs.New()), make(map[string]*atomic.Pointer[Node])
 	for _, id := range c.ids() {
@@ -36,8 +36,8 @@ func (c *trio) inOneBucket() (s shared, nodes map[string]*atomic.Pointer[Node]) 
 	return s, nodes
 }
 
-// TestTheLeaderOfGroup0IsCutOff lets it reach the bucket still. It takes itself for the leader until it misses the
-// others, and confirms nothing; the next leader writes the heartbeat.
+// TestTheLeaderOfGroup0IsCutOff lets it reach the bucket still. It takes itself for the leader
+// until it misses the others, and confirms nothing; the next leader writes the heartbeat.
 func TestTheLeaderOfGroup0IsCutOff(t *testing.T) {
 	var s shared
 	var nodes map[string]*atomic.Pointer[Node]
@@ -84,7 +84,8 @@ func TestTheLeaderOfGroup0IsCutOff(t *testing.T) {
 	})
 }
 
-// TestEachLeaderOfGroup0WritesTheHeartbeat also if it does not lead for as long as two heartbeats are apart.
+// TestEachLeaderOfGroup0WritesTheHeartbeat also if it does not lead for as long as two heartbeats
+// are apart.
 func TestEachLeaderOfGroup0WritesTheHeartbeat(t *testing.T) {
 	var s shared
 	onTrio(t, func(c *trio) {
@@ -121,7 +122,8 @@ func heartbeatIn(t *testing.T, s shared) (*manifest.Heartbeat, time.Duration) {
 	return h, age
 }
 
-// withRareCheckpoints runs a test on three nodes in one bucket, whose regular checkpoints are five minutes apart.
+// withRareCheckpoints runs a test on three nodes in one bucket, whose regular checkpoints are five
+// minutes apart.
 func withRareCheckpoints(t *testing.T, test func(*testing.T, *trio, shared)) {
 	var s shared
 	var nodes map[string]*atomic.Pointer[Node]
@@ -137,7 +139,8 @@ func withRareCheckpoints(t *testing.T, test func(*testing.T, *trio, shared)) {
 	})
 }
 
-// TestEachNodeTellsOfCuts cuts a stream through nodes that do not lead its group. The heartbeat has it.
+// TestEachNodeTellsOfCuts cuts a stream through nodes that do not lead its group. The heartbeat has
+// it.
 func TestEachNodeTellsOfCuts(t *testing.T) {
 	withRareCheckpoints(t, func(t *testing.T, c *trio, s shared) {
 		const name = stream.Name("v1/doc")

@@ -15,7 +15,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// history connects the clients of all fault tests to the nodes of a cluster, and checks what they have seen.
+// history connects the clients of all fault tests to the nodes of a cluster, and checks what they
+// have seen.
 type history struct {
 	*clients.Session
 	cluster *trio
@@ -69,7 +70,8 @@ func (h *history) create(n *Node, name stream.Name) string {
 	return path
 }
 
-// producer creates a stream, and returns a function that appends to it through a node until that is acknowledged.
+// producer creates a stream, and returns a function that appends to it through a node until that is
+// acknowledged.
 func (h *history) producer(n *Node, name stream.Name) func(size int) {
 	t, path, client := h.cluster.t, h.create(n, name), h.ClientOf(h.wire(n))
 	return func(size int) {

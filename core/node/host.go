@@ -28,7 +28,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Host opens, drops and closes a node's replicas. Its methods may be called concurrently, but not while the node closes.
+// Host opens, drops and closes a node's replicas. Its methods may be called concurrently, but not
+// while the node closes.
 type Host struct {
 	o         *Options
 	directory *datadir.Directory
@@ -49,7 +50,8 @@ type Host struct {
 	ticker *group.Ticker
 
 	changing keyed.Mutex[uint32] // held while a group's replica opens or is dropped
-	// undeleted holds, by group, each dropped replica whose snapshot may remain, so that its tables remain too.
+	// undeleted holds, by group, each dropped replica whose snapshot may remain, so that its tables
+	// remain too.
 	undeleted sync.Map
 }
 
@@ -59,7 +61,8 @@ type opening struct {
 	raft raftgroup.Options
 }
 
-// openAtOnce limits the groups that are opened concurrently. Their first writes share the journal's syncs.
+// openAtOnce limits the groups that are opened concurrently. Their first writes share the journal's
+// syncs.
 const openAtOnce = 64
 
 // start opens the replicas that the node has at its start, and adds them to the set together.
@@ -119,8 +122,9 @@ func (h *Host) start(ctx context.Context) error {
 	return err
 }
 
-// initial returns the groups to open at startup: those that have a folder, and in a new directory those assigned to the node. The
-// child of a split is left out until it has a snapshot: its initial state comes from its parent or from its leader.
+// initial returns the groups to open at startup: those that have a folder, and in a new directory
+// those assigned to the node. The child of a split is left out until it has a snapshot: its initial
+// state comes from its parent or from its leader.
 func (h *Host) initial() (groups []uint32, err error) {
 	var folders []uint32
 	if h.o.Engine.Durable() {
@@ -148,7 +152,8 @@ func (h *Host) initial() (groups []uint32, err error) {
 	return groups, nil
 }
 
-// inUse reports whether the node is a member whose directory has served before, and so decides which replicas it has.
+// inUse reports whether the node is a member whose directory has served before, and so decides
+// which replicas it has.
 func (h *Host) inUse() bool {
 	return h.o.Cluster != nil && h.o.Engine.Durable() && h.id.Begun
 }
@@ -178,8 +183,8 @@ func (h *Host) initialVoters(id uint32) []string {
 	return c.InitialVoters(id)
 }
 
-// checkLogs lets Cluster.Check examine the directory before it votes or answers. That includes a first start, because the
-// directory may be a copy that was taken before an earlier one.
+// checkLogs lets Cluster.Check examine the directory before it votes or answers. That includes a
+// first start, because the directory may be a copy that was taken before an earlier one.
 func (h *Host) checkLogs(ctx context.Context, all []*opening) error {
 	if c := h.o.Cluster; c == nil || c.Check == nil || !h.o.Engine.Durable() {
 		return nil
@@ -237,7 +242,8 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 	return r, nil
 }
 
-// trailingLogs lets a follower that just missed a snapshot continue from the log. See also journals.trailingBytes.
+// trailingLogs lets a follower that just missed a snapshot continue from the log. See also
+// journals.trailingBytes.
 const trailingLogs = 128
 
 // openEngine recovers a replica's state and starts its engine.
@@ -313,8 +319,9 @@ var (
 	errAwaitsParent = errors.New("it may get its first state from its parent, which is being split")
 )
 
-// Open opens an empty replica of a group, unless there is one. The group's leader then adds it as a learner, fills it, and
-// promotes it. On a standalone node the replica is a new group, which the node leads.
+// Open opens an empty replica of a group, unless there is one. The group's leader then adds it as a
+// learner, fills it, and promotes it. On a standalone node the replica is a new group, which the
+// node leads.
 func (h *Host) Open(id uint32) error {
 	if !h.o.Engine.Durable() {
 		return errVolatile
@@ -352,11 +359,13 @@ func (h *Host) Open(id uint32) error {
 	return nil
 }
 
-// lacksFirstState reports whether a group is the child of a split that cannot get its first state from the parent on this
-// node. The node then lost power before that state was on disk, and was replaced. The child's log alone is useless.
+// lacksFirstState reports whether a group is the child of a split that cannot get its first state
+// from the parent on this node. The node then lost power before that state was on disk, and was
+// replaced. The child's log alone is useless.
 //
-// A parent that is here does not help once the split is recorded: it may come from a later snapshot. By then all voters of
-// the child have its state on disk, so other members can refill this replica.
+// A parent that is here does not help once the split is recorded: it may come from a later
+// snapshot. By then all voters of the child have its state on disk, so other members can refill
+// this replica.
 func (h *Host) lacksFirstState(id uint32) bool {
 	m, c := h.slots.Shared(), h.o.Cluster
 	if int(id) < h.id.Groups || int(id) >= m.Groups() {
@@ -366,11 +375,11 @@ func (h *Host) lacksFirstState(id uint32) bool {
 	return h.groups.Get(parent) == nil || c != nil && len(c.Peers()) > 0 && h.slots.HasSplit(parent, id)
 }
 
-// Drop closes and deletes the replica of a group, if there is one. The group's leader must agree, and does so once the
-// group works without this node. After an error the replica is unchanged.
+// Drop closes and deletes the replica of a group, if there is one. The group's leader must agree,
+// and does so once the group works without this node. After an error the replica is unchanged.
 //
-// Raft's term and vote stay, and so do the cold objects, which belong to the group. A crash leaves an earlier state of
-// the replica, which the next start opens, and which does not vote.
+// Raft's term and vote stay, and so do the cold objects, which belong to the group. A crash leaves
+// an earlier state of the replica, which the next start opens, and which does not vote.
 func (h *Host) Drop(ctx context.Context, id uint32) error {
 	if err := h.changing.Lock(ctx, id); err != nil {
 		return err
@@ -389,8 +398,8 @@ func (h *Host) Drop(ctx context.Context, id uint32) error {
 	h.store.flusher.Remove(id)
 	buggify.Delay("node: between removing a replica and closing it")
 	closed := g.Engine.Close()
-	// A leader that has added the node again may have sent entries since the release. Other members may know of those, and would mistake
-	// a shorter log for a disk rollback.
+	// A leader that has added the node again may have sent entries since the release. Other members
+	// may know of those, and would mistake a shorter log for a disk rollback.
 	noted := g.Raft.Release(g.Raft.LogEnd())
 	g.StopLeases()
 	h.store.replicas[id].Swap(nil).release()
@@ -403,8 +412,8 @@ func (h *Host) Drop(ctx context.Context, id uint32) error {
 
 var errLeads = errors.New("this node leads it")
 
-// release asks the leader whether the replica may be dropped, and records the answer. From here on the replica does not
-// agree to vote, unless release fails.
+// release asks the leader whether the replica may be dropped, and records the answer. From here on
+// the replica does not agree to vote, unless release fails.
 func (h *Host) release(ctx context.Context, g *replica.Group) error {
 	if g.Log == nil {
 		return errVolatile
@@ -435,7 +444,8 @@ func (h *Host) Promote(ctx context.Context, id uint32, node string) error {
 	})
 }
 
-// Replicas returns the Raft engines of the node's replicas in the order of their numbers; none without replication.
+// Replicas returns the Raft engines of the node's replicas in the order of their numbers; none
+// without replication.
 func (h *Host) Replicas() (replicas []*raftgroup.Engine) {
 	for _, g := range h.groups.All() {
 		if g.Raft != nil {
@@ -453,14 +463,16 @@ func (h *Host) Replica(group uint32) *raftgroup.Engine {
 	return nil
 }
 
-// Busy reports whether this node does long work for a group that another leader would have to start again. It does not block.
+// Busy reports whether this node does long work for a group that another leader would have to start
+// again. It does not block.
 func (h *Host) Busy(group uint32) bool {
 	e := h.Replica(group)
 	return e != nil && e.SendsSnapshot() || h.store.flusher.HasLongJob(group)
 }
 
-// Pressure returns why the disk is under pressure, or "" if it is not. A log that cannot be shortened counts, so that other members
-// take over the leaderships and operators are alerted. It asks the file system for its free space.
+// Pressure returns why the disk is under pressure, or "" if it is not. A log that cannot be
+// shortened counts, so that other members take over the leaderships and operators are alerted. It
+// asks the file system for its free space.
 func (h *Host) Pressure() string { return h.journal.worstPressure() }
 
 // close closes all replicas concurrently, because each waits for its heartbeats in flight.

@@ -445,7 +445,8 @@ func TestManyTinyStreamsAreFlushed(t *testing.T) {
 	})
 }
 
-// The log after the snapshot names cold objects. A node that cannot apply it must not take them for orphans.
+// The log after the snapshot names cold objects. A node that cannot apply it must not take them for
+// orphans.
 func TestAStartThatCannotRepairChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()

@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	// entryBytes estimates the memory of a stream entry. A stream with unflushed bytes counts as at least this size, as its entry is pinned.
+	// entryBytes estimates the memory of a stream entry. A stream with unflushed bytes counts as at
+	// least this size, as its entry is pinned.
 	entryBytes = stream.EntryBytes
 	// minEntryLimit is the default of Budgets.Streams.
 	minEntryLimit = 1 << 20
@@ -32,21 +33,25 @@ const (
 	minExcessLimit = 64 << 20
 	// maxBatch bounds stream.Index.Batch, because many groups are read at the same time.
 	maxBatch = 1 << 14
-	// maxOpenTables limits the file descriptors of the index. Reading a block of another table takes an open and a close more.
+	// maxOpenTables limits the file descriptors of the index. Reading a block of another table
+	// takes an open and a close more.
 	maxOpenTables = 128
 	// saveRows is the number of rows in new tables at which a group takes a snapshot.
 	saveRows = 4096
-	// saveBytes does the same for the bytes of large entries, which a start would have to hold in memory, and of replaced tables.
+	// saveBytes does the same for the bytes of large entries, which a start would have to hold in
+	// memory, and of replaced tables.
 	saveBytes = 1 << 20
 	// indexCheck is the poll interval of an idle indexer.
 	indexCheck = time.Minute
-	// indexPause is the least time between two polls, so that a small cache does not cause a new table for each request.
+	// indexPause is the least time between two polls, so that a small cache does not cause a new
+	// table for each request.
 	indexPause = 100 * time.Millisecond
 	// progressEvery is the time between two log lines about large snapshots that are being read.
 	progressEvery = 2 * time.Second
 )
 
-// indexer keeps the node's cache of stream entries within its limit, and maintains the stream index.
+// indexer keeps the node's cache of stream entries within its limit, and maintains the stream
+// index.
 type indexer struct {
 	groups   *replica.Set
 	proposer *proposer
@@ -60,12 +65,14 @@ type indexer struct {
 	lowOnSpace func() bool
 	reclaimer  reclaimer
 	maxSaved   int64 // limit on the unflushed bytes in all snapshots; 0 means none
-	// spilled holds, by group, the stream.Excess (an int64) that shrinkCache has freed since the last save.
+	// spilled holds, by group, the stream.Excess (an int64) that shrinkCache has freed since the
+	// last save.
 	spilled sync.Map
 	tasks   *indexTasks // failing tasks of the run goroutine
 
 	spilling iolock.Mutex // held during a spill, and while a merge begins or ends
-	// maxSpillMerge is how many bytes of tables a spill may merge. It equals the cache size, so that the spill ends before the cache overflows.
+	// maxSpillMerge is how many bytes of tables a spill may merge. It equals the cache size, so
+	// that the spill ends before the cache overflows.
 	maxSpillMerge int64
 	beingMerged   stream.Table  // see stream.SpillOptions.Leave; guarded by spilling
 	merging       chan struct{} // see takeTurn
@@ -99,7 +106,8 @@ func (x *indexer) open(o *Options, memory ceiling, urgency func() float64) {
 	x.maxSaved = o.Budgets.Replay
 }
 
-// progress logs how far a portable snapshot has been read: one of an earlier release, or one from another node.
+// progress logs how far a portable snapshot has been read: one of an earlier release, or one from
+// another node.
 func (x *indexer) progress(group uint32, streams int) {
 	if last := x.reported.Load(); (last == nil || time.Since(*last) >= progressEvery) && x.reported.CompareAndSwap(last, new(time.Now())) {
 		x.log.Info("moving the streams of a snapshot to the index", "group", group, "streams", streams)
@@ -182,8 +190,9 @@ func (x *indexer) spilledExcess(g *replica.Group) int64 {
 	return bytes
 }
 
-// movable returns how many entries of a group may change at once without taking the space for rewriting an index. Each may be written
-// twice, to a snapshot and to a table, before its old row is freed.
+// movable returns how many entries of a group may change at once without taking the space for
+// rewriting an index. Each may be written twice, to a snapshot and to a table, before its old row
+// is freed.
 func (x *indexer) movable(id uint32) int {
 	g := x.groups.Get(id)
 	if g == nil || x.cache == nil {
@@ -200,7 +209,8 @@ func (x *indexer) movable(id uint32) int {
 	return int(float64(streams) * float64(available) / float64(bytes))
 }
 
-// compact deletes the tables that a replica has replaced. With rewrite it first replaces all of them.
+// compact deletes the tables that a replica has replaced. With rewrite it first replaces all of
+// them.
 func (x *indexer) compact(ctx context.Context, g *replica.Group, rewrite bool) error {
 	if rewrite {
 		if err := x.rewrite(ctx, g); err != nil {
@@ -219,8 +229,8 @@ func (x *indexer) spill(g *replica.Group) error {
 	return g.Engine.Replica().Spill(o)
 }
 
-// upgrade raises the feature version of the groups that have tables, which snapshots can name from version 2 on. Otherwise
-// an idle group of an earlier release would be read in full at each start.
+// upgrade raises the feature version of the groups that have tables, which snapshots can name from
+// version 2 on. Otherwise an idle group of an earlier release would be read in full at each start.
 func (x *indexer) upgrade(ctx context.Context) {
 	for _, g := range x.groups.All() {
 		var has bool
@@ -270,8 +280,9 @@ func (x *indexer) saveGroup(ctx context.Context, g *replica.Group) error {
 	return nil
 }
 
-// savesFlushed reports whether a group's snapshot must be replaced for the sake of memory. Snapshots are taken at different
-// times, so together they can have far more unflushed bytes than the node ever held at once, and a start loads them all.
+// savesFlushed reports whether a group's snapshot must be replaced for the sake of memory.
+// Snapshots are taken at different times, so together they can have far more unflushed bytes than
+// the node ever held at once, and a start loads them all.
 func (x *indexer) savesFlushed(g *replica.Group) bool {
 	groups, flushed, total := x.groups.All(), g.Raft.SavedUnflushed(), int64(0)
 	g.View(func(m *stream.Machine) { flushed -= m.Unflushed() })
@@ -284,8 +295,8 @@ func (x *indexer) savesFlushed(g *replica.Group) bool {
 	return total > x.maxSaved
 }
 
-// behindStore reports whether a standalone node has no snapshot of a group's last checkpoint. The checkpoint can only repair an
-// index that is not older than itself.
+// behindStore reports whether a standalone node has no snapshot of a group's last checkpoint. The
+// checkpoint can only repair an index that is not older than itself.
 func (x *indexer) behindStore(g *replica.Group) (behind bool) {
 	if c := x.store.get(g.ID); c != nil && !x.groups.Clustered() && g.Engine.Replica().Backlog().Checkpoint() > c.saved.Load() {
 		g.View(func(m *stream.Machine) { behind = m.HasTables() && m.Err() == nil })

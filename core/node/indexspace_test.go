@@ -72,7 +72,8 @@ func TestAttributesAreRefusedWhileLargeEntriesCannotLeaveMemory(t *testing.T) {
 	})
 }
 
-// fillIndex creates streams from a number on until the disk stays full, and returns the next number.
+// fillIndex creates streams from a number on until the disk stays full, and returns the next
+// number.
 func fillIndex(t *testing.T, n *Node, next int) int {
 	t.Helper()
 	return fillIndexWith(t, n, next, "")

@@ -42,7 +42,8 @@ func (t *indexTasks) end() (next time.Duration) {
 	return next
 }
 
-// try does a task, and reports whether it succeeded. One that fails is skipped for 1 to 30 s, while all others go on.
+// try does a task, and reports whether it succeeded. One that fails is skipped for 1 to 30 s, while
+// all others go on.
 func (t *indexTasks) try(ctx context.Context, task indexTask, do func() error) bool {
 	cooldown := cmp.Or(t.failing[task], &backoff.Cooldown{})
 	if ctx.Err() != nil || cooldown.Paused(time.Now()) {

@@ -25,7 +25,8 @@ import (
 	"ursula/core/stream"
 )
 
-// journals owns the Raft logs of all groups: it reserves space in them, compacts them, and monitors the disk.
+// journals owns the Raft logs of all groups: it reserves space in them, compacts them, and monitors
+// the disk.
 type journals struct {
 	groups     *replica.Set
 	self       string // the node's ID
@@ -47,7 +48,8 @@ type journals struct {
 
 	mu            sync.Mutex
 	underPressure bool // disk pressure as of the last check
-	// resumePacing undoes pacer.Hurry, which lets background work free space at full speed. It is nil unless underPressure is set.
+	// resumePacing undoes pacer.Hurry, which lets background work free space at full speed. It is
+	// nil unless underPressure is set.
 	resumePacing func()
 }
 
@@ -92,7 +94,8 @@ func (j *journals) shard(group uint32) int { return int(group) % len(j.loads) }
 
 func (j *journals) load(group uint32) *atomic.Int64 { return &j.loads[j.shard(group)] }
 
-// reserve reserves space for all commands in flight to the group's shard, because they are admitted one by one but may arrive together.
+// reserve reserves space for all commands in flight to the group's shard, because they are admitted
+// one by one but may arrive together.
 func (j *journals) reserve(g *replica.Group) error {
 	if j.stalledBytes(g.ID) > j.maxStalled.Load() {
 		return fmt.Errorf("%w: %w", group.ErrNoSpace, errStalled)
@@ -107,22 +110,25 @@ func (j *journals) reserve(g *replica.Group) error {
 var errStalled = errors.New("the log cannot be shortened, because Raft snapshots fail")
 
 const (
-	// Stalled logs may take 1/stalledShare of the space available to the journal. Moving them takes as much again.
+	// Stalled logs may take 1/stalledShare of the space available to the journal. Moving them takes
+	// as much again.
 	stalledShare = 4
-	// A stall is reported after stalledReport, or after refusingReport if the node refuses writes because of it. A snapshot that
-	// fails once moves no leaderships.
+	// A stall is reported after stalledReport, or after refusingReport if the node refuses writes
+	// because of it. A snapshot that fails once moves no leaderships.
 	stalledReport  = 10 * time.Minute
 	refusingReport = 10 * time.Second
 )
 
-// stall reports whether a group's last two snapshots failed. That of a healthy group can fail once, as during a change of its
-// members. A lack of space does not count: deletions must go on then, and the journal refuses other work itself.
+// stall reports whether a group's last two snapshots failed. That of a healthy group can fail once,
+// as during a change of its members. A lack of space does not count: deletions must go on then, and
+// the journal refuses other work itself.
 func (j *journals) stall(id uint32) (shard.Stall, bool) {
 	stall, stalled := j.compactors[j.shard(id)].Stalled(id)
 	return stall, stalled && stall.Repeated && !errors.Is(stall.Cause, syscall.ENOSPC)
 }
 
-// stalledBytes returns 0 if a group takes snapshots, and otherwise the bytes in the logs of all groups that do not.
+// stalledBytes returns 0 if a group takes snapshots, and otherwise the bytes in the logs of all
+// groups that do not.
 func (j *journals) stalledBytes(id uint32) (total int64) {
 	if _, stalled := j.stall(id); !stalled {
 		return 0
@@ -135,8 +141,8 @@ func (j *journals) stalledBytes(id uint32) (total int64) {
 	return total
 }
 
-// roomLeft begins the description of disk pressure under which the node still stores entries. Other members rely on
-// that to tell a warning from a refusal (docs/internals/formats/control.md).
+// roomLeft begins the description of disk pressure under which the node still stores entries. Other
+// members rely on that to tell a warning from a refusal (docs/internals/formats/control.md).
 const roomLeft = "disk pressure: the disk has "
 
 // worstPressure combines pressure and lastingStall, so that a warning hides no refusal.
@@ -168,11 +174,12 @@ func (j *journals) lastingStall() string {
 	return ""
 }
 
-// followerAdmission does for a follower what reserve does for a leader: replicas that cannot take snapshots must not fill the disk
-// for the others. The follower falls behind, as on a full disk, until its snapshots work again or it installs the leader's.
+// followerAdmission does for a follower what reserve does for a leader: replicas that cannot take
+// snapshots must not fill the disk for the others. The follower falls behind, as on a full disk,
+// until its snapshots work again or it installs the leader's.
 //
-// It lets the logs grow by half the limit more than a leader does. If all replicas are stalled, the leader thus refuses appends
-// first, and the group can still delete streams and elect leaders.
+// It lets the logs grow by half the limit more than a leader does. If all replicas are stalled, the
+// leader thus refuses appends first, and the group can still delete streams and elect leaders.
 func (j *journals) followerAdmission(g *replica.Group) func() error {
 	var most int64 // 0 while the logs are within their limit
 	return func() error {
@@ -190,11 +197,13 @@ func (j *journals) followerAdmission(g *replica.Group) func() error {
 	}
 }
 
-// overdraft lets a log store entries although the journal's reserve is used up, as by records that were moved forward. Refusing
-// them would leave the group without a leader, and so without deletions. A segment's worth of the disk stays free.
+// overdraft lets a log store entries although the journal's reserve is used up, as by records that
+// were moved forward. Refusing them would leave the group without a leader, and so without
+// deletions. A segment's worth of the disk stays free.
 //
-// A leader stores all entries, since reserve has admitted those that add data. A follower takes only one of those in a term: a new
-// leader must commit the entry that was in progress, but one with a larger disk must not take the space for the follower's snapshots.
+// A leader stores all entries, since reserve has admitted those that add data. A follower takes
+// only one of those in a term: a new leader must commit the entry that was in progress, but one
+// with a larger disk must not take the space for the follower's snapshots.
 func (j *journals) overdraft(g *replica.Group) raftlog.Overdraft {
 	var used uint64 // the last term in which the follower took such an entry
 	return func(bytes int64, commands [][]byte) bool {
@@ -213,7 +222,8 @@ func (j *journals) overdraft(g *replica.Group) raftlog.Overdraft {
 	}
 }
 
-// addsNoData reports whether a leader accepts all commands of an entry on a full disk, or begins its term with them.
+// addsNoData reports whether a leader accepts all commands of an entry on a full disk, or begins
+// its term with them.
 func addsNoData(entry []byte) bool {
 	adds := false
 	err := stream.EachInBatch(entry, func(c *stream.Command) { adds = adds || c.Op.ReservesDisk() && !setsLineage(c) })
@@ -223,23 +233,25 @@ func addsNoData(entry []byte) bool {
 // The entries that all groups keep after their snapshots may take 1/trailingShare of the journal.
 const trailingShare = 4
 
-// trailingBytes returns a group's part of that space. It is proportional to the group's live records, but at least an equal share.
+// trailingBytes returns a group's part of that space. It is proportional to the group's live
+// records, but at least an equal share.
 func (j *journals) trailingBytes(g *replica.Group) int64 {
 	_, live := j.logs.Held()
 	part := max(float64(g.Log.LiveBefore(math.MaxUint64))/float64(max(live, 1)), 1/float64(max(len(j.groups.All()), 1)))
 	return int64(min(part, 1) * float64(j.limit/trailingShare))
 }
 
-// A leader keeps its log for a follower while the journal has grown by less than gracePerIndex times the group's index, and by less
-// than gracePerLimit times its own limit. A snapshot is several times slower than the log for each byte, and fails to help unless the
-// log outlasts its transfer.
+// A leader keeps its log for a follower while the journal has grown by less than gracePerIndex
+// times the group's index, and by less than gracePerLimit times its own limit. A snapshot is
+// several times slower than the log for each byte, and fails to help unless the log outlasts its
+// transfer.
 const (
 	gracePerIndex = 4
 	gracePerLimit = 3
 )
 
-// grace returns by how much the journal may exceed its limit for the sake of a group's followers. It leaves most of the free space alone,
-// and keeps the logs within their memory.
+// grace returns by how much the journal may exceed its limit for the sake of a group's followers.
+// It leaves most of the free space alone, and keeps the logs within their memory.
 func (j *journals) grace(g *replica.Group) int64 {
 	bytes := min(gracePerIndex*g.Engine.Replica().IndexBytes(), gracePerLimit*j.limit)
 	if bytes == 0 || !g.Raft.FollowerNeedsLog() {
@@ -284,7 +296,8 @@ func (j *journals) largestSnapshot() (size int64) {
 	return size
 }
 
-// largestIndex does the same for the index of every group. Without that space, deleting streams would free none.
+// largestIndex does the same for the index of every group. Without that space, deleting streams
+// would free none.
 func largestIndex(groups *replica.Set) (size int64) {
 	for _, g := range groups.All() {
 		size = max(size, g.Engine.Replica().IndexBytes())
@@ -292,7 +305,8 @@ func largestIndex(groups *replica.Set) (size int64) {
 	return size
 }
 
-// lowOnSpace reports whether the disk lacks space for the journal, or is under pressure. It does not block.
+// lowOnSpace reports whether the disk lacks space for the journal, or is under pressure. It does
+// not block.
 func (j *journals) lowOnSpace() bool { return j.pressure() != "" || j.logs.Short() }
 
 // mayRefuse reports whether a follower may be unable to store entries or snapshots.
@@ -300,8 +314,8 @@ func (j *journals) mayRefuse() bool {
 	return j.logs != nil && (j.lowOnSpace() || j.lastingStall() != "")
 }
 
-// ends returns, by group, where the logs end according to the journal alone. That is complete for dropped replicas, and for
-// children that wait for their parent.
+// ends returns, by group, where the logs end according to the journal alone. That is complete for
+// dropped replicas, and for children that wait for their parent.
 func (j *journals) ends() ([]LogEnd, error) {
 	known := j.logs.Groups()
 	ends := make([]LogEnd, max(j.groups.Map().Initial(), int(slices.Max(append(known, 0)))+1))
@@ -316,8 +330,8 @@ func (j *journals) ends() ([]LogEnd, error) {
 	return ends, nil
 }
 
-// pressure returns why the node should not lead, or "" if it may. A leader that cannot write stalls its group, and a
-// follower does not. It does not block.
+// pressure returns why the node should not lead, or "" if it may. A leader that cannot write stalls
+// its group, and a follower does not. It does not block.
 func (j *journals) pressure() string {
 	if j.logs == nil {
 		return ""
@@ -338,7 +352,8 @@ func (j *journals) pressure() string {
 	return j.updatePressure(nil, free)
 }
 
-// updatePressure records and returns the result of pressure, given the error of a reservation and the free bytes of the disk.
+// updatePressure records and returns the result of pressure, given the error of a reservation and
+// the free bytes of the disk.
 func (j *journals) updatePressure(refused error, free int64) string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -362,8 +377,8 @@ func (j *journals) updatePressure(refused error, free int64) string {
 	return ""
 }
 
-// track gives a group's log to its shard's compactor. g is nil if the node has no replica: the log then has only the
-// term and the vote, which keep an old segment until they are moved forward.
+// track gives a group's log to its shard's compactor. g is nil if the node has no replica: the log
+// then has only the term and the vote, which keep an old segment until they are moved forward.
 func (j *journals) track(id uint32, g *replica.Group) {
 	log := j.logs.Log(id)
 	var admit func() error
@@ -406,8 +421,9 @@ func (l groupLog) Grace() int64 {
 	return l.journal.grace(l.replica)
 }
 
-// LiveBefore implements shard.Group. It leaves out the segment that the group's own shard is writing, which an idle shard
-// keeps while others go far ahead: neither a snapshot nor a move gets the last records out of it.
+// LiveBefore implements shard.Group. It leaves out the segment that the group's own shard is
+// writing, which an idle shard keeps while others go far ahead: neither a snapshot nor a move gets
+// the last records out of it.
 func (l groupLog) LiveBefore(segment uint64) int64 {
 	return l.log.LiveBefore(min(segment, l.log.Head()))
 }
@@ -421,8 +437,8 @@ func (l groupLog) CanMove(bytes int64) bool {
 	return err != nil || free >= bytes+l.journal.segment || bytes <= l.journal.segment && l.log.Reserve(int(bytes)) == nil
 }
 
-// Shrink implements shard.Group. A member keeps the entries that a leader may send again: without them Raft goes back
-// one entry with each attempt, and pauses in between.
+// Shrink implements shard.Group. A member keeps the entries that a leader may send again: without
+// them Raft goes back one entry with each attempt, and pauses in between.
 func (l groupLog) Shrink(ctx context.Context) error {
 	switch {
 	case l.replica == nil:

@@ -21,7 +21,8 @@ import (
 	"ursula/core/stream"
 )
 
-// wantShortJournal checks that a node's journal stays within a small multiple of its limit, and has room.
+// wantShortJournal checks that a node's journal stays within a small multiple of its limit, and has
+// room.
 func wantShortJournal(t *testing.T, n *Node) {
 	t.Helper()
 	if held, live := n.journal.logs.Held(); held > 5*n.options.JournalBytes || n.journal.logs.Short() {
@@ -61,7 +62,8 @@ func TestAFollowerWithoutSnapshotsPinsNoSegments(t *testing.T) {
 	})
 }
 
-// The follower stops storing entries. It catches up in the end, whether the leader still has them or not.
+// The follower stops storing entries. It catches up in the end, whether the leader still has them
+// or not.
 func TestTheLogOfAFollowerWithoutSnapshotsIsBounded(t *testing.T) {
 	for _, appends := range []int{45, 300} {
 		var refuse atomic.Bool
@@ -166,7 +168,8 @@ func TestANodeStartsOnAFullDisk(t *testing.T) {
 	}
 }
 
-// withOneShortJournal lets the other members keep their whole logs, so that they send no snapshot to the first.
+// withOneShortJournal lets the other members keep their whole logs, so that they send no snapshot
+// to the first.
 func withOneShortJournal(refuse *atomic.Bool) func(*trio) {
 	return func(c *trio) {
 		withRefusablePipes(refuse)(c)
@@ -204,8 +207,8 @@ func TestAFollowerThatRefusesEntriesRepairsItsIndexAndCatchesUp(t *testing.T) {
 	})
 }
 
-// failSnapshots has the snapshots of a stream's group fail on some members, and appends to the stream until its leader refuses
-// that, at most 1 MB.
+// failSnapshots has the snapshots of a stream's group fail on some members, and appends to the
+// stream until its leader refuses that, at most 1 MB.
 func failSnapshots(t *testing.T, leader *peer, name stream.Name, cause error, sick ...*peer) (err error) {
 	for _, p := range sick {
 		p.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: datadir.GroupPath("data", p.group(name).ID), Err: cause})
@@ -397,7 +400,8 @@ func TestAStartKeepsTheTablesOfAMissingSnapshot(t *testing.T) {
 	}
 }
 
-// A snapshot of a healthy group can fail once, as when it coincides with a change of the membership.
+// A snapshot of a healthy group can fail once, as when it coincides with a change of the
+// membership.
 func TestASnapshotThatFailsOnceRefusesNoWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
@@ -416,7 +420,8 @@ func TestASnapshotThatFailsOnceRefusesNoWrites(t *testing.T) {
 	})
 }
 
-// Each replica keeps its newest entries after a snapshot. Those of all groups together must fit into the journal.
+// Each replica keeps its newest entries after a snapshot. Those of all groups together must fit
+// into the journal.
 func TestTheNewestEntriesOfManyGroupsFitIntoTheJournal(t *testing.T) {
 	onTrio(t, func(c *trio) { c.groups = 8 }, func(t *testing.T, c *trio) {
 		n := c.peers[0].Node

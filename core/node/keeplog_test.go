@@ -66,7 +66,8 @@ func (o *outages) run(bytes, size int64) (entries int64) {
 	return entries
 }
 
-// The leader's journal turns over twice while a follower is away, which would cost a group with a small index a snapshot.
+// The leader's journal turns over twice while a follower is away, which would cost a group with a
+// small index a snapshot.
 func TestAShortOutageCostsNoSnapshotOfALargeGroup(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		o := newOutages(t, c)

@@ -11,8 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// TestAColdReadElsewhereTakesFewCalls reads a stream of many pieces, most of them in cold objects, on a
-// node without its group. The calls are about the bytes in the leader's memory.
+// TestAColdReadElsewhereTakesFewCalls reads a stream of many pieces, most of them in cold objects,
+// on a node without its group. The calls are about the bytes in the leader's memory.
 func TestAColdReadElsewhereTakesFewCalls(t *testing.T) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
 		name := inGroup(c.peers[0].Node, 1, "cold")
@@ -40,8 +40,9 @@ func TestAColdReadElsewhereTakesFewCalls(t *testing.T) {
 	})
 }
 
-// An edge whose slot map predates a split is sent from the parent to the child for each piece. The two groups have objects
-// with the same numbers, so a plan of the child would also pass the checksums of the parent's objects.
+// An edge whose slot map predates a split is sent from the parent to the child for each piece. The
+// two groups have objects with the same numbers, so a plan of the child would also pass the
+// checksums of the parent's objects.
 func TestAKeptPlanKeepsItsGroup(t *testing.T) {
 	onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
 		writer, stays, moves := c.peers[0].Node, splitStreams()[0], splitStreams()[1]

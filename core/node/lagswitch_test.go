@@ -64,7 +64,8 @@ func TestALongReadSurvivesASwitchAndADeletion(t *testing.T) {
 	}
 }
 
-// The leader stores a producer's append, and fails before its answer arrives. The election returns the replica to use.
+// The leader stores a producer's append, and fails before its answer arrives. The election returns
+// the replica to use.
 func TestAProducersAppendIsResentAfterASwitch(t *testing.T) {
 	calls := rafttest.New(2)
 	onTrio(t, func(c *trio) {

@@ -22,8 +22,8 @@ type GroupLimit struct {
 	Object int64 // an object that compaction writes
 }
 
-// LimitGroups sets the limits of all groups, by their numbers. The node's own budgets apply too. It flushes early
-// enough for the smallest limit.
+// LimitGroups sets the limits of all groups, by their numbers. The node's own budgets apply too. It
+// flushes early enough for the smallest limit.
 func (n *Node) LimitGroups(limits []GroupLimit) {
 	hot := int64(math.MaxInt64)
 	for _, l := range limits {
@@ -42,12 +42,14 @@ type memory struct {
 	object   int64                        // Budgets.Object
 
 	cache *group.Cache // nil without an index
-	// maxEntries limits the entries in the cache, which grows while streams cannot be flushed or spilled.
+	// maxEntries limits the entries in the cache, which grows while streams cannot be flushed or
+	// spilled.
 	maxEntries int64
 	maxExcess  int64 // limit on the bytes of large entries in the cache
 }
 
-// limit returns the limit of a group. Until a new group has one, the strictest limit of hot bytes applies.
+// limit returns the limit of a group. Until a new group has one, the strictest limit of hot bytes
+// applies.
 func (m *memory) limit(group uint32) GroupLimit {
 	if all := m.limits.Load(); all != nil && int(group) < len(*all) {
 		return (*all)[group]
@@ -55,8 +57,9 @@ func (m *memory) limit(group uint32) GroupLimit {
 	return GroupLimit{Hot: m.budget.Watermarks().Reject, Write: math.MaxInt64, Object: math.MaxInt64}
 }
 
-// subscriptionLimit returns the memory that the smallest other replica of a group has for subscriptions, if that is a smaller
-// machine than this. Members do not publish that budget, but it is at least six times their budget for an object.
+// subscriptionLimit returns the memory that the smallest other replica of a group has for
+// subscriptions, if that is a smaller machine than this. Members do not publish that budget, but it
+// is at least six times their budget for an object.
 func (m *memory) subscriptionLimit(group uint32) int64 {
 	if object := m.limit(group).Object; object < m.object {
 		return 6 * object
@@ -64,7 +67,8 @@ func (m *memory) subscriptionLimit(group uint32) int64 {
 	return math.MaxInt64
 }
 
-// admit is Reserve for the data of a command, whose size it returns. It also refuses attributes while the cache is overfull.
+// admit is Reserve for the data of a command, whose size it returns. It also refuses attributes
+// while the cache is overfull.
 func (m *memory) admit(group uint32, c *stream.Command) (size int64, err error) {
 	if len(c.Attributes) > 0 {
 		if err := m.checkCache(); err != nil {
@@ -104,8 +108,8 @@ func (m *memory) Await(ctx context.Context, bytes int64) error {
 	return m.reserveOrReclaim(ctx, bytes, func() error { return m.Reserve(bytes) })
 }
 
-// reserveOrReclaim calls reserve. A write that is large for the budget might never fit beside what the watermarks leave in memory.
-// For such a write, it requests flushes and evictions, and retries.
+// reserveOrReclaim calls reserve. A write that is large for the budget might never fit beside what
+// the watermarks leave in memory. For such a write, it requests flushes and evictions, and retries.
 func (m *memory) reserveOrReclaim(ctx context.Context, size int64, reserve func() error) error {
 	err := reserve()
 	if marks := m.budget.Watermarks(); err == nil || size <= max(smallWrite, (marks.Reject-marks.Evict)/2) {
@@ -133,7 +137,8 @@ func (m *memory) checkCache() error {
 	return nil
 }
 
-// cacheUrgency is the urgency of writing the index. It reaches 1 a quarter of the way from the cache's own limits to those of checkCache.
+// cacheUrgency is the urgency of writing the index. It reaches 1 a quarter of the way from the
+// cache's own limits to those of checkCache.
 func (m *memory) cacheUrgency(cacheStreams int) float64 {
 	if m.short != nil && m.short() {
 		return 1
@@ -144,14 +149,15 @@ func (m *memory) cacheUrgency(cacheStreams int) float64 {
 	return max(used(entries, int64(cacheStreams), m.maxEntries), used(e.Idle+e.Pinned, stream.ExcessLimit(cacheStreams), m.maxExcess))
 }
 
-// Writes above smallWrite leave up to smallReserve of the memory free, so that one bulk load does not get all others refused.
+// Writes above smallWrite leave up to smallReserve of the memory free, so that one bulk load does
+// not get all others refused.
 const (
 	smallWrite   = 4 << 10
 	smallReserve = 1 << 20
 )
 
-// Reserve counts data as arriving until Release. It refuses data that would exceed the reject watermark, or the limit of
-// any group.
+// Reserve counts data as arriving until Release. It refuses data that would exceed the reject
+// watermark, or the limit of any group.
 func (m *memory) Reserve(bytes int64) error { return m.reserve(bytes, m.budget.Watermarks().Reject) }
 
 func (m *memory) reserve(bytes, limit int64) error {

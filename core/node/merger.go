@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// runMerges does the work on the index whose time follows the number of stored streams, until ctx ends. It has its own goroutine, so
-// that spills, snapshots and repairs go on meanwhile.
+// runMerges does the work on the index whose time follows the number of stored streams, until ctx
+// ends. It has its own goroutine, so that spills, snapshots and repairs go on meanwhile.
 func (x *indexer) runMerges(ctx context.Context) {
 	tasks := newIndexTasks(x.log)
 	for {
@@ -31,7 +31,8 @@ func (x *indexer) runMerges(ctx context.Context) {
 	}
 }
 
-// takeTurn waits until no other merge or rewrite runs. The disk has room for only one (see largestIndex).
+// takeTurn waits until no other merge or rewrite runs. The disk has room for only one (see
+// largestIndex).
 func (x *indexer) takeTurn(ctx context.Context) (done func(), err error) {
 	select {
 	case x.merging <- struct{}{}:
@@ -73,7 +74,8 @@ func (x *indexer) rewrite(ctx context.Context, g *replica.Group) error {
 	}
 }
 
-// beginRewrite spills a replica. That rewrites a small index. For a large one it returns the merge that completes the rewrite.
+// beginRewrite spills a replica. That rewrites a small index. For a large one it returns the merge
+// that completes the rewrite.
 func (x *indexer) beginRewrite(g *replica.Group) (*stream.Merge, error) {
 	x.spilling.Lock()
 	defer x.spilling.Unlock()
@@ -104,8 +106,8 @@ func (x *indexer) beginMerge(g *replica.Group, o stream.SpillOptions) (p *stream
 	return p
 }
 
-// finishMerge writes and installs a merge, which may be nil. It returns false if that fails, or if the replica's state has been replaced,
-// split or repaired meanwhile.
+// finishMerge writes and installs a merge, which may be nil. It returns false if that fails, or if
+// the replica's state has been replaced, split or repaired meanwhile.
 func (x *indexer) finishMerge(ctx context.Context, g *replica.Group, p *stream.Merge) (finished bool, err error) {
 	if p == nil {
 		return true, nil

@@ -20,15 +20,17 @@ type ClusterMetadata struct {
 }
 
 const (
-	// metadataWait is how long a replica waits before it answers that nothing has changed: it may have left the group.
+	// metadataWait is how long a replica waits before it answers that nothing has changed: it may
+	// have left the group.
 	metadataWait = 2 * time.Second
-	// metadataTimeout is the timeout for the answer of another node: earlier versions wait for 10 s.
+	// metadataTimeout is the timeout for the answer of another node: earlier versions wait for 10
+	// s.
 	metadataTimeout = 12 * time.Second
 	metadataPause   = 250 * time.Millisecond // pause after a failure
 )
 
-// Next waits until the entry has a later version than the given one, on a local replica or on another node. Version 0
-// means no value. It fails only when ctx ends.
+// Next waits until the entry has a later version than the given one, on a local replica or on
+// another node. Version 0 means no value. It fails only when ctx ends.
 func (r ClusterMetadata) Next(ctx context.Context, version uint64) (value []byte, now uint64, err error) {
 	for asked, failed := 0, 0; ; asked++ {
 		if r.here() {
@@ -49,7 +51,8 @@ func (r ClusterMetadata) Next(ctx context.Context, version uint64) (value []byte
 	}
 }
 
-// here reports whether the local replica receives changes. One that was removed while the node was down has no leader.
+// here reports whether the local replica receives changes. One that was removed while the node was
+// down has no leader.
 func (r ClusterMetadata) here() bool {
 	g := r.groups.At(replica.MetadataGroup)
 	if g.Remote != nil {
@@ -59,8 +62,8 @@ func (r ClusterMetadata) here() bool {
 	return leader != ""
 }
 
-// nextRemote asks the nodes in turn, because any of them may be cut off. If all known replicas have failed, the group
-// may have moved, so it asks all members.
+// nextRemote asks the nodes in turn, because any of them may be cut off. If all known replicas have
+// failed, the group may have moved, so it asks all members.
 func (r ClusterMetadata) nextRemote(ctx context.Context, version uint64, asked, failed int) (value []byte, now uint64, err error) {
 	others := r.groups.Others(replica.MetadataGroup)
 	if failed >= len(others) {
@@ -74,8 +77,8 @@ func (r ClusterMetadata) nextRemote(ctx context.Context, version uint64, asked, 
 	return r.cluster.Metadata(ctx, others[asked%len(others)], r.key, version)
 }
 
-// NextHere answers another node's Next from the local replica. If nothing changes for some seconds, it returns the
-// current version.
+// NextHere answers another node's Next from the local replica. If nothing changes for some seconds,
+// it returns the current version.
 func (r ClusterMetadata) NextHere(ctx context.Context, version uint64) (value []byte, now uint64, err error) {
 	g := r.groups.At(replica.MetadataGroup)
 	if g.Remote != nil {
@@ -97,8 +100,9 @@ func (r ClusterMetadata) NextHere(ctx context.Context, version uint64) (value []
 	}
 }
 
-// Update reads the value linearizably and replaces it by what change returns, and starts over if another node was faster.
-// change gets nil if there is no value, and returns nil to leave the value as it is.
+// Update reads the value linearizably and replaces it by what change returns, and starts over if
+// another node was faster. change gets nil if there is no value, and returns nil to leave the value
+// as it is.
 func (r ClusterMetadata) Update(ctx context.Context, change func(value []byte) ([]byte, error)) error {
 	for {
 		err := r.update(ctx, change)

@@ -12,8 +12,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// Subscriptions ask for the streams below a prefix, of all groups, and get each once. More streams have expired than a list looks at
-// under one lock.
+// Subscriptions ask for the streams below a prefix, of all groups, and get each once. More streams
+// have expired than a list looks at under one lock.
 func TestStreamsByPrefix(t *testing.T) {
 	scenario.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {

@@ -63,9 +63,9 @@ func (c *powerCut) happened() bool {
 	return c.after != nil
 }
 
-// A group moves from a to d while clients write, and the power of one node goes after each operation on its disk in turn.
-// One of a, b and c leads. The node starts again, and the move comes to its end: nothing is lost, or there twice, and the
-// node knows its term and vote.
+// A group moves from a to d while clients write, and the power of one node goes after each
+// operation on its disk in turn. One of a, b and c leads. The node starts again, and the move comes
+// to its end: nothing is lost, or there twice, and the node knows its term and vote.
 func TestCrashAtEveryStepOfAMove(t *testing.T) {
 	for _, row := range []struct {
 		what   string

@@ -84,7 +84,8 @@ func (m *moving) outside(group uint32) (ids []string) {
 	return ids
 }
 
-// carryOut does what the reconcilers of the nodes do for a group, until its replicas are where they are to be.
+// carryOut does what the reconcilers of the nodes do for a group, until its replicas are where they
+// are to be.
 func (m *moving) carryOut(ctx context.Context, group uint32) error {
 	var err error
 	for ctx.Err() == nil {
@@ -173,8 +174,9 @@ func (m *moving) finish(group uint32) {
 	}
 }
 
-// Each group goes once around the nodes, while each of them serves all streams. A node that has dropped a replica keeps
-// nothing of it but a term and a vote, and its cold objects are still there.
+// Each group goes once around the nodes, while each of them serves all streams. A node that has
+// dropped a replica keeps nothing of it but a term and a vote, and its cold objects are still
+// there.
 func TestGroupsMoveAround(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		want := make(map[stream.Name]string)
@@ -209,7 +211,8 @@ func TestGroupsMoveAround(t *testing.T) {
 	})
 }
 
-// wantFolders checks what is on a node's disk: a folder for each replica, and of other groups two numbers.
+// wantFolders checks what is on a node's disk: a folder for each replica, and of other groups two
+// numbers.
 func (m *moving) wantFolders(p *peer) {
 	m.t.Helper()
 	var want []string
@@ -234,7 +237,8 @@ func (m *moving) wantFolders(p *peer) {
 	}
 }
 
-// A node comes back after others got its group. It gets ready although nobody tells its old replica of a leader.
+// A node comes back after others got its group. It gets ready although nobody tells its old replica
+// of a leader.
 func TestANodeGetsReadyWhileItDropsReplicas(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		const group = 0
@@ -253,8 +257,8 @@ func TestANodeGetsReadyWhileItDropsReplicas(t *testing.T) {
 	})
 }
 
-// A node opens an empty replica before the group's leader counts it. Until then the replica knows no voters, and requests at the
-// node go to others.
+// A node opens an empty replica before the group's leader counts it. Until then the replica knows
+// no voters, and requests at the node go to others.
 func TestAnEmptyReplicaHoldsNobodyUp(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		name, d := m.writeEverywhere(m.peers[0]), m.peers[3]
@@ -270,7 +274,8 @@ func TestAnEmptyReplicaHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-// writeEverywhere makes a stream of group 0 through a node, and waits until all replicas have its content.
+// writeEverywhere makes a stream of group 0 through a node, and waits until all replicas have its
+// content.
 func (m *moving) writeEverywhere(through *peer) stream.Name {
 	m.t.Helper()
 	name := inGroup(through.Node, 0, "s")
@@ -280,7 +285,8 @@ func (m *moving) writeEverywhere(through *peer) stream.Name {
 	return name
 }
 
-// A node comes back after others got its group, and a stream was deleted there. Its old replica does not show the stream.
+// A node comes back after others got its group, and a stream was deleted there. Its old replica
+// does not show the stream.
 func TestANodeThatComesBackShowsNoDeletedStreams(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, c := m.peers[0], m.peers[2]
@@ -307,7 +313,8 @@ func TestANodeThatComesBackShowsNoDeletedStreams(t *testing.T) {
 	})
 }
 
-// The same, but the node was only cut off. Its old replica has known a leader since the start, and none for long.
+// The same, but the node was only cut off. Its old replica has known a leader since the start, and
+// none for long.
 func TestANodeThatWasCutOffShowsNoDeletedStreams(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, c := m.peers[0], m.peers[2]

@@ -25,8 +25,9 @@ func (m *moving) anyNode(rng *rand.Rand) *Node {
 	}
 }
 
-// load has a writer and two readers for a stream of each group while test runs, and checks their history. Each request
-// goes to a random node. Unless the clients are patient, no request may fail or take long.
+// load has a writer and two readers for a stream of each group while test runs, and checks their
+// history. Each request goes to a random node. Unless the clients are patient, no request may fail
+// or take long.
 func (m *moving) load(seed uint64, patient bool, test func()) {
 	m.t.Helper()
 	ctx, stop := context.WithCancel(m.t.Context())
@@ -107,8 +108,8 @@ func TestClientsNoticeNoMoves(t *testing.T) {
 	}
 }
 
-// Groups move, nodes lose power, links fail and leaderships change, all at random, while clients write and read. Reads are
-// linearizable, and everything acknowledged is there once.
+// Groups move, nodes lose power, links fail and leaderships change, all at random, while clients
+// write and read. Reads are linearizable, and everything acknowledged is there once.
 func TestMovesAmongFaults(t *testing.T) {
 	for seed := range scenario.Seeds(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

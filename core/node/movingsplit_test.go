@@ -19,9 +19,9 @@ import (
 	"ursula/core/stream"
 )
 
-// A group splits while one of its nodes is away, on the word of a node without a replica. All nodes find the new group before
-// it has a list. The split ends when both groups have another node in the place of the one that is away, which gives up what
-// it had when it is back.
+// A group splits while one of its nodes is away, on the word of a node without a replica. All nodes
+// find the new group before it has a list. The split ends when both groups have another node in the
+// place of the one that is away, which gives up what it had when it is back.
 func TestANodeIsReplacedInBothHalves(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, c, d, e := m.peers[0], m.peers[2], m.peers[3], m.peers[4]
@@ -78,7 +78,8 @@ func TestANodeIsReplacedInBothHalves(t *testing.T) {
 	})
 }
 
-// The same, but another node comes to each of the two groups, and the one that leads the old group has no replica of the new one.
+// The same, but another node comes to each of the two groups, and the one that leads the old group
+// has no replica of the new one.
 func TestASplitEndsWhereTheNewGroupIsElsewhere(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		c, d, e := m.peers[2], m.peers[3], m.peers[4]
@@ -104,7 +105,8 @@ func TestASplitEndsWhereTheNewGroupIsElsewhere(t *testing.T) {
 	})
 }
 
-// A node has the old group of a split, and the new one has moved away. Requests for all groups do not wait for it there.
+// A node has the old group of a split, and the new one has moved away. Requests for all groups do
+// not wait for it there.
 func TestANewGroupThatHasMovedIsNotAwaited(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, d := m.peers[0], m.peers[3]
@@ -157,8 +159,8 @@ func TestUsageWhileAGroupSplits(t *testing.T) {
 	})
 }
 
-// A node loses its power before a new group's first state is on its disk, and comes back when both groups are on others. It can
-// have the new group again.
+// A node loses its power before a new group's first state is on its disk, and comes back when both
+// groups are on others. It can have the new group again.
 func TestANewGroupWithoutABeginningIsFilledAgain(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		c, d := m.peers[2], m.peers[3]
@@ -168,7 +170,8 @@ func TestANewGroupWithoutABeginningIsFilledAgain(t *testing.T) {
 	})
 }
 
-// A node that has lost the first state of a child gets the parent back first, from a snapshot that no longer has that state.
+// A node that has lost the first state of a child gets the parent back first, from a snapshot that
+// no longer has that state.
 func TestANewGroupWithoutABeginningIsFilledBesideItsParent(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		c, d := m.peers[2], m.peers[3]
@@ -183,8 +186,9 @@ func TestANewGroupWithoutABeginningIsFilledBesideItsParent(t *testing.T) {
 	})
 }
 
-// A node is assigned a child before its replica of the parent has applied the split. It is a voter of the child, so when
-// another voter fails, the child needs its vote. An empty replica would never give it.
+// A node is assigned a child before its replica of the parent has applied the split. It is a voter
+// of the child, so when another voter fails, the child needs its vote. An empty replica would never
+// give it.
 func TestALaggingVoterOfAChildStartsFromItsParent(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		const parent = 2
@@ -217,8 +221,9 @@ func TestALaggingVoterOfAChildStartsFromItsParent(t *testing.T) {
 	})
 }
 
-// A parent keeps its child's first state until the child is in the object store. By then a voter may have got a new disk,
-// and the parent again. It must not start as a voter of the first configuration, which other former voters still believe in.
+// A parent keeps its child's first state until the child is in the object store. By then a voter
+// may have got a new disk, and the parent again. It must not start as a voter of the first
+// configuration, which other former voters still believe in.
 func TestANewDiskDoesNotStartAChildFromItsFirstState(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, c, e := m.peers[0], m.peers[2], m.peers[4]
@@ -239,8 +244,9 @@ func TestANewDiskDoesNotStartAChildFromItsFirstState(t *testing.T) {
 	})
 }
 
-// The same for a new disk that replays the split in the parent's log before it has read the map of slots. With a voter that
-// has missed the replacement, it would be a majority of the first configuration, and would lose what the others have committed.
+// The same for a new disk that replays the split in the parent's log before it has read the map of
+// slots. With a voter that has missed the replacement, it would be a majority of the first
+// configuration, and would lose what the others have committed.
 func TestANewDiskWithoutTheMapDoesNotVoteInAChild(t *testing.T) {
 	var blind atomic.Bool
 	onMoving(t, withoutMap("e", &blind), func(t *testing.T, m *moving) {
@@ -281,7 +287,8 @@ func TestANewDiskWithoutTheMapDoesNotVoteInAChild(t *testing.T) {
 	})
 }
 
-// A member that has every group opens those that other members report. It may not have read the map that plans them yet.
+// A member that has every group opens those that other members report. It may not have read the map
+// that plans them yet.
 func TestAVoterWithoutTheMapDoesNotOpenAnEmptyChild(t *testing.T) {
 	var blind atomic.Bool
 	blind.Store(true)
@@ -305,7 +312,8 @@ func TestAVoterWithoutTheMapDoesNotOpenAnEmptyChild(t *testing.T) {
 	})
 }
 
-// withoutMap gives a cluster three groups. While blind is set, a node without group 0 cannot read the map of slots.
+// withoutMap gives a cluster three groups. While blind is set, a node without group 0 cannot read
+// the map of slots.
 func withoutMap(id string, blind *atomic.Bool) func(*trio) {
 	return func(c *trio) {
 		c.groups = 3
@@ -324,8 +332,9 @@ func withoutMap(id string, blind *atomic.Bool) func(*trio) {
 	}
 }
 
-// loseFirstState splits group 0, and crashes c while it has a log of the child and no snapshot. When c is back, d has replaced
-// it in both groups. It returns the child, and an empty stream there.
+// loseFirstState splits group 0, and crashes c while it has a log of the child and no snapshot.
+// When c is back, d has replaced it in both groups. It returns the child, and an empty stream
+// there.
 func (m *moving) loseFirstState(c, d *peer) (made uint32, name stream.Name) {
 	c.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: "groups/00004/", Err: syscall.ENOSPC})
 	made = m.split(0, false)
@@ -349,8 +358,9 @@ func (m *moving) loseFirstState(c, d *peer) (made uint32, name stream.Name) {
 	return made, name
 }
 
-// A child returns shared objects to its parent, on the goroutine that flushes all groups of the node. A parent without a quorum
-// must not keep that goroutine, or appends to other groups would wait for memory.
+// A child returns shared objects to its parent, on the goroutine that flushes all groups of the
+// node. A parent without a quorum must not keep that goroutine, or appends to other groups would
+// wait for memory.
 func TestAParentWithoutAQuorumDoesNotHoldUpFlushes(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		const parent = 2

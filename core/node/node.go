@@ -1,12 +1,14 @@
-// Package node wires the storage of one process together: its groups, what they share, and the background work.
+// Package node wires the storage of one process together: its groups, what they share, and the
+// background work.
 //
-// A Node implements the interfaces of core/store. Everything else is reached through its parts, each of which has its own
-// state and knows only the parts that it needs.
+// A Node implements the interfaces of core/store. Everything else is reached through its parts,
+// each of which has its own state and knows only the parts that it needs.
 //
 // Invariants:
-//   - what waits for the disk runs on the caller's goroutine or on a worker, never on one that applies entries;
-//   - background work (expiry, forks, splits, flushing) only proposes; the state machine decides whether a command
-//     still applies.
+//   - what waits for the disk runs on the caller's goroutine or on a worker, never on one that
+//     applies entries;
+//   - background work (expiry, forks, splits, flushing) only proposes; the state machine decides
+//     whether a command still applies.
 //
 // The package does not know HTTP or how Raft works.
 package node
@@ -74,8 +76,9 @@ type Node struct {
 	closing sync.Once
 }
 
-// Open opens the data directory, recovers every group in it, and starts the background work. On a standalone node it
-// returns once all groups serve. Damage is reported as a typed error that names the file and the position.
+// Open opens the data directory, recovers every group in it, and starts the background work. On a
+// standalone node it returns once all groups serve. Damage is reported as a typed error that names
+// the file and the position.
 func Open(ctx context.Context, o Options) (*Node, error) {
 	ctx, cancel := o.untilFatal(ctx)
 	defer cancel()
@@ -94,9 +97,10 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	return n, nil
 }
 
-// OpenEdge returns a node without replicas and without a data directory. The members that Cluster.Replicas names answer for
-// the groups, and Options.Groups is their number. Of the cluster's other functions only Calls, Peers, FeatureVersion, Metadata and
-// Buckets are used. The caller runs Splitter().Follow and BucketPolicy().Follow.
+// OpenEdge returns a node without replicas and without a data directory. The members that
+// Cluster.Replicas names answer for the groups, and Options.Groups is their number. Of the
+// cluster's other functions only Calls, Peers, FeatureVersion, Metadata and Buckets are used. The
+// caller runs Splitter().Follow and BucketPolicy().Follow.
 func OpenEdge(o Options) (*Node, error) {
 	o.Engine = Memory
 	n := &Node{options: o.withDefaults()}
@@ -109,7 +113,8 @@ func OpenEdge(o Options) (*Node, error) {
 	return n, nil
 }
 
-// claimStandalone returns the directory that the caller has claimed, or claims it for a standalone node.
+// claimStandalone returns the directory that the caller has claimed, or claims it for a standalone
+// node.
 func claimStandalone(o *Options, seeding bool) (*datadir.Directory, error) {
 	if o.Directory != nil {
 		return o.Directory, nil
@@ -171,7 +176,8 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-// unrecordedFeatureVersion is the highest feature version that a standalone node uses without recording it in its directory.
+// unrecordedFeatureVersion is the highest feature version that a standalone node uses without
+// recording it in its directory.
 const unrecordedFeatureVersion = feature.Index
 
 // wire builds the parts, and opens the object store. It opens no replica and starts no goroutine.
@@ -402,8 +408,8 @@ func (n *Node) startWorkers() {
 	}
 }
 
-// Ready returns once every group that a local replica serves has a leader that answers. A node that returns after its
-// groups were reassigned drops its replicas meanwhile.
+// Ready returns once every group that a local replica serves has a leader that answers. A node that
+// returns after its groups were reassigned drops its replicas meanwhile.
 func (n *Node) Ready(ctx context.Context) error {
 	for _, g := range n.groups.All() {
 		if !g.Serves() {
@@ -428,15 +434,16 @@ func (n *Node) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Close stops the background work and the groups. Proposals in progress get their result or an error first. A second call
-// does nothing.
+// Close stops the background work and the groups. Proposals in progress get their result or an
+// error first. A second call does nothing.
 func (n *Node) Close() (err error) {
 	n.closing.Do(func() { err = n.close(func() {}) })
 	return err
 }
 
-// Shutdown is Close with a final checkpoint of each group that this node was the last to lead, even if the group has lost its
-// quorum. It gives the checkpoints up when ctx ends. Their failure is only logged, since the data directory has everything.
+// Shutdown is Close with a final checkpoint of each group that this node was the last to lead, even
+// if the group has lost its quorum. It gives the checkpoints up when ctx ends. Their failure is
+// only logged, since the data directory has everything.
 func (n *Node) Shutdown(ctx context.Context) (err error) {
 	n.closing.Do(func() {
 		n.stopWorkers()
@@ -464,8 +471,9 @@ func (n *Node) stopWorkers() {
 	}
 }
 
-// close closes whatever was opened, and calls checkpoint when the states no longer change. On a member they change until
-// its groups are closed. A standalone node calls it before that, while it can still take snapshots.
+// close closes whatever was opened, and calls checkpoint when the states no longer change. On a
+// member they change until its groups are closed. A standalone node calls it before that, while it
+// can still take snapshots.
 func (n *Node) close(checkpoint func()) (err error) {
 	n.stopWorkers()
 	if n.options.Cluster == nil {

@@ -70,8 +70,8 @@ type objectStore struct {
 	replicas [stream.MaxGroups]atomic.Pointer[coldGroup] // by group
 }
 
-// open opens the object store, and builds everything that reads or writes it. fenced has the node's part of the guard's
-// options: Refuse and Stop.
+// open opens the object store, and builds everything that reads or writes it. fenced has the node's
+// part of the guard's options: Refuse and Stop.
 func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Options) (err error) {
 	s.budget, err = cold.NewBudget(o.Watermarks)
 	if err != nil {
@@ -160,8 +160,8 @@ func (s *objectStore) all() (all []*coldGroup) {
 	return all
 }
 
-// origin implements leader.Options.Origin. Only a replica knows its group's parent, so the result ends with the first
-// ancestor that has no replica here.
+// origin implements leader.Options.Origin. Only a replica knows its group's parent, so the result
+// ends with the first ancestor that has no replica here.
 func (s *objectStore) origin(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error) {
 	l, err := s.Lineage(ctx, group)
 	if err != nil {
@@ -185,7 +185,8 @@ func (s *objectStore) origin(ctx context.Context, id manifest.StoreIdentity, gro
 	return origin, nil
 }
 
-// outdated makes readers of the object store ask a node about a stream that the last checkpoint describes wrongly.
+// outdated makes readers of the object store ask a node about a stream that the last checkpoint
+// describes wrongly.
 func (s *objectStore) outdated(group uint32, name stream.Name, id uint64) {
 	if c := s.get(group); c != nil {
 		c.ended.Changed(name, id, s.Count())
@@ -248,7 +249,8 @@ func (s *objectStore) finish(ctx context.Context) {
 // maxTracedWrites limits the writes that the trace of a flush links to.
 const maxTracedWrites = 32
 
-// traceWrite remembers a traced write for the next flush, if this node is the one that flushes the group.
+// traceWrite remembers a traced write for the next flush, if this node is the one that flushes the
+// group.
 func (s *objectStore) traceWrite(ctx context.Context, g *replica.Group) {
 	if s.tracer == nil || g.Remote != nil {
 		return

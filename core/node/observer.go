@@ -14,7 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// notifier passes the events of all replicas on to the parts of the node and to its caller. No method but run blocks.
+// notifier passes the events of all replicas on to the parts of the node and to its caller. No
+// method but run blocks.
 type notifier struct {
 	o       *Options
 	groups  *replica.Set
@@ -25,11 +26,13 @@ type notifier struct {
 	saver   *bucketSaver
 	notices *forward.Notices // nil on a standalone node
 
-	// rerouted are the groups whose live readers must read again, because the leader, the state or the slots have changed.
+	// rerouted are the groups whose live readers must read again, because the leader, the state or
+	// the slots have changed.
 	rerouted *dirty.Set[uint32]
 }
 
-// run reports rerouted groups to Options.Rerouted until ctx ends. Groups that change together share one call.
+// run reports rerouted groups to Options.Rerouted until ctx ends. Groups that change together share
+// one call.
 func (n *notifier) run(ctx context.Context) {
 	for {
 		select {
@@ -92,8 +95,8 @@ func forReaders(events []stream.Event) []stream.Event {
 	return events
 }
 
-// hasNewObject reports whether a member's state refers to a new cold object. The change in memory does not show that, because the
-// same entry may reuse what a flush frees.
+// hasNewObject reports whether a member's state refers to a new cold object. The change in memory
+// does not show that, because the same entry may reuse what a flush frees.
 func (o *observer) hasNewObject() bool {
 	if o.o.Cluster == nil || !o.g.IsOpen() { // until then there may be no engine
 		return false
@@ -109,7 +112,8 @@ func (o *observer) flushed() {
 	}
 }
 
-// committed notifies the followers of a new commit index, so that they apply an entry while the leader does.
+// committed notifies the followers of a new commit index, so that they apply an entry while the
+// leader does.
 func (o *observer) committed() {
 	if o.notices != nil && o.g.Leads() {
 		o.notices.Committed(o.g.ID)

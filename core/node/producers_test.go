@@ -82,7 +82,8 @@ func TestProducersInUseAreKept(t *testing.T) {
 	})
 }
 
-// A flush cannot free the producers of a stream that is being written, so they must not cause one for each append.
+// A flush cannot free the producers of a stream that is being written, so they must not cause one
+// for each append.
 func TestManyProducersDoNotCauseConstantFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := small(t, faultfs.New(), RaftWAL)

@@ -19,8 +19,8 @@ import (
 	"ursula/core/stream"
 )
 
-// proposer sends every command of this node to its group. It admits the command, fills in what the state machine cannot know, and
-// reports the outcome to the objectStore.
+// proposer sends every command of this node to its group. It admits the command, fills in what the
+// state machine cannot know, and reports the outcome to the objectStore.
 type proposer struct {
 	groups     *replica.Set
 	journal    *journals
@@ -34,9 +34,11 @@ type proposer struct {
 	grace    atomic.Int64 // current retention of expired streams, in milliseconds
 }
 
-// Propose proposes a command wherever the group is led, and follows splits. The command's own refusal is in Result.Err.
+// Propose proposes a command wherever the group is led, and follows splits. The command's own
+// refusal is in Result.Err.
 //
-// A Result is large. If Find returned it, each append would have to grow its stack again after the collector has shrunk it.
+// A Result is large. If Find returned it, each append would have to grow its stack again after the
+// collector has shrunk it.
 func (p *proposer) Propose(ctx context.Context, id uint32, c *stream.Command) (r stream.Result, err error) {
 	var attempts forward.Attempts
 	_, err = replica.Find(ctx, p.groups, id, func(g *replica.Group) (_ struct{}, err error) {
@@ -49,7 +51,8 @@ func (p *proposer) Propose(ctx context.Context, id uint32, c *stream.Command) (r
 			err = r.Err
 		}
 		if g.Remote != nil && errors.Is(err, group.ErrUnknownOutcome) && c.Resendable() && ctx.Err() == nil && p.groups.At(g.ID) != g {
-			// An election returns a lagging replica to use, so Find resends the command through that.
+			// An election returns a lagging replica to use, so Find resends the command through
+			// that.
 			err = group.ErrShutdown
 		}
 		return struct{}{}, err
@@ -68,7 +71,8 @@ type engine interface {
 	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
 }
 
-// engineOf returns the way to a group's leader. Each one ends in proposeAsLeader, on this node or another.
+// engineOf returns the way to a group's leader. Each one ends in proposeAsLeader, on this node or
+// another.
 func (p *proposer) engineOf(g *replica.Group) engine {
 	switch {
 	case g.Remote != nil:
@@ -115,9 +119,10 @@ func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c 
 	return r, err
 }
 
-// proposeAsLeader makes one attempt on e, the engine of the local replica. It waits for an election before it admits the
-// command, because only a leader can. It changes a copy, so that the next attempt starts from what the client asked for.
-// It admits a creation again if the stream that it was to match is gone.
+// proposeAsLeader makes one attempt on e, the engine of the local replica. It waits for an election
+// before it admits the command, because only a leader can. It changes a copy, so that the next
+// attempt starts from what the client asked for. It admits a creation again if the stream that it
+// was to match is gone.
 func (p *proposer) proposeAsLeader(ctx context.Context, g *replica.Group, e group.Engine, asked *stream.Command) (stream.Result, error) {
 	if !e.Leads() {
 		if err := e.Confirm(ctx); err != nil {
@@ -149,8 +154,9 @@ func (p *proposer) submit(ctx context.Context, id uint32, e group.Engine, c *str
 	return r, err
 }
 
-// admit runs the checks of every node that a command passes, on goroutines and on event loops. Unless mayWait is set, a check
-// that would block returns forward.ErrWaits instead, and e is not used.
+// admit runs the checks of every node that a command passes, on goroutines and on event loops.
+// Unless mayWait is set, a check that would block returns forward.ErrWaits instead, and e is not
+// used.
 func (p *proposer) admit(ctx context.Context, g *replica.Group, e engine, c *stream.Command, mayWait bool) error {
 	if err := p.awaitAdmission(ctx, c, mayWait); err != nil {
 		return err
@@ -158,10 +164,12 @@ func (p *proposer) admit(ctx context.Context, g *replica.Group, e engine, c *str
 	return p.upgrade(ctx, g, e, c, mayWait)
 }
 
-// admitAsLeader runs the checks that precede each attempt on the local replica. The caller has seen that this node leads.
+// admitAsLeader runs the checks that precede each attempt on the local replica. The caller has seen
+// that this node leads.
 func (p *proposer) admitAsLeader(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) (refused, err error) {
 	if c.Op == stream.OpUpgrade {
-		// An upgrade is part of the admission of a command, which Cold.Admission may be waiting for.
+		// An upgrade is part of the admission of a command, which Cold.Admission may be waiting
+		// for.
 		return nil, nil
 	}
 	// Admission may have closed during the election.
@@ -191,8 +199,8 @@ func (p *proposer) awaitAdmission(ctx context.Context, c *stream.Command, mayWai
 	return nil
 }
 
-// prefetch loads a stream's entry on the leader, so that the group does not wait for the disk. It reports only a stalled disk:
-// after other errors the group repairs its index first.
+// prefetch loads a stream's entry on the leader, so that the group does not wait for the disk. It
+// reports only a stalled disk: after other errors the group repairs its index first.
 func prefetch(g *replica.Group, name stream.Name, mayWait bool) error {
 	switch {
 	case !mayWait && g.Engine.Replica().NeedsFetch(name):
@@ -218,14 +226,15 @@ func (p *proposer) afterProposal(ctx context.Context, g *replica.Group, c *strea
 	}
 }
 
-// stamp fills in the time, whether a limit on streams is reached, and the grace period. The caller calls stamped when it has the outcome.
+// stamp fills in the time, whether a limit on streams is reached, and the grace period. The caller
+// calls stamped when it has the outcome.
 func (p *proposer) stamp(id uint32, c *stream.Command) {
 	c.Now = p.now()
 	if c.Op.AddsStream() {
 		more := p.creating.Add(1)
 		streams, _ := countStreams(p.groups)
-		// Creations in progress count, so that concurrent ones cannot exceed the limit together. Those of other nodes
-		// count once they have arrived here.
+		// Creations in progress count, so that concurrent ones cannot exceed the limit together.
+		// Those of other nodes count once they have arrived here.
 		c.Confirm = c.Confirm || p.limit.exceededBy(streams+more) || p.store.checkpointUsage(id) >= 100
 	}
 	if c.Op == stream.OpExpire && !c.SkipGrace {
@@ -240,8 +249,8 @@ func (p *proposer) stamped(op stream.Op) {
 	}
 }
 
-// explainLimit adds the limit and its value to a refusal from the state machine, which knows neither. A refusal that another
-// node has explained already stays as it is.
+// explainLimit adds the limit and its value to a refusal from the state machine, which knows
+// neither. A refusal that another node has explained already stays as it is.
 func (p *proposer) explainLimit(id uint32, c *stream.Command, refusal error) error {
 	switch {
 	case refusal == stream.ErrTooManyStreams && c.Confirm && p.store.checkpointUsage(id) >= 100:
@@ -258,7 +267,8 @@ func (p *proposer) explainLimit(id uint32, c *stream.Command, refusal error) err
 	return refusal
 }
 
-// countStreams returns the number of streams in all replicas, and of expired ones in their grace period.
+// countStreams returns the number of streams in all replicas, and of expired ones in their grace
+// period.
 func countStreams(groups *replica.Set) (streams, expired int64) {
 	for _, g := range groups.All() {
 		s, e := g.Engine.Replica().Streams()
@@ -267,8 +277,8 @@ func countStreams(groups *replica.Set) (streams, expired int64) {
 	return streams, expired
 }
 
-// upgrade raises the group to the highest feature version that all members support. It refuses a command that needs a
-// higher one: the client may retry after the cluster's upgrade.
+// upgrade raises the group to the highest feature version that all members support. It refuses a
+// command that needs a higher one: the client may retry after the cluster's upgrade.
 func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *stream.Command, mayWait bool) error {
 	if !p.upgrades(g, c) {
 		return nil

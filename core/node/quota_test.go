@@ -24,7 +24,8 @@ func wantNamedLimit(t *testing.T, err, want error, text string) {
 	}
 }
 
-// inLimitedBuckets runs a test in the built-in bucket and in a created one, with the given settings.
+// inLimitedBuckets runs a test in the built-in bucket and in a created one, with the given
+// settings.
 func inLimitedBuckets(t *testing.T, patch string, test func(t *testing.T, n *Node, name func(any) stream.Name)) {
 	for _, bucket := range []string{stream.DefaultBucket, "docs"} {
 		t.Run(bucket, func(t *testing.T) {

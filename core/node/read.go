@@ -54,8 +54,9 @@ func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (
 	return info, replica.Unavailable(err)
 }
 
-// viewSettled repeats view until the stream needs no OpExpire. An expiry goes through the log before a client learns of it, because an earlier
-// command still in flight would find the stream alive. A stream that expired by a wrong clock is restored in the same way.
+// viewSettled repeats view until the stream needs no OpExpire. An expiry goes through the log
+// before a client learns of it, because an earlier command still in flight would find the stream
+// alive. A stream that expired by a wrong clock is restored in the same way.
 func (r *reader) viewSettled(ctx context.Context, g *replica.Group, name stream.Name, view func(m *stream.Machine, now int64) error) error {
 	for {
 		unsettled, err := viewOnce(g, name, view)
@@ -68,8 +69,9 @@ func (r *reader) viewSettled(ctx context.Context, g *replica.Group, name stream.
 	}
 }
 
-// viewOnce calls view once. unsettled is true if that fails and the stream needs an OpExpire. Both checks see the same state and
-// time: after a renewal in between, an expiry that never happened would seem settled.
+// viewOnce calls view once. unsettled is true if that fails and the stream needs an OpExpire. Both
+// checks see the same state and time: after a renewal in between, an expiry that never happened
+// would seem settled.
 func viewOnce(g *replica.Group, name stream.Name, view func(m *stream.Machine, now int64) error) (unsettled bool, err error) {
 	if err := g.Fetch(name); err != nil {
 		return false, err
@@ -82,7 +84,8 @@ func viewOnce(g *replica.Group, name stream.Name, view func(m *stream.Machine, n
 	return unsettled, err
 }
 
-// expire expires or restores a stream if that is due by the leader's clock. It first refreshes its estimate of that clock.
+// expire expires or restores a stream if that is due by the leader's clock. It first refreshes its
+// estimate of that clock.
 func (r *reader) expire(ctx context.Context, g *replica.Group, name stream.Name) error {
 	if r.groups.Clustered() {
 		if err := g.Confirm(ctx); err != nil || !needsExpire(g, name) {
@@ -125,8 +128,9 @@ func (r *reader) read(ctx context.Context, g *replica.Group, name stream.Name, q
 	return page, replica.Unavailable(err)
 }
 
-// history reads below the tail while no leader answers: bytes there never change, so any replica may serve them. Read asks the leader first, without
-// waiting for an election, because the stream may have been recreated. history returns no page if the answer needs the leader.
+// history reads below the tail while no leader answers: bytes there never change, so any replica
+// may serve them. Read asks the leader first, without waiting for an election, because the stream
+// may have been recreated. history returns no page if the answer needs the leader.
 func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (*store.Page, error) {
 	if !r.groups.Clustered() || q.Now || ctx.Err() != nil {
 		// A request that has ended has not waited for the leader.
@@ -160,9 +164,9 @@ func (r *reader) readPage(ctx context.Context, g *replica.Group, name stream.Nam
 // notPlanned is the position of an attempt of retryIfTrimmed that has failed before it had a plan.
 const notPlanned = math.MaxUint64
 
-// retryIfTrimmed repeats an attempt that a trim has overtaken. A plan may begin before what was asked for, to find the start
-// of a message, so only a new plan tells whether that is trimmed. An attempt returns the position at which its plan began,
-// and is repeated only while that moves.
+// retryIfTrimmed repeats an attempt that a trim has overtaken. A plan may begin before what was
+// asked for, to find the start of a message, so only a new plan tells whether that is trimmed. An
+// attempt returns the position at which its plan began, and is repeated only while that moves.
 func retryIfTrimmed[T any](attempt func() (result T, from uint64, err error)) (T, error) {
 	for last := uint64(notPlanned); ; {
 		result, from, err := attempt()
@@ -173,7 +177,8 @@ func retryIfTrimmed[T any](attempt func() (result T, from uint64, err error)) (T
 	}
 }
 
-// openPage returns the page that begins with a plan, and pins its stream if the plan lacks some of its bytes.
+// openPage returns the page that begins with a plan, and pins its stream if the plan lacks some of
+// its bytes.
 func (r *reader) openPage(ctx context.Context, g *replica.Group, plan *stream.Plan, q store.ReadRequest, history bool) (*store.Page, error) {
 	buggify.Delay("node: between planning a read and pinning its stream")
 	pinned := false
@@ -197,8 +202,8 @@ func (r *reader) openPage(ctx context.Context, g *replica.Group, plan *stream.Pl
 	return answer, err
 }
 
-// checkPinned returns an error if a stream was trimmed or deleted between planning and pinning. The response has not begun yet, and
-// would break after its first piece.
+// checkPinned returns an error if a stream was trimmed or deleted between planning and pinning. The
+// response has not begun yet, and would break after its first piece.
 func checkPinned(g *replica.Group, plan *stream.Plan) (err error) {
 	g.View(func(m *stream.Machine) {
 		_, err = m.InheritedPlan(plan.Info.Name, plan.Info.ID, plan.From, plan.From)
@@ -230,8 +235,8 @@ func (r *reader) begin(ctx context.Context, g *replica.Group, name stream.Name, 
 	return plan, err
 }
 
-// beginRemote is begin for a group without a replica here. A query cannot ask for the earliest retained message, so a
-// read of a trimmed stream looks up that offset first.
+// beginRemote is begin for a group without a replica here. A query cannot ask for the earliest
+// retained message, so a read of a trimmed stream looks up that offset first.
 func (r *reader) beginRemote(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (stream.Plan, error) {
 	query := forward.Query{Name: name, Max: max(q.Max, 1), From: q.From, Now: q.Now, Since: q.Since}
 	plan, err := g.Remote.Plan(ctx, &query)

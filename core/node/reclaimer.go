@@ -18,9 +18,9 @@ const (
 	reclaimCheck = time.Second
 )
 
-// reclaimer frees the space of deleted streams in the index while the disk is short of it. Otherwise that waits for a merge of the
-// oldest table, or for the daily scrub. The journal keeps enough space free for it: see largestIndex. Only
-// indexer.runMerges uses it.
+// reclaimer frees the space of deleted streams in the index while the disk is short of it.
+// Otherwise that waits for a merge of the oldest table, or for the daily scrub. The journal keeps
+// enough space free for it: see largestIndex. Only indexer.runMerges uses it.
 type reclaimer struct {
 	groups  *replica.Set
 	free    func() (int64, error)
@@ -30,14 +30,15 @@ type reclaimer struct {
 	spaces map[uint32]indexSpace
 }
 
-// indexSpace is what a rewrite of a group's index would do at some position of its log and of its manifest.
+// indexSpace is what a rewrite of a group's index would do at some position of its log and of its
+// manifest.
 type indexSpace struct {
 	applied, checkpoint uint64
 	kept, freed         int64
 }
 
-// reclaim rewrites each index if that frees enough and the new table fits on the disk. A skipped index qualifies later, when others
-// have shrunk or more of its streams are deleted.
+// reclaim rewrites each index if that frees enough and the new table fits on the disk. A skipped
+// index qualifies later, when others have shrunk or more of its streams are deleted.
 func (r *reclaimer) reclaim(ctx context.Context) error {
 	began := time.Now()
 	if began.Before(r.next) {

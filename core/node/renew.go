@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// renewals are the renewals of sliding TTLs that reads have in progress. There are never more of them than waiting readers.
+// renewals are the renewals of sliding TTLs that reads have in progress. There are never more of
+// them than waiting readers.
 type renewals struct {
 	mu      sync.Mutex
 	running map[incarnation]*renewal
@@ -31,8 +32,9 @@ type renewal struct {
 	gaveUp bool // the proposing reader's context ended, so err does not apply to the others
 }
 
-// renew proposes the renewal that a read found due, or waits for another reader's, so that many readers cause one command.
-// It fails if the stream is gone, or the outcome is unknown. A full journal or an overloaded group does not fail a read.
+// renew proposes the renewal that a read found due, or waits for another reader's, so that many
+// readers cause one command. It fails if the stream is gone, or the outcome is unknown. A full
+// journal or an overloaded group does not fail a read.
 func (r *reader) renew(ctx context.Context, g *replica.Group, info *stream.Info) error {
 	foundDue := time.Now()
 	for ctx.Err() == nil {
@@ -43,7 +45,8 @@ func (r *reader) renew(ctx context.Context, g *replica.Group, info *stream.Info)
 		}
 		select {
 		case <-shared.done:
-			// It serves this read too, unless it began so long before that the stream needs another renewal.
+			// It serves this read too, unless it began so long before that the stream needs another
+			// renewal.
 			if !shared.gaveUp && foundDue.Sub(shared.began).Milliseconds() < info.Expiry.Slack() {
 				return shared.failure()
 			}
@@ -65,7 +68,8 @@ func (r *reader) touch(ctx context.Context, g *replica.Group, info *stream.Info,
 	}
 }
 
-// renewIfDue keeps a stream alive while a client reads a long page of it. The page continues if that fails.
+// renewIfDue keeps a stream alive while a client reads a long page of it. The page continues if
+// that fails.
 func (r *reader) renewIfDue(ctx context.Context, g *replica.Group, name stream.Name, id uint64) {
 	var info stream.Info
 	due, now := false, g.Now()

@@ -31,7 +31,8 @@ type stateRequest struct {
 // stateIdle is how long the transfer of a small state may make no progress (see rpc.StateIdle).
 const stateIdle = 30 * time.Second
 
-// stateConn is a connection that transfers a group's state. It fails after a time without progress, or when its context ends.
+// stateConn is a connection that transfers a group's state. It fails after a time without progress,
+// or when its context ends.
 type stateConn struct {
 	net.Conn
 	idle time.Duration
@@ -87,13 +88,15 @@ func (h *Host) repairSources(group uint32) raftgroup.Repair {
 	return r
 }
 
-// Unverified is an object store that refuses reads until it is known to be the node's own. That check needs the groups, so a
-// repair cannot wait for it. It does not have to: it verifies what it reads.
+// Unverified is an object store that refuses reads until it is known to be the node's own. That
+// check needs the groups, so a repair cannot wait for it. It does not have to: it verifies what it
+// reads.
 type Unverified interface {
 	Unverified() objstore.Store
 }
 
-// readCheckpoint passes the entries of a group's checkpoint to add. A standalone node has no other source, and waits for the store.
+// readCheckpoint passes the entries of a group's checkpoint to add. A standalone node has no other
+// source, and waits for the store.
 func (h *Host) readCheckpoint(ctx context.Context, group uint32, add func([]byte) error) error {
 	objects := objstore.Store(h.store.roots)
 	if guarded, ok := objects.(Unverified); ok {

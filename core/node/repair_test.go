@@ -59,7 +59,8 @@ func withPipes(c *trio) {
 	}
 }
 
-// The damaged node replays a log, and others go on meanwhile, so the state that it gets is ahead of it.
+// The damaged node replays a log, and others go on meanwhile, so the state that it gets is ahead of
+// it.
 func TestADamagedIndexIsRepairedFromAPeer(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		onTrio(t, withPipes, func(t *testing.T, c *trio) {
@@ -127,8 +128,9 @@ func withRefusablePipes(refuse *atomic.Bool) func(*trio) {
 	}
 }
 
-// A replica that waits for a repair has an old state. If it is elected, it must not end the previous span of the
-// lineage at that state's index: every node would then take the object store for a later history, and stop.
+// A replica that waits for a repair has an old state. If it is elected, it must not end the
+// previous span of the lineage at that state's index: every node would then take the object store
+// for a later history, and stop.
 func TestAnUnrepairedLeaderRecordsNoSpan(t *testing.T) {
 	var refuse atomic.Bool
 	refuse.Store(true)

@@ -35,7 +35,8 @@ func (p *responder) Local(id uint32) forward.Local {
 // Clock implements forward.Node.
 func (p *responder) Clock() int64 { return p.proposer.now() }
 
-// ProposeHere implements forward.Node. The command counts against this node's memory and journal too.
+// ProposeHere implements forward.Node. The command counts against this node's memory and journal
+// too.
 func (p *responder) ProposeHere(ctx context.Context, id uint32, c *stream.Command) (stream.Result, error) {
 	g := p.groups.Get(id)
 	if g == nil || !g.Serves() {
@@ -119,7 +120,8 @@ func (p *responder) PreparedToSplit(id uint32) (err error) {
 	return err
 }
 
-// mayVote returns nil if the node has a replica that is ready to vote, keeps it, and can do without its parent.
+// mayVote returns nil if the node has a replica that is ready to vote, keeps it, and can do without
+// its parent.
 func mayVote(groups *replica.Set, id uint32) error {
 	g := groups.Get(id)
 	if g == nil || g.Leaving.Load() {

@@ -4,8 +4,8 @@ import (
 	"testing"
 )
 
-// What the journal keeps of a group that has moved away is a few bytes, and these do not keep old segments: not in the process
-// that gave the replica up, and not in the next one.
+// What the journal keeps of a group that has moved away is a few bytes, and these do not keep old
+// segments: not in the process that gave the replica up, and not in the next one.
 func TestTheJournalForgetsAGroupThatMovedAway(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		const group = 0

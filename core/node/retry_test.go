@@ -22,8 +22,9 @@ import (
 	"ursula/core/stream"
 )
 
-// duringFailover calls request on both followers of a stream's group when they cannot reach the leader, and then stops the
-// leader. One of the two requests is retried on the node that has won the election.
+// duringFailover calls request on both followers of a stream's group when they cannot reach the
+// leader, and then stops the leader. One of the two requests is retried on the node that has won
+// the election.
 func (c *trio) duringFailover(name stream.Name, request func(p *peer)) {
 	leader, followers := c.leads(name)
 	c.calls.Serve(leader.id, nil)
@@ -38,7 +39,8 @@ func (c *trio) duringFailover(name stream.Name, request func(p *peer)) {
 	c.ready()
 }
 
-// createDocs creates the bucket docs with the stream docs/a, and waits until all nodes know its settings.
+// createDocs creates the bucket docs with the stream docs/a, and waits until all nodes know its
+// settings.
 func (c *trio) createDocs(s namespace.Settings) {
 	c.t.Helper()
 	if err := c.peers[0].Buckets().Create(c.t.Context(), "docs", s); err != nil {
@@ -102,7 +104,8 @@ func withInterceptor(i interceptor) func(*trio) {
 	return func(c *trio) { c.tune = func(o *Options) { o.Cluster.Calls = interceptedCalls{o.Cluster.Calls, i} } }
 }
 
-// An append is stored, and its answer is lost. The retry follows a split, and meets a newer epoch there.
+// An append is stored, and its answer is lost. The retry follows a split, and meets a newer epoch
+// there.
 func TestAnOutcomeStaysUnknownAcrossASplit(t *testing.T) {
 	for _, fenced := range []bool{false, true} {
 		var lost atomic.Bool
@@ -167,7 +170,8 @@ func createAsync(t *testing.T, n *Node, c *stream.Command) <-chan error {
 	return outcome
 }
 
-// wantNoFork checks that the creator of a fork that was visible and is deleted has got no definite answer.
+// wantNoFork checks that the creator of a fork that was visible and is deleted has got no definite
+// answer.
 func wantNoFork(t *testing.T, n *Node, name stream.Name, outcome error) {
 	t.Helper()
 	if !errors.Is(outcome, store.ErrUnavailable) {
@@ -178,8 +182,9 @@ func wantNoFork(t *testing.T, n *Node, name stream.Name, outcome error) {
 	}
 }
 
-// withLateRetain runs a test while the OpRetain of a fork's creator is delayed, and another node leads the fork's group. deliver
-// lets the command arrive, and returns the creator's outcome. If dies is set, the creator then has no further effect.
+// withLateRetain runs a test while the OpRetain of a fork's creator is delayed, and another node
+// leads the fork's group. deliver lets the command arrive, and returns the creator's outcome. If
+// dies is set, the creator then has no further effect.
 func withLateRetain(t *testing.T, dies bool, test func(t *testing.T, n *Node, source, name stream.Name, deliver func() error)) {
 	var armed, dead atomic.Bool
 	var delivery chan struct{}
@@ -217,7 +222,8 @@ func withLateRetain(t *testing.T, dies bool, test func(t *testing.T, n *Node, so
 	})
 }
 
-// The source's refusal concerns a fork that has long been completed, and is no reason to create it from the new source.
+// The source's refusal concerns a fork that has long been completed, and is no reason to create it
+// from the new source.
 func TestALateRefusalDoesNotRepeatAFork(t *testing.T) {
 	withLateRetain(t, false, func(t *testing.T, n *Node, source, name stream.Name, deliver func() error) {
 		mustDelete(t, n, source)

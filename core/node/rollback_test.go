@@ -15,8 +15,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// Members remember what a data directory has acknowledged. One that has dropped a replica is still the newest, also when it
-// has opened another; an older copy is none.
+// Members remember what a data directory has acknowledged. One that has dropped a replica is still
+// the newest, also when it has opened another; an older copy is none.
 func TestADirectoryThatDroppedAReplicaIsNoOldCopy(t *testing.T) {
 	ends := make(map[string][]LogEnd)
 	remember := func(c *trio) {
@@ -71,7 +71,8 @@ func (m *moving) setBack(p *peer, to *faultfs.FS) {
 	time.Sleep(time.Second)
 }
 
-// validateLogs makes a peer's starts compare its logs with what it is known to have acknowledged, by group.
+// validateLogs makes a peer's starts compare its logs with what it is known to have acknowledged,
+// by group.
 func (c *trio) validateLogs(p *peer, acknowledged map[uint32]rollback.LogEnd) {
 	c.tune = func(o *Options) {
 		if o.Directory.Identity().NodeID != p.id {
@@ -87,8 +88,8 @@ func (c *trio) validateLogs(p *peer, acknowledged map[uint32]rollback.LogEnd) {
 	}
 }
 
-// A copy that was taken while an initial member waited for its peers has the member's id. It would bootstrap its groups
-// again, and vote without the entries that it has acknowledged since.
+// A copy that was taken while an initial member waited for its peers has the member's id. It would
+// bootstrap its groups again, and vote without the entries that it has acknowledged since.
 func TestACopyFromBeforeTheFirstStartIsAnOldCopy(t *testing.T) {
 	var waiting *faultfs.FS
 	copyDisk := func(c *trio) {
@@ -117,7 +118,8 @@ func TestACopyFromBeforeTheFirstStartIsAnOldCopy(t *testing.T) {
 	})
 }
 
-// An initial member that starts late acknowledges entries as soon as a group is open, while its first start goes on.
+// An initial member that starts late acknowledges entries as soon as a group is open, while its
+// first start goes on.
 func TestAPowerFailureInTheFirstStartLosesNothingAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrio(t)

@@ -31,8 +31,8 @@ const (
 	scrubTimeout = 15 * time.Second // time allowed for a group to commit an entry
 )
 
-// Scrubber removes deleted bytes from the node's journal, Raft snapshots and stream index: once a day, and on request. Its methods may be
-// called concurrently.
+// Scrubber removes deleted bytes from the node's journal, Raft snapshots and stream index: once a
+// day, and on request. Its methods may be called concurrently.
 type Scrubber struct {
 	groups    *replica.Set
 	host      *Host
@@ -54,12 +54,13 @@ type Scrubber struct {
 	daily     *scrubProgress // progress of Run's unfinished scrub, or nil; only for Run
 }
 
-// scrubProgress is what the attempts at one scrub have done. Rewriting the indexes of a large node takes many minutes, so
-// a group that keeps failing must not make the others repeat that.
+// scrubProgress is what the attempts at one scrub have done. Rewriting the indexes of a large node
+// takes many minutes, so a group that keeps failing must not make the others repeat that.
 type scrubProgress struct {
 	began time.Time
-	// rewritten has the replicas whose indexes and digests have no bytes that were deleted before began. The pointers are
-	// weak, because the tables of a dropped replica are deleted only once nothing refers to it.
+	// rewritten has the replicas whose indexes and digests have no bytes that were deleted before
+	// began. The pointers are weak, because the tables of a dropped replica are deleted only once
+	// nothing refers to it.
 	rewritten map[weak.Pointer[replica.Group]]bool
 }
 
@@ -67,7 +68,8 @@ func (s *Scrubber) begin() *scrubProgress {
 	return &scrubProgress{s.now(), make(map[weak.Pointer[replica.Group]]bool)}
 }
 
-// NewScrubber returns the scrubber of an open node, which must not be an edge. A node has at most one.
+// NewScrubber returns the scrubber of an open node, which must not be an edge. A node has at most
+// one.
 func NewScrubber(n *Node) *Scrubber {
 	return &Scrubber{
 		groups:    n.groups,
@@ -86,8 +88,8 @@ func NewScrubber(n *Node) *Scrubber {
 	}
 }
 
-// Objects begins a scrub of the objects of the groups that this node leads (cold.Flusher.Scrub). It returns a function that
-// reports the progress.
+// Objects begins a scrub of the objects of the groups that this node leads (cold.Flusher.Scrub). It
+// returns a function that reports the progress.
 func (s *Scrubber) Objects() func() []cold.ScrubReport { return s.progress(s.flusher.Scrub()) }
 
 // ObjectsAcceptingLoss is like Objects, for cold.Flusher.ScrubAcceptingLoss.
@@ -102,8 +104,9 @@ func (s *Scrubber) progress(ticket uint64) func() []cold.ScrubReport {
 	}
 }
 
-// Journal returns nil once neither the journal nor a Raft snapshot nor the index has bytes that were deleted before the call. It needs a quorum
-// in each group that has a replica here. It must return before the node is closed.
+// Journal returns nil once neither the journal nor a Raft snapshot nor the index has bytes that
+// were deleted before the call. It needs a quorum in each group that has a replica here. It must
+// return before the node is closed.
 func (s *Scrubber) Journal(ctx context.Context) error { return s.attempt(ctx, s.begin()) }
 
 // attempt is like Journal, for the bytes that were deleted before p.began.
@@ -142,7 +145,8 @@ func (s *Scrubber) attempt(ctx context.Context, p *scrubProgress) error {
 	return s.record(p.began)
 }
 
-// oldTables returns the tables that a scrub must see deleted: all but those of the indexes that it has rewritten.
+// oldTables returns the tables that a scrub must see deleted: all but those of the indexes that it
+// has rewritten.
 func (s *Scrubber) oldTables(p *scrubProgress) []uint64 {
 	tables, clean := s.indexer.tables.IDs(), make(map[uint64]bool)
 	for _, g := range s.groups.All() {
@@ -156,8 +160,9 @@ func (s *Scrubber) oldTables(p *scrubProgress) []uint64 {
 // maxForksNamed bounds the result of Scrubber.Forks.
 const maxForksNamed = 1000
 
-// Forks returns the names of the forks that this node's replicas have of the given streams, by source. Each source has
-// an equal share of maxForksNamed, so that one with many forks hides no other.
+// Forks returns the names of the forks that this node's replicas have of the given streams, by
+// source. Each source has an equal share of maxForksNamed, so that one with many forks hides no
+// other.
 func (s *Scrubber) Forks(sources []string) (map[string][]string, error) {
 	if len(sources) == 0 {
 		return nil, nil
@@ -185,8 +190,9 @@ func (s *Scrubber) Forks(sources []string) (map[string][]string, error) {
 
 var errSplitting = errors.New("a split is not finished, and the snapshot has the new group's first state")
 
-// discardLog replaces a replica's tables, snapshot and log. It removes trimmed bytes from digests, and then commits an entry that does
-// nothing: after it the replica has all earlier deletions, and the one entry that a log must keep has no deleted bytes.
+// discardLog replaces a replica's tables, snapshot and log. It removes trimmed bytes from digests,
+// and then commits an entry that does nothing: after it the replica has all earlier deletions, and
+// the one entry that a log must keep has no deleted bytes.
 func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group, p *scrubProgress) error {
 	if g.Log == nil {
 		return nil
@@ -216,7 +222,8 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group, p *scrubPro
 	return errSplitting
 }
 
-// Run scrubs the journal whenever the last scrub is a day old, until ctx ends. It must return before the node is closed.
+// Run scrubs the journal whenever the last scrub is a day old, until ctx ends. It must return
+// before the node is closed.
 func (s *Scrubber) Run(ctx context.Context) {
 	for {
 		if backoff.Sleep(ctx, s.scrubIfDue(ctx)) != nil {
@@ -256,8 +263,8 @@ type scrubRecord struct {
 	Began time.Time `json:"began"` // the last complete scrub, by the node's clock
 }
 
-// age returns the time since the last scrub began. A directory without a record counts from now. A record that cannot be read
-// counts as old.
+// age returns the time since the last scrub began. A directory without a record counts from now. A
+// record that cannot be read counts as old.
 func (s *Scrubber) age() time.Duration {
 	now := s.now()
 	content, err := s.directory.Load(ScrubFile)

@@ -97,7 +97,8 @@ func TestDeletedBytesLeaveTheFilesWithinADay(t *testing.T) {
 	})
 }
 
-// Leaders and followers scrub their files while clients append, and lose nothing in a power cut afterwards.
+// Leaders and followers scrub their files while clients append, and lose nothing in a power cut
+// afterwards.
 func TestAllMembersScrubTheirFiles(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		writeAndErase(t, c.peers[0].Node, c.peers[1].Node, c.peers[2].Node)
@@ -129,7 +130,8 @@ func TestAllMembersScrubTheirFiles(t *testing.T) {
 	})
 }
 
-// A member that missed a deletion must not report its files as clean. It catches up although the others have discarded their logs.
+// A member that missed a deletion must not report its files as clean. It catches up although the
+// others have discarded their logs.
 func TestAMemberThatIsCutOffCannotScrub(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		mustCreate(t, c.peers[0].Node, creation("v1/gone", "text/plain"))
@@ -155,7 +157,8 @@ func TestAMemberThatIsCutOffCannotScrub(t *testing.T) {
 	})
 }
 
-// A daily scrub that fails is repeated every few minutes. It rewrites each index only once a day, and still waits for the old tables.
+// A daily scrub that fails is repeated every few minutes. It rewrites each index only once a day,
+// and still waits for the old tables.
 func TestARepeatedScrubRewritesNoIndexAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()

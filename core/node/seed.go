@@ -17,10 +17,10 @@ import (
 	"ursula/core/stream"
 )
 
-// Seed creates the data directory of a standalone node from the states of its groups, by number. Options.Groups is the
-// number that the store began with. The first leader of each group has a later term than the given one. No node can open
-// the directory before datadir.FinishSeed. claimed is called once the directory may get other files, and may still change
-// the groups.
+// Seed creates the data directory of a standalone node from the states of its groups, by number.
+// Options.Groups is the number that the store began with. The first leader of each group has a
+// later term than the given one. No node can open the directory before datadir.FinishSeed. claimed
+// is called once the directory may get other files, and may still change the groups.
 func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64, claimed func() error) (err error) {
 	o.Engine, o.CheckpointEvery = RaftWAL, 0
 	// Whether streams expire or are trimmed is up to the node that opens the directory.
@@ -92,8 +92,8 @@ func setTerms(o *Options, groups int, term uint64) error {
 	return logs.Close()
 }
 
-// disabledStore refuses all access to an object store. A node that is being seeded does not know yet which objects its groups
-// need, and must delete none.
+// disabledStore refuses all access to an object store. A node that is being seeded does not know
+// yet which objects its groups need, and must delete none.
 type disabledStore struct{ Objects }
 
 var errStoreDisabled = fmt.Errorf("%w: the data directory is being made", objstore.ErrUnavailable)

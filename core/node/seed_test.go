@@ -10,7 +10,8 @@ import (
 	"ursula/core/stream"
 )
 
-// A restore installs the states of groups that came of splits, too. The node begins these groups, as there is nobody else.
+// A restore installs the states of groups that came of splits, too. The node begins these groups,
+// as there is nobody else.
 func TestGroupsOfSplitsAreInstalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), RaftWAL))

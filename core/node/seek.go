@@ -38,7 +38,8 @@ func (r *reader) seek(ctx context.Context, name stream.Name, id uint64, at strea
 	})
 }
 
-// seekHere asks a local replica. The answer never changes, so the replica only has to catch up if it lacks it.
+// seekHere asks a local replica. The answer never changes, so the replica only has to catch up if
+// it lacks it.
 func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
 	return retryIfTrimmed(func() (_ stream.Mark, from uint64, err error) {
 		var f stream.Found
@@ -81,8 +82,8 @@ func (r *reader) seekBetween(ctx context.Context, g *replica.Group, name stream.
 	return mark, err
 }
 
-// recordsBefore returns the number of records before a position, which must not be inside a message. It is 0 for a stream that does
-// not count them.
+// recordsBefore returns the number of records before a position, which must not be inside a
+// message. It is 0 for a stream that does not count them.
 func (r *reader) recordsBefore(ctx context.Context, info *stream.Info, at uint64) (uint64, error) {
 	next, err := r.boundary(ctx, info, at)
 	switch {
@@ -96,8 +97,8 @@ func (r *reader) recordsBefore(ctx context.Context, info *stream.Info, at uint64
 	return r.Seek(ctx, info, stream.Seek{Number: at, ByPosition: true})
 }
 
-// boundary returns the first end of a message that is not before a position. Messages are those of a JSON stream, and
-// the appends of any other; the last byte that a fork inherits ends one, too.
+// boundary returns the first end of a message that is not before a position. Messages are those of
+// a JSON stream, and the appends of any other; the last byte that a fork inherits ends one, too.
 func (r *reader) boundary(ctx context.Context, info *stream.Info, at uint64) (uint64, error) {
 	if at <= info.First || at >= info.Tail {
 		return at, nil
@@ -162,10 +163,11 @@ func skipIn(parts [][]byte, count uint64) (length, found uint64) {
 	return length, found
 }
 
-// seekHints remember the last record that was found in a few streams. A client that pages by record number asks for one
-// just after it. The state has marks only at the ends of flushed ranges, so without a hint each page would search up to a
-// whole range. The position of a record never changes. Methods may be called concurrently.
-// The length is a prime, because a group's incarnations are evenly spaced.
+// seekHints remember the last record that was found in a few streams. A client that pages by record
+// number asks for one just after it. The state has marks only at the ends of flushed ranges, so
+// without a hint each page would search up to a whole range. The position of a record never
+// changes. Methods may be called concurrently. The length is a prime, because a group's
+// incarnations are evenly spaced.
 type seekHints [61]atomic.Pointer[seekHint]
 
 type seekHint struct {
@@ -184,7 +186,8 @@ func (h *seekHints) note(id uint64, found stream.Mark) {
 	h[id%uint64(len(h))].Store(&seekHint{id, found})
 }
 
-// hintBytes is how far a record may be expected after a hint. Beyond that, the index of a cold object is cheaper than its bytes.
+// hintBytes is how far a record may be expected after a hint. Beyond that, the index of a cold
+// object is cheaper than its bytes.
 const hintBytes = 256 << 10
 
 // near returns a hint that is between the marks of f, and at or shortly before a record.

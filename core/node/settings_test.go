@@ -24,7 +24,8 @@ func configure(t *testing.T, n *Node, patch string) {
 	}
 }
 
-// New streams get the expiry that their bucket has for them, and are confirmed with it also after the setting has changed.
+// New streams get the expiry that their bucket has for them, and are confirmed with it also after
+// the setting has changed.
 func TestBucketsGiveStreamsAnExpiry(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{TTL: 60}); err != nil {
@@ -49,7 +50,8 @@ func TestBucketsGiveStreamsAnExpiry(t *testing.T) {
 	})
 }
 
-// A bucket is deleted, and made again with another expiry. A node that has not heard of it makes the first stream.
+// A bucket is deleted, and made again with another expiry. A node that has not heard of it makes
+// the first stream.
 func TestAStreamGetsNoExpiryOfADeletedBucket(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{TTL: 60}); err != nil {
@@ -91,7 +93,8 @@ func TestNothingIsCutByOldSettings(t *testing.T) {
 	})
 }
 
-// A bucket never keeps more than its limits, but for what comes within two counts. What was stored before is confirmed.
+// A bucket never keeps more than its limits, but for what comes within two counts. What was stored
+// before is confirmed.
 func TestLimitsOfBuckets(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{MaxStreams: 3, MaxBytes: 100}); err != nil {
@@ -131,8 +134,8 @@ func TestLimitsOfBuckets(t *testing.T) {
 	})
 }
 
-// replaced is the engine of a former leader that has not heard of its successor yet. What that has carried out arrives with the next
-// confirmation.
+// replaced is the engine of a former leader that has not heard of its successor yet. What that has
+// carried out arrives with the next confirmation.
 type replaced struct {
 	group.Engine
 	missed atomic.Pointer[stream.Command]
@@ -147,7 +150,8 @@ func (e *replaced) Confirm(ctx context.Context) error {
 	return e.Engine.Confirm(ctx)
 }
 
-// An append was acknowledged by another leader, and comes again through the former one. It is not refused because the bucket is full.
+// An append was acknowledged by another leader, and comes again through the former one. It is not
+// refused because the bucket is full.
 func TestAFormerLeaderRefusesNothingThatWasStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, engine := small(t, faultfs.New(), Memory), new(replaced)
@@ -268,7 +272,8 @@ func TestBucketsKeepTheNewestMessage(t *testing.T) {
 	})
 }
 
-// A bucket that keeps so many days of each stream loses what is older, also if streams grow all the time.
+// A bucket that keeps so many days of each stream loses what is older, also if streams grow all the
+// time.
 func TestBucketsKeepSoManyDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), Memory)) // the heartbeats of others take long

@@ -76,8 +76,8 @@ func trim(ctx context.Context, n *Node, name stream.Name, at uint64) error {
 	return err
 }
 
-// TestMessagesOutliveFlushesAndRestarts writes streams, cuts them at a snapshot, and forks them within a message. Each
-// message stays one, wherever its bytes are.
+// TestMessagesOutliveFlushesAndRestarts writes streams, cuts them at a snapshot, and forks them
+// within a message. Each message stays one, wherever its bytes are.
 func TestMessagesOutliveFlushesAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := faultfs.New()
@@ -138,7 +138,8 @@ func TestMessagesOutliveFlushesAndRestarts(t *testing.T) {
 	})
 }
 
-// TestMessagesOutliveTheirStream deletes a stream while a bootstrap reads it. Each message stays one.
+// TestMessagesOutliveTheirStream deletes a stream while a bootstrap reads it. Each message stays
+// one.
 func TestMessagesOutliveTheirStream(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		mustCreate(t, n, creation("v1/doc", octets))
@@ -159,7 +160,8 @@ func TestMessagesOutliveTheirStream(t *testing.T) {
 	})
 }
 
-// A snapshot at position 0 has content that is in no append. In a Yjs document, so may one that has replaced it.
+// A snapshot at position 0 has content that is in no append. In a Yjs document, so may one that has
+// replaced it.
 func TestAForkKeepsInitialContent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), Memory))
@@ -200,8 +202,8 @@ func mustFork(t *testing.T, n *Node, c *stream.Command) {
 	}
 }
 
-// TestSnapshotsFromEveryNode publishes, cuts and forks on nodes without a replica of the stream's group, and reads the messages
-// on all of them.
+// TestSnapshotsFromEveryNode publishes, cuts and forks on nodes without a replica of the stream's
+// group, and reads the messages on all of them.
 func TestSnapshotsFromEveryNode(t *testing.T) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
 		n := c.peers[0].Node

@@ -16,9 +16,10 @@ import (
 	"ursula/core/stream"
 )
 
-// source reads the rest of a page. Each piece has its own plan and pin, so a slow reader delays neither the deletion of cold
-// objects nor the release of memory. If the stream is deleted meanwhile, its bytes in memory are read to the end, unless memory
-// is short; the page ends with an error where they are gone.
+// source reads the rest of a page. Each piece has its own plan and pin, so a slow reader delays
+// neither the deletion of cold objects nor the release of memory. If the stream is deleted
+// meanwhile, its bytes in memory are read to the end, unless memory is short; the page ends with an
+// error where they are gone.
 type source struct {
 	reader  *reader
 	pinned  *replica.Group // the local replica that pins the stream; nil if another node does
@@ -79,7 +80,8 @@ func readRange[T any](
 	return result, replica.Unavailable(err)
 }
 
-// errOutdatedPlan says that a replica without a leader names an object which the group may have replaced or deleted since.
+// errOutdatedPlan says that a replica without a leader names an object which the group may have
+// replaced or deleted since.
 var errOutdatedPlan = fmt.Errorf("%w, and a cold object that this replica knows is gone", group.ErrNoLeader)
 
 // explainMissing returns the error of a read at position from whose object is missing. That is
@@ -155,7 +157,8 @@ func (r *reader) Pages() page.Reader {
 // errBehind says that a replica lacks bytes which a fork inherits.
 var errBehind = fmt.Errorf("%w, and the source of the fork is not here yet", group.ErrNoLeader)
 
-// Plan implements page.Planner. The bytes of an incarnation never change, so a replica only has to catch up if it lacks them.
+// Plan implements page.Planner. The bytes of an incarnation never change, so a replica only has to
+// catch up if it lacks them.
 func (p planner) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 	return replica.Find(ctx, p.groups, p.groups.GroupOf(r.Name), func(g *replica.Group) (page.Plan, error) {
 		plan, err := p.through(ctx, g, &r)
@@ -172,7 +175,8 @@ func (p planner) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 	})
 }
 
-// pinnedElsewhere reports whether the incarnation is pinned through a replica or route of the group other than g, which still exists.
+// pinnedElsewhere reports whether the incarnation is pinned through a replica or route of the group
+// other than g, which still exists.
 func (p planner) pinnedElsewhere(g *replica.Group) bool {
 	return p.pinnedVia != nil && p.pinnedVia != g && p.pinnedVia.ID == g.ID && (p.pinnedVia.Remote != nil || p.pinnedVia.IsOpen())
 }
@@ -200,7 +204,8 @@ func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (pla
 	return plan, nil
 }
 
-// remote gets a plan from another node. Its objects may be deleted at any time; the reader then requests a new plan.
+// remote gets a plan from another node. Its objects may be deleted at any time; the reader then
+// requests a new plan.
 func (p planner) remote(ctx context.Context, g *replica.Group, r *page.Range) (page.Plan, error) {
 	if r.Ahead || p.cacheAll && !r.Ends {
 		if spans := p.cache.plan(ctx, p, g, r); len(spans) > 0 || r.Ahead {
@@ -240,8 +245,9 @@ const (
 	maxCachedSpans  = 1 << 10          // spans in the answer
 )
 
-// planCache caches, for one reader, the extents of streams on other nodes. It saves a call for each piece.
-// A plan may be of another group than the one that the next piece is routed to: each stream.Cold names its own.
+// planCache caches, for one reader, the extents of streams on other nodes. It saves a call for each
+// piece. A plan may be of another group than the one that the next piece is routed to: each
+// stream.Cold names its own.
 type planCache map[uint64]*cachedPlan // by incarnation
 
 // cachedPlan locates a prefix of [from, to). The rest needs a query for each range.
@@ -295,8 +301,8 @@ func (k *cachedPlan) slice(from, to uint64) (spans []stream.Span) {
 	return spans
 }
 
-// fromMemory is the distance from the tail within which another node gets bytes from memory although they are in cold
-// objects too. That is faster for a short read.
+// fromMemory is the distance from the tail within which another node gets bytes from memory
+// although they are in cold objects too. That is faster for a short read.
 const fromMemory = 1 << 20
 
 // planCold plans the bytes from q.From on that are in cold objects.

@@ -243,8 +243,8 @@ func TestReadsWithoutALeader(t *testing.T) {
 	})
 }
 
-// A stream goes to a new group while clients read it on nodes with and without a replica, and is deleted then. They read it to
-// its end.
+// A stream goes to a new group while clients read it on nodes with and without a replica, and is
+// deleted then. They read it to its end.
 func TestALongReadSurvivesASplitAndADeletion(t *testing.T) {
 	onMoving(t, withOneGroup, func(t *testing.T, m *moving) {
 		name, want := splitStreams()[1], filler(1, 10_000)

@@ -15,7 +15,8 @@ import (
 	"ursula/core/stream"
 )
 
-// split splits a group on the node that leads it, and returns the new group, or 0 if the old one has no slots any more.
+// split splits a group on the node that leads it, and returns the new group, or 0 if the old one
+// has no slots any more.
 func (c *trio) split(group uint32, all bool) (number uint32) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
@@ -97,8 +98,8 @@ func TestWritesGoStraightToANewGroup(t *testing.T) {
 	})
 }
 
-// Groups split while clients write through all nodes, which need not know of it: streams, forks, lists and metadata entries are
-// where they were, also after a restart.
+// Groups split while clients write through all nodes, which need not know of it: streams, forks,
+// lists and metadata entries are where they were, also after a restart.
 func TestGroupsSplitUnderWrites(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		n := c.peers[0].Node
@@ -160,7 +161,8 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 	})
 }
 
-// The history of all kinds of clients is linearizable, and no request fails, while groups split. Nodes lose power in between.
+// The history of all kinds of clients is linearizable, and no request fails, while groups split.
+// Nodes lose power in between.
 func TestTheModelHoldsThroughSplits(t *testing.T) { modelThroughSplits(t, nil) }
 
 // The same on nodes that do not have all groups.

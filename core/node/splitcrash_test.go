@@ -15,8 +15,9 @@ import (
 	"ursula/integration/scenario"
 )
 
-// A group splits while clients write to the parent and the child, and the power of one node goes after each operation on its disk in turn.
-// The node starts again, and the split comes to its end: nothing is lost, or there twice.
+// A group splits while clients write to the parent and the child, and the power of one node goes
+// after each operation on its disk in turn. The node starts again, and the split comes to its end:
+// nothing is lost, or there twice.
 func TestCrashAtEveryStepOfASplit(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {

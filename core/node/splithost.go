@@ -46,7 +46,8 @@ func (h splitHost) PrepareSplit(ctx context.Context, parent, child uint32, all b
 	defer job.End()
 	err := g.Engine.Replica().PrepareSplit(ctx, child, all, job.Yield)
 	if errors.Is(err, stream.ErrIndex) {
-		// The indexer reports and repairs the damage, and SplitState keeps the split waiting meanwhile.
+		// The indexer reports and repairs the damage, and SplitState keeps the split waiting
+		// meanwhile.
 		return nil
 	}
 	return err
@@ -55,7 +56,8 @@ func (h splitHost) PrepareSplit(ctx context.Context, parent, child uint32, all b
 // preparedWait limits the wait for a voter's answer to forward.Prepared.
 const preparedWait = time.Second
 
-// OthersPreparing implements routing.Host. A voter that is down, or of release 0.7 or earlier, does not answer.
+// OthersPreparing implements routing.Host. A voter that is down, or of release 0.7 or earlier, does
+// not answer.
 func (h splitHost) OthersPreparing(ctx context.Context, parent uint32) bool {
 	g := h.groups.Get(parent)
 	return g != nil && h.o.Cluster != nil && slices.ContainsFunc(g.Raft.Voters(), func(id string) bool {
@@ -81,8 +83,8 @@ func (h splitHost) EndSplit(ctx context.Context, parent, child uint32) error {
 
 // OpenChild implements routing.Host.
 func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.Child) error {
-	// Once the split is recorded, all voters have stored the child. A node that lacks it then has been replaced, or has a
-	// new disk, and must not start as a voter of the first configuration.
+	// Once the split is recorded, all voters have stored the child. A node that lacks it then has
+	// been replaced, or has a new disk, and must not start as a voter of the first configuration.
 	if !slices.Contains(child.Voters, h.id.NodeID) || h.slots.HasSplit(parent, child.Group) {
 		return nil
 	}
@@ -121,8 +123,9 @@ func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.C
 	return nil
 }
 
-// checkChildren fails if a standalone node lacks the child of a split, unless OpenChild can still open it. Such a node has
-// nobody to ask for the child's streams. The groups must have applied their logs.
+// checkChildren fails if a standalone node lacks the child of a split, unless OpenChild can still
+// open it. Such a node has nobody to ask for the child's streams. The groups must have applied
+// their logs.
 func (h splitHost) checkChildren() error {
 	for _, g := range h.groups.All() {
 		parent, _ := h.SplitState(g.ID)
@@ -137,7 +140,8 @@ func (h splitHost) checkChildren() error {
 	return nil
 }
 
-// mayInherit is raftgroup.MayInherit for this node's logs. Unlike the map of slots, they cannot be out of date.
+// mayInherit is raftgroup.MayInherit for this node's logs. Unlike the map of slots, they cannot be
+// out of date.
 func (h splitHost) mayInherit(parent uint32, child *stream.Child) (bool, error) {
 	logs := h.journal.logs
 	if logs == nil {
@@ -147,9 +151,10 @@ func (h splitHost) mayInherit(parent uint32, child *stream.Child) (bool, error) 
 	return raftgroup.MayInherit(child, logs.Log(parent), own, own)
 }
 
-// awaitsParent reports whether OpenChild may still open this node's replica of a group. Until that is settled, the node
-// must not open an empty one: it would count as a voter of the child, but refuse to vote until a leader has filled it. The
-// failure of one other voter would then stop the child.
+// awaitsParent reports whether OpenChild may still open this node's replica of a group. Until that
+// is settled, the node must not open an empty one: it would count as a voter of the child, but
+// refuse to vote until a leader has filled it. The failure of one other voter would then stop the
+// child.
 func (h splitHost) awaitsParent(id uint32) bool {
 	m := h.slots.Shared()
 	if int(id) >= m.Groups() {
@@ -172,7 +177,8 @@ func (h splitHost) awaitsParent(id uint32) bool {
 	return err != nil || inherits
 }
 
-// StoredByAll implements routing.Host. This node may have no replica of the child: both groups may have moved since.
+// StoredByAll implements routing.Host. This node may have no replica of the child: both groups may
+// have moved since.
 func (h splitHost) StoredByAll(ctx context.Context, child uint32) bool {
 	var voters []string
 	if g := h.groups.Get(child); g != nil && g.Serves() {
@@ -191,8 +197,9 @@ func (h splitHost) StoredByAll(ctx context.Context, child uint32) bool {
 // childElection is how long a shutdown waits for the first leaders of the children of splits.
 const childElection = 2 * time.Second
 
-// electChildren lets the children of splits in progress get their first leader, after the background work has stopped. Only
-// a leader writes a group's root, and the parent's checkpoint waits for that.
+// electChildren lets the children of splits in progress get their first leader, after the
+// background work has stopped. Only a leader writes a group's root, and the parent's checkpoint
+// waits for that.
 func (h splitHost) electChildren(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, childElection)
 	defer h.workers.Wait()

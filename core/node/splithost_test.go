@@ -18,7 +18,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Once the parent has dropped a child's state, the child's folder and snapshot are all that a voter has.
+// Once the parent has dropped a child's state, the child's folder and snapshot are all that a voter
+// has.
 func TestAChildIsDurableBeforeItsSplitEnds(t *testing.T) {
 	onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
 		p, folder := c.peers[0], datadir.GroupPath("data", 1)
@@ -143,7 +144,8 @@ func TestEveryReplicaTakesASnapshotAfterASplit(t *testing.T) {
 	})
 }
 
-// awaitSplit returns 2 s after a node has opened the child of group 0, and the split is pending or has ended.
+// awaitSplit returns 2 s after a node has opened the child of group 0, and the split is pending or
+// has ended.
 func (c *trio) awaitSplit(p *peer, pending bool) {
 	c.t.Helper()
 	for began := time.Now(); p.groups.Get(4) == nil || (p.groups.Get(0).Engine.Replica().Child() != nil) != pending; {

@@ -22,7 +22,8 @@ type Stats struct {
 	Cold    int64 // bytes in the object store
 
 	StreamLimit int64 // Streams at which creations are refused; 0 if there is none
-	// StreamUsage is the percentage of the nearest limit on creations that is used: the node's, or a led group's.
+	// StreamUsage is the percentage of the nearest limit on creations that is used: the node's, or
+	// a led group's.
 	StreamUsage int64
 
 	Cached  int64 // entries of streams in memory
@@ -43,7 +44,8 @@ type Stats struct {
 	Background []pacer.Usage
 }
 
-// Stats sums the statistics of all parts. It locks every replica briefly, and does not wait for the disk.
+// Stats sums the statistics of all parts. It locks every replica briefly, and does not wait for the
+// disk.
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(), StreamLimit: n.proposer.limit.current(),
@@ -81,7 +83,8 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// IndexTables returns the number of tables in the stream index that hold a file descriptor. Unlike Stats, it is cheap.
+// IndexTables returns the number of tables in the stream index that hold a file descriptor. Unlike
+// Stats, it is cheap.
 func (n *Node) IndexTables() int {
 	if n.indexer.tables == nil {
 		return 0

@@ -10,7 +10,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Prometheus takes any decrease of a counter for a restart, and reports the remaining value as new events.
+// Prometheus takes any decrease of a counter for a restart, and reports the remaining value as new
+// events.
 func TestClusterCountersSurviveADroppedReplica(t *testing.T) {
 	onMoving(t, withOneGroup, func(t *testing.T, m *moving) {
 		m.finish(0)

@@ -8,8 +8,9 @@ import (
 	"ursula/core/stream"
 )
 
-// streamClock is the time that commands and reads give to the state machines, in Unix milliseconds. It is the wall clock,
-// unless a drill has stopped it. A state machine knows no other time, so no stream expires then.
+// streamClock is the time that commands and reads give to the state machines, in Unix milliseconds.
+// It is the wall clock, unless a drill has stopped it. A state machine knows no other time, so no
+// stream expires then.
 type streamClock struct {
 	wall    func() time.Time
 	stopped atomic.Int64 // 0 while the clock runs
@@ -25,8 +26,8 @@ func (c *streamClock) now() int64 {
 // running returns the wall clock's time, also in a drill.
 func (c *streamClock) running() int64 { return c.wall().UnixMilli() }
 
-// stop stops the clock at the present, or just before the first deadline that has passed and is not recorded yet. It reads
-// the entries of all streams.
+// stop stops the clock at the present, or just before the first deadline that has passed and is not
+// recorded yet. It reads the entries of all streams.
 func (c *streamClock) stop(groups *replica.Set) {
 	at := c.running()
 	for _, g := range groups.All() {

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// indexShare is the part of the available space that the index may take, together with the copies that
-	// merges need. The rest is for Raft snapshots, tables that a split still shares, and the growth of existing streams.
+	// indexShare is the part of the available space that the index may take, together with the
+	// copies that merges need. The rest is for Raft snapshots, tables that a split still shares,
+	// and the growth of existing streams.
 	indexShare = 0.75
 	// minEntrySpace is the least disk space that a further stream is expected to take.
 	minEntrySpace = 128
@@ -20,7 +21,8 @@ const (
 	limitLifetime = time.Second
 )
 
-// streamLimit decides how many streams a node may have. Its methods may be called concurrently, and do not block.
+// streamLimit decides how many streams a node may have. Its methods may be called concurrently, and
+// do not block.
 type streamLimit struct {
 	fixed  int64 // Options.MaxStreams; 0: no limit
 	groups *replica.Set
@@ -38,13 +40,15 @@ type computedLimit struct {
 type indexUse struct {
 	entries int64 // number of streams, including expired ones
 	bytes   int64 // size of the tables in use
-	// largest is the size of the largest group's tables. The journal refuses entries unless that much stays free.
+	// largest is the size of the largest group's tables. The journal refuses entries unless that
+	// much stays free.
 	largest int64
 	free    int64 // including replaced tables, and apart from what the journal may take
 }
 
-// capacity returns how many entries fit, if further ones are like the present ones and are spread like them.
-// It leaves room for two copies of the largest group: one that a merge writes, and one that it has replaced.
+// capacity returns how many entries fit, if further ones are like the present ones and are spread
+// like them. It leaves room for two copies of the largest group: one that a merge writes, and one
+// that it has replaced.
 func (u indexUse) capacity() int64 {
 	each, rewrite := float64(minEntrySpace), 1.0
 	if u.bytes > 0 {
@@ -53,8 +57,8 @@ func (u indexUse) capacity() int64 {
 	return int64(indexShare * float64(u.bytes+u.free) / (1 + rewrite) / each)
 }
 
-// current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams would multiply the groups,
-// and members of earlier releases would refuse them.
+// current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams
+// would multiply the groups, and members of earlier releases would refuse them.
 func (l *streamLimit) current() int64 {
 	if l.fixed == 0 || l.space == nil || l.groups.FeatureVersion() < feature.LargeGroups {
 		return l.fixed
@@ -81,8 +85,8 @@ func (l *streamLimit) explain() string {
 	return fmt.Sprintf("--max-streams is %d, and all %[1]d are in use on the node", l.fixed)
 }
 
-// indexUse measures the disk of a node with an index. It takes the free space from the last check for disk pressure,
-// because a scrape must not wait for a disk that hangs.
+// indexUse measures the disk of a node with an index. It takes the free space from the last check
+// for disk pressure, because a scrape must not wait for a disk that hangs.
 func (n *Node) indexUse() indexUse {
 	streams, expired := countStreams(n.groups)
 	stored, used := n.indexer.tables.Stats().Bytes, int64(0)
@@ -99,8 +103,8 @@ func (n *Node) indexUse() indexUse {
 	}
 }
 
-// checkpointUsage returns how much of what its checkpoint can list a group has, in percent. From 100
-// on the group takes no further streams, whatever the node's limit is. Only a group that is not
+// checkpointUsage returns how much of what its checkpoint can list a group has, in percent. From
+// 100 on the group takes no further streams, whatever the node's limit is. Only a group that is not
 // split gets that far. The result is 0 unless this node leads the group and writes checkpoints.
 func (s *objectStore) checkpointUsage(group uint32) int64 {
 	c := s.get(group)

@@ -40,8 +40,8 @@ func (r subscriptionMetadata) Get(ctx context.Context, home, key string) (value 
 	return e.Value, e.Version, err
 }
 
-// GetAll implements subscription.Metadata, with one request. A member that ignores the keys returns all entries that
-// begin like them.
+// GetAll implements subscription.Metadata, with one request. A member that ignores the keys returns
+// all entries that begin like them.
 func (r subscriptionMetadata) GetAll(ctx context.Context, home string, keys []string) ([][]byte, error) {
 	if len(keys) == 0 {
 		return nil, nil
@@ -62,7 +62,8 @@ func (r subscriptionMetadata) GetAll(ctx context.Context, home string, keys []st
 	return values, nil
 }
 
-// commonPrefix returns the longest prefix of all keys that is valid UTF-8, which JSON does not change.
+// commonPrefix returns the longest prefix of all keys that is valid UTF-8, which JSON does not
+// change.
 func commonPrefix(keys []string) string {
 	prefix := keys[0]
 	for _, key := range keys[1:] {
@@ -137,13 +138,14 @@ func (r subscriptionMetadata) Commit(ctx context.Context, home string, batch str
 	return replica.Unavailable(err)
 }
 
-// Settle implements subscription.Metadata. It commits an entry that does nothing, which is possible on a full disk too.
+// Settle implements subscription.Metadata. It commits an entry that does nothing, which is possible
+// on a full disk too.
 func (r subscriptionMetadata) Settle(ctx context.Context, home string) error {
 	return replica.Unavailable(r.proposer.Do(ctx, r.groups.CurrentHome(home), &stream.Command{Op: stream.OpSweep}))
 }
 
-// Admit implements subscription.Metadata. It reads the settings of a bucket that a client created, because this node may
-// not have heard of it yet.
+// Admit implements subscription.Metadata. It reads the settings of a bucket that a client created,
+// because this node may not have heard of it yet.
 func (r subscriptionMetadata) Admit(ctx context.Context, bucket string, bytes int64) error {
 	settings := r.policy.Of(bucket)
 	if bucket != stream.DefaultBucket {
@@ -207,7 +209,8 @@ func (s subscriptionStreams) ReplacesTrimmed(info *stream.Info) bool {
 	return info.Snapshot != nil && bool(s.policy.Of(info.Name.Bucket()).Yjs) && namespace.IsDocument(info.ContentType)
 }
 
-// maxNamed is the number of streams in one request for tails. It is also that of concurrent Heads, which share their calls.
+// maxNamed is the number of streams in one request for tails. It is also that of concurrent Heads,
+// which share their calls.
 const maxNamed = 1024
 
 // Tails implements subscription.Streams. It asks all groups at once, each for all of its streams.
@@ -246,7 +249,8 @@ func (s subscriptionStreams) Tails(ctx context.Context, names []stream.Name) ([]
 	return infos, nil
 }
 
-// settle fills in the infos that a group has left open. A member of release 0.7 or earlier leaves all open.
+// settle fills in the infos that a group has left open. A member of release 0.7 or earlier leaves
+// all open.
 func (s subscriptionStreams) settle(ctx context.Context, unsettled []bool, names []stream.Name, infos []stream.Info) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(maxNamed)
@@ -308,8 +312,9 @@ func (s subscriptionStreams) List(ctx context.Context, prefix string, from subsc
 	return found, next, nil
 }
 
-// after returns where a listing goes on after a page. The last page continues with the group's children, which have the streams that
-// splits have moved. A child without a stamp was split off after its parent's, and its streams have kept their stamps.
+// after returns where a listing goes on after a page. The last page continues with the group's
+// children, which have the streams that splits have moved. A child without a stamp was split off
+// after its parent's, and its streams have kept their stamps.
 func (s subscriptionStreams) after(
 	ctx context.Context, prefix string, at subscription.GroupCursor, page forward.Listed, stamps wake.Stamps,
 ) (next []subscription.GroupCursor, err error) {

@@ -89,7 +89,8 @@ func inHome(n *Node, group uint32) string {
 	}
 }
 
-// listPaths lists to the end, and returns the sorted paths and the stamps that the listing has reached.
+// listPaths lists to the end, and returns the sorted paths and the stamps that the listing has
+// reached.
 func listPaths(ctx context.Context, n *Node, prefix string, after wake.Stamps) (paths []string, reached wake.Stamps, err error) {
 	cursor := subscription.Cursor{After: after}
 	for more := true; more; more = len(cursor.Groups) > 0 {
@@ -105,7 +106,8 @@ func listPaths(ctx context.Context, n *Node, prefix string, after wake.Stamps) (
 	return paths, cursor.Reached, nil
 }
 
-// eachListed visits the streams that a subscription finds under a prefix, until visit returns false.
+// eachListed visits the streams that a subscription finds under a prefix, until visit returns
+// false.
 func eachListed(ctx context.Context, n *Node, prefix string, visit func(stream.Info) bool) error {
 	for cursor := (subscription.Cursor{}); ; {
 		found, next, err := n.Streams().List(ctx, prefix, cursor)
@@ -116,7 +118,8 @@ func eachListed(ctx context.Context, n *Node, prefix string, visit func(stream.I
 	}
 }
 
-// The stamps from one node hold on all others, with or without a replica, and in the children of later splits.
+// The stamps from one node hold on all others, with or without a replica, and in the children of
+// later splits.
 func TestListingsResumeAtTheirStamps(t *testing.T) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
 		create := func(prefix string) (paths []string) {
@@ -160,7 +163,8 @@ func TestListingsResumeAtTheirStamps(t *testing.T) {
 	})
 }
 
-// A stream that changes behind a listing's cursor is found by the next listing. A log in memory has no stamps.
+// A stream that changes behind a listing's cursor is found by the next listing. A log in memory has
+// no stamps.
 func TestAListingReachesTheStampOfItsFirstPage(t *testing.T) {
 	onEachEngineWith(t, func(o *Options) { o.Groups, o.CacheStreams = 1, 1000 }, func(t *testing.T, n *Node) {
 		var created sync.WaitGroup

@@ -25,8 +25,8 @@ func (s slowSteps) Delay(point string) time.Duration {
 
 func (slowSteps) Fail(string) bool { return false }
 
-// Requests for a position begin at all times around a trim at that position, on nodes with and without a replica. They read
-// bytes before it, and must succeed although those go.
+// Requests for a position begin at all times around a trim at that position, on nodes with and
+// without a replica. They read bytes before it, and must succeed although those go.
 func TestATrimFailsNoRequestForWhatItRetains(t *testing.T) {
 	buggify.Install(slowSteps(10 * time.Millisecond))
 	defer buggify.Install(slowSteps(0))

@@ -18,8 +18,9 @@ import (
 	"ursula/core/store/storetest"
 )
 
-// A replica without a leader serves a page that ends inside its last append. The bucket's setting extends the page to the end of
-// that append, which is the replica's tail and no longer the stream's.
+// A replica without a leader serves a page that ends inside its last append. The bucket's setting
+// extends the page to the end of that append, which is the replica's tail and no longer the
+// stream's.
 func TestAPageWithoutALeaderDoesNotGrowIntoTheTail(t *testing.T) {
 	const name, large = "docs/a", 1<<20 + 1000 // larger than a page in any mode
 	for setting, kind := range map[string]struct {
@@ -85,7 +86,8 @@ func TestAPageWithoutALeaderDoesNotGrowIntoTheTail(t *testing.T) {
 	}
 }
 
-// The other replicas delete a stream and its cold objects. The isolated one cannot tell that from damage.
+// The other replicas delete a stream and its cold objects. The isolated one cannot tell that from
+// damage.
 func TestAMissingObjectIsNoDamageWithoutALeader(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		name := numbered(0)
@@ -112,7 +114,8 @@ func withRoomForLargeAppends(c *trio) {
 	c.tune = func(o *Options) { o.Watermarks.Reject, o.PieceBytes = 64<<20, 0 }
 }
 
-// overHTTP sends a request to a node whose catch-up pages have 4 KiB. A live read ends after a minute.
+// overHTTP sends a request to a node whose catch-up pages have 4 KiB. A live read ends after a
+// minute.
 func overHTTP(t *testing.T, n *Node, method, url string, body []byte, headers ...string) *httptest.ResponseRecorder {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

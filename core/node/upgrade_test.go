@@ -12,8 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// While some member runs an earlier version, groups go on by its rules, and refuse what it does not know. They follow the
-// newest rules with the first command after that.
+// While some member runs an earlier version, groups go on by its rules, and refuse what it does not
+// know. They follow the newest rules with the first command after that.
 func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 	var upgraded atomic.Bool
 	var common atomic.Uint64

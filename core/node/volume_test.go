@@ -87,8 +87,9 @@ func TestAMemberWhoseVolumeWasFull(t *testing.T) {
 	})
 }
 
-// The disk has room for a segment, but too little for the journal to renew its reserve. A standalone node must still store its
-// entries: if it refused one, the group would lose its leader, and with it the deletions that free the disk.
+// The disk has room for a segment, but too little for the journal to renew its reserve. A
+// standalone node must still store its entries: if it refused one, the group would lose its leader,
+// and with it the deletions that free the disk.
 func TestDeletionsOutlastTheJournalsReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
@@ -118,7 +119,8 @@ func TestDeletionsOutlastTheJournalsReserve(t *testing.T) {
 
 func onOneShard(c *trio) { c.groups, c.tune = 1, func(o *Options) { o.Shards = 1 } }
 
-// squeeze leaves room for a segment and a snapshot on the disks. That is too little for a journal with live records to renew its reserve.
+// squeeze leaves room for a segment and a snapshot on the disks. That is too little for a journal
+// with live records to renew its reserve.
 func squeeze(peers ...*peer) {
 	for _, p := range peers {
 		p.disk.SetFree(p.options.SegmentBytes + p.options.SegmentBytes/2)
@@ -155,8 +157,8 @@ func TestDeletionsOutlastTheReservesOfAllMembers(t *testing.T) {
 	})
 }
 
-// A full follower refuses appends, and so keeps the space that it needs for snapshots. It must take the one that precedes a new
-// term, or the leader that needs it would never serve.
+// A full follower refuses appends, and so keeps the space that it needs for snapshots. It must take
+// the one that precedes a new term, or the leader that needs it would never serve.
 func TestAFullFollowerTakesTheAppendThatPrecedesATerm(t *testing.T) {
 	onTrio(t, onOneShard, func(t *testing.T, c *trio) {
 		mustCreate(t, c.peers[0].Node, creation("v1/a", octets))
@@ -184,7 +186,8 @@ func TestAFullFollowerTakesTheAppendThatPrecedesATerm(t *testing.T) {
 	})
 }
 
-// An append that no follower has space for holds up the deletions behind it, until one of them has space.
+// An append that no follower has space for holds up the deletions behind it, until one of them has
+// space.
 func TestALeaderWhoseFollowersAreFullGoesOnWhenOneHasSpace(t *testing.T) {
 	onTrio(t, onOneShard, func(t *testing.T, c *trio) {
 		mustCreate(t, c.peers[0].Node, creation("v1/a", octets))
@@ -201,7 +204,8 @@ func TestALeaderWhoseFollowersAreFullGoesOnWhenOneHasSpace(t *testing.T) {
 	})
 }
 
-// A follower may lack more of one group than it has space for. An attempt to catch up would take the space for the deletions of others.
+// A follower may lack more of one group than it has space for. An attempt to catch up would take
+// the space for the deletions of others.
 func TestAFullFollowerKeepsItsSpaceForTheDeletionsOfOtherGroups(t *testing.T) {
 	twoGroups := func(c *trio) { c.groups, c.tune = 2, func(o *Options) { o.Shards, o.JournalBytes = 1, 4<<20 } }
 	onTrio(t, twoGroups, func(t *testing.T, c *trio) {
@@ -228,7 +232,8 @@ func TestAFullFollowerKeepsItsSpaceForTheDeletionsOfOtherGroups(t *testing.T) {
 		c.stop(third)
 		c.net.Isolate(leader.id)
 		c.stop(leader)
-		// The restarted leader no longer knows what is committed, so the follower cannot apply what it receives.
+		// The restarted leader no longer knows what is committed, so the follower cannot apply what
+		// it receives.
 		c.start(leader)
 		full.disk.SetFree(full.options.SegmentBytes * 11 / 4)
 		c.net.Heal()
@@ -247,8 +252,8 @@ func TestAFullFollowerKeepsItsSpaceForTheDeletionsOfOtherGroups(t *testing.T) {
 	})
 }
 
-// leaveBehind fills the disk of a follower of "v1/a", and appends until that follower has stopped storing entries. It returns the
-// stream's content.
+// leaveBehind fills the disk of a follower of "v1/a", and appends until that follower has stopped
+// storing entries. It returns the stream's content.
 func leaveBehind(t *testing.T, c *trio) (leader, full *peer, content string) {
 	t.Helper()
 	mustCreate(t, c.peers[0].Node, creation("v1/a", octets))
@@ -266,7 +271,8 @@ func leaveBehind(t *testing.T, c *trio) (leader, full *peer, content string) {
 	return leader, full, content
 }
 
-// A member that cannot store entries reads from the leader, and from its own replica again once that has caught up.
+// A member that cannot store entries reads from the leader, and from its own replica again once
+// that has caught up.
 func TestAFullMemberReadsElsewhere(t *testing.T) {
 	onTrio(t, onOneShard, func(t *testing.T, c *trio) {
 		leader, full, want := leaveBehind(t, c)
@@ -295,7 +301,8 @@ func TestAFullMemberReadsElsewhere(t *testing.T) {
 	})
 }
 
-// A member that starts on a full disk becomes ready without catching up, whether it lacks entries or a snapshot.
+// A member that starts on a full disk becomes ready without catching up, whether it lacks entries
+// or a snapshot.
 func TestAFullMemberStartsWithoutCatchingUp(t *testing.T) {
 	for name, missed := range map[string]int{"entries": 0, "snapshot": trailingLogs} {
 		t.Run(name, func(t *testing.T) {
@@ -340,7 +347,8 @@ func TestAFullMemberServesItsHistoryWithoutALeader(t *testing.T) {
 	})
 }
 
-// A leader that cannot commit the first entry of its term answers no reads, so a follower must serve those below the tail.
+// A leader that cannot commit the first entry of its term answers no reads, so a follower must
+// serve those below the tail.
 func TestAFullMemberServesItsHistoryWhileItsLeaderCannotCommit(t *testing.T) {
 	onTrio(t, onOneShard, func(t *testing.T, c *trio) {
 		leader, full, _ := leaveBehind(t, c)
@@ -367,7 +375,8 @@ func TestAFullMemberServesItsHistoryWhileItsLeaderCannotCommit(t *testing.T) {
 	})
 }
 
-// The entries that a member keeps after its snapshots fill several segments. Its disk has room to copy them, and stays full.
+// The entries that a member keeps after its snapshots fill several segments. Its disk has room to
+// copy them, and stays full.
 func TestAnIdleMemberOnAFullDiskStopsWriting(t *testing.T) {
 	onTrio(t, func(c *trio) { c.tune = func(o *Options) { o.JournalBytes = 8 << 20 } }, func(t *testing.T, c *trio) {
 		mustCreate(t, c.peers[0].Node, creation("v1/a", octets))

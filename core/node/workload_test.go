@@ -18,7 +18,8 @@ type step struct {
 	again *stream.Command // an append with a producer, to be sent once more
 }
 
-// workload draws steps that must succeed on a single node, one at a time. Tests of clusters use package clients.
+// workload draws steps that must succeed on a single node, one at a time. Tests of clusters use
+// package clients.
 type workload struct {
 	rng   *rand.Rand
 	names []stream.Name

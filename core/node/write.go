@@ -28,11 +28,12 @@ type writer struct {
 // forkTries limits how often the creation of a fork starts over because its source has changed.
 const forkTries = 10
 
-// errForkGone ends a request whose fork may have been visible. Another attempt could create it a second time.
+// errForkGone ends a request whose fork may have been visible. Another attempt could create it a
+// second time.
 var errForkGone = store.Unavailable("the fork was completed or removed by others meanwhile")
 
-// Create implements store.Writer. A pending fork that holds the name is completed first, and then treated like any
-// existing stream.
+// Create implements store.Writer. A pending fork that holds the name is completed first, and then
+// treated like any existing stream.
 func (w *writer) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	size, err := w.admitter.reserve(ctx, w.groups.GroupOf(c.Name), c, true)
 	if err != nil {
@@ -51,7 +52,8 @@ func (w *writer) Create(ctx context.Context, c *stream.Command) (stream.Result, 
 	}
 }
 
-// tryCreate proposes a creation. again is true if an obstacle has been removed: a pending fork, or a bucket's creation fence.
+// tryCreate proposes a creation. again is true if an obstacle has been removed: a pending fork, or
+// a bucket's creation fence.
 func (w *writer) tryCreate(ctx context.Context, c *stream.Command) (r stream.Result, again bool, err error) {
 	inherited, err := w.resolver.Resolve(ctx, c)
 	if err != nil {
@@ -69,7 +71,8 @@ func (w *writer) tryCreate(ctx context.Context, c *stream.Command) (r stream.Res
 		return r, err == nil, err
 	case r.Pending != nil:
 		others := r.Err != nil || c.Fork.SourceID == 0
-		// r stays the result of the creation. By the end of Complete, others may have written to the fork.
+		// r stays the result of the creation. By the end of Complete, others may have written to
+		// the fork.
 		_, err = w.forks.Complete(ctx, c.Name, r.Pending)
 		r.Pending = nil
 		switch gone := errors.Is(err, stream.ErrNotFound); {
@@ -114,8 +117,9 @@ func (w *writer) Delete(ctx context.Context, name stream.Name) error {
 	return err
 }
 
-// trim trims a stream at the first message boundary that is not before a position, without a snapshot of what is lost.
-// The newest message stays if the position is inside it. A stream with a snapshot or a fold is trimmed at most up to that.
+// trim trims a stream at the first message boundary that is not before a position, without a
+// snapshot of what is lost. The newest message stays if the position is inside it. A stream with a
+// snapshot or a fold is trimmed at most up to that.
 func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error {
 	at, err := w.reader.boundary(ctx, info, from)
 	for back := info.Tail - from; err == nil && at == info.Tail && from < info.Tail; back *= 2 {
@@ -129,9 +133,10 @@ func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error
 	return err
 }
 
-// resolvePosition adds to a trim or a stream snapshot the number of records before its position, and refuses a position
-// inside a message. Bytes below the tail never change, so they can be read before the command is proposed. If another trim
-// removes them meanwhile, it starts over: the position itself may still be retained.
+// resolvePosition adds to a trim or a stream snapshot the number of records before its position,
+// and refuses a position inside a message. Bytes below the tail never change, so they can be read
+// before the command is proposed. If another trim removes them meanwhile, it starts over: the
+// position itself may still be retained.
 func (w *writer) resolvePosition(ctx context.Context, c *stream.Command) (err error) {
 	at, ahead := c.Position, stream.ErrBeyondTail
 	switch c.Op {

@@ -54,8 +54,8 @@ func CheckConditions(ctx context.Context, b Conditional) error {
 	return err
 }
 
-// persist repeats a step until it succeeds or finds a violation, and returns its last error. A store
-// that twice refuses conditions is believed, so that a node stops before it serves.
+// persist repeats a step until it succeeds or finds a violation, and returns its last error. A
+// store that twice refuses conditions is believed, so that a node stops before it serves.
 func persist(ctx context.Context, step func() error) error {
 	pauses := backoff.Schedule{First: 20 * time.Millisecond, Longest: 500 * time.Millisecond}
 	refusals := 0

@@ -5,9 +5,10 @@ import (
 	"io"
 )
 
-// Unavailable wraps the error of a call that failed without learning anything about its object. The result matches
-// ErrUnavailable and whatever cause matches, except for io.EOF, ErrNotFound, ErrTooLarge and ErrConflict: a dropped
-// connection yields io.EOF too, and must not be mistaken for the end of an object.
+// Unavailable wraps the error of a call that failed without learning anything about its object. The
+// result matches ErrUnavailable and whatever cause matches, except for io.EOF, ErrNotFound,
+// ErrTooLarge and ErrConflict: a dropped connection yields io.EOF too, and must not be mistaken for
+// the end of an object.
 func Unavailable(cause error) error { return &failure{cause} }
 
 // failure has no Unwrap, which would expose the errors that Is hides.

@@ -2,7 +2,8 @@ package objstore
 
 import "context"
 
-// Copies is a Store that may serve reads from a cache. A cached copy can be damaged while the object is intact.
+// Copies is a Store that may serve reads from a cache. A cached copy can be damaged while the
+// object is intact.
 type Copies interface {
 	Store
 	// Forget evicts an object from the cache.
@@ -63,7 +64,8 @@ func (s Source) ReadAt(ctx context.Context, dst []byte, offset int64) (int, erro
 
 type readOnce struct{}
 
-// ReadOnce returns a context for reads that bypass caches, for bytes that will not be read again soon.
+// ReadOnce returns a context for reads that bypass caches, for bytes that will not be read again
+// soon.
 func ReadOnce(ctx context.Context) context.Context { return context.WithValue(ctx, readOnce{}, true) }
 
 // IsReadOnce reports whether a context comes from ReadOnce.
@@ -71,8 +73,9 @@ func IsReadOnce(ctx context.Context) bool { return ctx.Value(readOnce{}) != nil 
 
 type reread struct{}
 
-// Reread returns a context for reads that follow a damaged response. Every cache on their way, a peer's too, evicts the
-// object and is bypassed. A member first replaces its own copy, if that is damaged.
+// Reread returns a context for reads that follow a damaged response. Every cache on their way, a
+// peer's too, evicts the object and is bypassed. A member first replaces its own copy, if that is
+// damaged.
 func Reread(ctx context.Context) context.Context {
 	return context.WithValue(ReadOnce(ctx), reread{}, true)
 }
@@ -93,8 +96,8 @@ func IsCachedOnly(ctx context.Context) bool { return ctx.Value(cachedOnly{}) != 
 
 type listAll struct{}
 
-// ListAll returns a context for listings that check which objects exist. They include objects that can be read
-// but not deleted, which a store that is being moved otherwise leaves out.
+// ListAll returns a context for listings that check which objects exist. They include objects that
+// can be read but not deleted, which a store that is being moved otherwise leaves out.
 func ListAll(ctx context.Context) context.Context { return context.WithValue(ctx, listAll{}, true) }
 
 // IsListAll reports whether a context comes from ListAll.

@@ -1,7 +1,9 @@
-// Package objstore defines the interface to an object store: objects are written whole, read by range, listed by prefix and deleted.
+// Package objstore defines the interface to an object store: objects are written whole, read by
+// range, listed by prefix and deleted.
 //
-// It also defines the syntax of keys. It does not know what objects contain, or who retries: an implementation reports
-// the outcome of one attempt. Every implementation must pass the acceptance suite in package objstoretest.
+// It also defines the syntax of keys. It does not know what objects contain, or who retries: an
+// implementation reports the outcome of one attempt. Every implementation must pass the acceptance
+// suite in package objstoretest.
 package objstore
 
 import (
@@ -15,15 +17,15 @@ import (
 
 // Errors that callers distinguish with errors.Is.
 //
-// Only ErrNotFound, or two equal, complete responses that fail verification (see Confirm), prove damage. Implementations
-// wrap every failure of the store or the network with Unavailable.
+// Only ErrNotFound, or two equal, complete responses that fail verification (see Confirm), prove
+// damage. Implementations wrap every failure of the store or the network with Unavailable.
 var (
 	// ErrNotFound says that there is no object under a key.
 	ErrNotFound = errors.New("object not found")
 	// ErrUnavailable means that the request failed; the object may exist.
 	ErrUnavailable = errors.New("object store is unavailable")
-	// ErrNoCopyInReach accompanies ErrUnavailable if this node's copy is missing or damaged, no peer has
-	// delivered a good one, and some peer has failed to answer. It proves no loss.
+	// ErrNoCopyInReach accompanies ErrUnavailable if this node's copy is missing or damaged, no
+	// peer has delivered a good one, and some peer has failed to answer. It proves no loss.
 	ErrNoCopyInReach = errors.New("no good copy is within reach")
 	// ErrNotCached says that a read with a context of CachedOnly would have had to ask the store.
 	ErrNotCached = errors.New("object is not cached")
@@ -33,8 +35,9 @@ var (
 	ErrConflict = errors.New("object was changed by another writer")
 )
 
-// Store stores objects under keys that pass CheckKey; other keys fail with ErrKey. All methods are safe for concurrent
-// use, return an error that wraps ctx.Err() soon after ctx is done, and time out if the store does not respond.
+// Store stores objects under keys that pass CheckKey; other keys fail with ErrKey. All methods are
+// safe for concurrent use, return an error that wraps ctx.Err() soon after ctx is done, and time
+// out if the store does not respond.
 type Store interface {
 	// Put stores the concatenation of parts under key, replacing what is there.
 	// It is atomic: readers see all of the object or nothing of it, also after a
@@ -43,8 +46,9 @@ type Store interface {
 	// Put returns; they are not kept.
 	Put(ctx context.Context, key string, parts ...[]byte) error
 
-	// Get reads into dst from the given offset, and returns the number of bytes read. A short read returns an error: an
-	// unwrapped io.EOF at the end of the object, or one that wraps ErrNotFound if the object does not exist.
+	// Get reads into dst from the given offset, and returns the number of bytes read. A short read
+	// returns an error: an unwrapped io.EOF at the end of the object, or one that wraps ErrNotFound
+	// if the object does not exist.
 	Get(ctx context.Context, key string, dst []byte, offset int64) (int, error)
 
 	// Stat describes an object, or returns an error that wraps ErrNotFound.
@@ -74,28 +78,30 @@ type Conditional interface {
 	Versioned
 }
 
-// Versioned provides compare-and-swap on objects: of several writers with the same condition, one wins. Create and
-// Replace are atomic and durable like Put. After an error other than ErrConflict, or an ErrConflict that follows such an
-// error, the write may have taken effect; the caller must read the object to find out.
+// Versioned provides compare-and-swap on objects: of several writers with the same condition, one
+// wins. Create and Replace are atomic and durable like Put. After an error other than ErrConflict,
+// or an ErrConflict that follows such an error, the write may have taken effect; the caller must
+// read the object to find out.
 type Versioned interface {
 	// Create stores an object if there is none under key, and returns its version.
 	// Otherwise the error wraps ErrConflict.
 	Create(ctx context.Context, key string, parts ...[]byte) (Version, error)
 
-	// Replace overwrites an object if it has the version old, and returns the new version. Otherwise the error wraps
-	// ErrConflict, even if the object no longer exists.
+	// Replace overwrites an object if it has the version old, and returns the new version.
+	// Otherwise the error wraps ErrConflict, even if the object no longer exists.
 	Replace(ctx context.Context, key string, old Version, parts ...[]byte) (Version, error)
 
 	// Read returns an object of at most limit bytes with its version. The error wraps
 	// ErrNotFound or ErrTooLarge.
 	Read(ctx context.Context, key string, limit int64) ([]byte, Version, error)
 
-	// ReadAged is like Read, but also returns the object's age at the time of the response, by the store's clock. The age
-	// may be up to a second too high, but is never too low.
+	// ReadAged is like Read, but also returns the object's age at the time of the response, by the
+	// store's clock. The age may be up to a second too high, but is never too low.
 	ReadAged(ctx context.Context, key string, limit int64) ([]byte, Version, time.Duration, error)
 }
 
-// Version distinguishes successive objects under one key, like an ETag. Equal contents may have equal versions.
+// Version distinguishes successive objects under one key, like an ETag. Equal contents may have
+// equal versions.
 type Version string
 
 // Object describes a stored object.
@@ -114,7 +120,8 @@ var ErrKey = errors.New("invalid object key")
 // joined by slashes, each of letters, digits, "-" and "_", of which the last,
 // and only the last, has an extension: "g00001/manifest.json".
 //
-// The extension ensures that a store on a file system never needs the same path as both a file and a directory.
+// The extension ensures that a store on a file system never needs the same path as both a file and
+// a directory.
 func CheckKey(key string) error {
 	if len(key) > MaxKeyBytes {
 		return fmt.Errorf("%w: longer than %d bytes", ErrKey, MaxKeyBytes)

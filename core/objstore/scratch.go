@@ -5,7 +5,8 @@ import (
 	"crypto/rand"
 )
 
-// Scratch names an object that is written only to test a store. Its key is random, so removing it can destroy no data.
+// Scratch names an object that is written only to test a store. Its key is random, so removing it
+// can destroy no data.
 type Scratch struct{ name string }
 
 // NewScratch returns an unused name.

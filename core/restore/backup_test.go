@@ -25,7 +25,8 @@ func backUp(t *testing.T, n *node.Node, name string) {
 	if err := n.Cold().Backups.CreateBackup(t.Context(), name, "r-"+name); err != nil {
 		t.Fatal(err)
 	}
-	// Allow for a few steps, each of which may wait for a group's log, or for the root of a new group.
+	// Allow for a few steps, each of which may wait for a group's log, or for the root of a new
+	// group.
 	for range 60 {
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -61,8 +62,8 @@ func restored(t *testing.T, from shared, o restore.Options) *node.Node {
 	return open(t, o.Node)
 }
 
-// A backup outlives the streams that it has, the restore of an older one, and splits of its groups. It has all streams, also
-// if it is made while groups split.
+// A backup outlives the streams that it has, the restore of an older one, and splits of its groups.
+// It has all streams, also if it is made while groups split.
 func TestBackupsAreRestored(t *testing.T) {
 	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -209,8 +210,9 @@ func expectWhole(t *testing.T, s shared, names ...string) {
 	}
 }
 
-// restoreAndSweep restores a store in place, calls use, and runs the node until it has deleted what it takes for unneeded.
-// A veto of the deletion gate fails the test, because it would hide a wrong pin.
+// restoreAndSweep restores a store in place, calls use, and runs the node until it has deleted what
+// it takes for unneeded. A veto of the deletion gate fails the test, because it would hide a wrong
+// pin.
 func restoreAndSweep(t *testing.T, from objstore.Conditional, backup string, use func(*node.Node)) {
 	t.Helper()
 	o := restore.Options{Backup: backup, Node: shared{from}.options(t, faultfs.New())}
@@ -300,7 +302,8 @@ func TestARestoreKeepsAnEarlierBackupOfTheSameName(t *testing.T) {
 	})
 }
 
-// A group that has given all its slots away may lack its part, while the child's part needs its objects.
+// A group that has given all its slots away may lack its part, while the child's part needs its
+// objects.
 func TestABackupWithoutThePartOfAParentKeepsItsObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -335,7 +338,8 @@ func TestABackupWithoutThePartOfAParentKeepsItsObjects(t *testing.T) {
 	})
 }
 
-// A cluster is set back to a backup, and is lost before one group has replaced the checkpoint from before that.
+// A cluster is set back to a backup, and is lost before one group has replaced the checkpoint from
+// before that.
 func TestARestoreReportsAGroupThatAnEarlierRestoreHasSetBack(t *testing.T) {
 	for _, backup := range []string{"b", ""} {
 		synctest.Test(t, func(t *testing.T) {

@@ -106,8 +106,8 @@ func (s *source) assignLostSlots() {
 	}
 }
 
-// fallback returns the dated name of the open backup if a newer one has the requested name, and otherwise "". openBackup
-// skips a backup that lacks parts, because an interrupted copy leaves one.
+// fallback returns the dated name of the open backup if a newer one has the requested name, and
+// otherwise "". openBackup skips a backup that lacks parts, because an interrupted copy leaves one.
 func (s *source) fallback(ctx context.Context, name string) (string, error) {
 	ids, err := manifest.Backups(ctx, s.backend, 1)
 	if slices.ContainsFunc(ids, func(id manifest.BackupID) bool { return id.Name == name && id.Request > s.backup.Request }) {
@@ -116,7 +116,8 @@ func (s *source) fallback(ctx context.Context, name string) (string, error) {
 	return "", err
 }
 
-// otherBackups names the newest backups with another name. No command lists those that a store had at an earlier time.
+// otherBackups names the newest backups with another name. No command lists those that a store had
+// at an earlier time.
 func otherBackups(ids []manifest.BackupID, except string) string {
 	const most = 40
 	newestFirst := func(a, b manifest.BackupID) int { return strings.Compare(b.Request, a.Request) }
@@ -153,8 +154,8 @@ func (s *source) readParts(ctx context.Context, id manifest.BackupID) (err error
 	return err
 }
 
-// backups returns the backups whose objects a restored cluster keeps, by name and time: those whose parts have all slots,
-// and the one that is restored. One with a damaged part comes without parts.
+// backups returns the backups whose objects a restored cluster keeps, by name and time: those whose
+// parts have all slots, and the one that is restored. One with a damaged part comes without parts.
 func (s *source) backups(ctx context.Context) (all []*source, err error) {
 	minParts := s.id.Groups
 	if len(s.lacks) > 0 {
@@ -182,10 +183,12 @@ func isPartial(err error) bool {
 	return errors.Is(err, complete.ErrLacksPart) || errors.Is(err, manifest.ErrDamaged)
 }
 
-// keepBackups notes all backups of the store, so that the new store deletes nothing that they need. The restored state may be
-// older than some of them. next is the backup that the caller will add, or zero.
+// keepBackups notes all backups of the store, so that the new store deletes nothing that they need.
+// The restored state may be older than some of them. next is the backup that the caller will add,
+// or zero.
 //
-// A group has one note for each name, so a backup with the name of a newer one is noted under another: see rename.
+// A group has one note for each name, so a backup with the name of a newer one is noted under
+// another: see rename.
 func (s *source) keepBackups(ctx context.Context, next manifest.BackupID) error {
 	all, err := s.backups(ctx)
 	s.notes, s.shadowed = make(map[int][]cold.BackupNote), nil
@@ -207,26 +210,31 @@ func (s *source) keepBackups(ctx context.Context, next manifest.BackupID) error 
 	return err
 }
 
-// note gives each group a note of a backup. parts are sorted by group, and nil if they cannot be read.
+// note gives each group a note of a backup. parts are sorted by group, and nil if they cannot be
+// read.
 func (s *source) note(id manifest.BackupID, parts []*manifest.BackupPart) {
 	for g := range s.roots {
 		note := cold.BackupNote{BackupID: id, To: 1}
 		switch i, ok := slices.BinarySearchFunc(parts, g, func(p *manifest.BackupPart, g int) int { return int(p.Root.Group) - g }); {
 		case ok:
-			// A restore of release 0.6 may have stored a bound below the object with the metadata entries.
+			// A restore of release 0.6 may have stored a bound below the object with the metadata
+			// entries.
 			note.To, note.BackupDamage = max(parts[i].To, parts[i].Root.Metadata, 1), parts[i].BackupDamage
 		case parts == nil || i < len(parts):
-			// Only a group above all parts is known to be younger, and to share no objects with them.
+			// Only a group above all parts is known to be younger, and to share no objects with
+			// them.
 			note.To = s.bound()
 		}
 		s.notes[g] = append(s.notes[g], note)
 	}
 }
 
-// datedName is the name of a backup with the time of its request. It is truncated to the maximum length of a name.
+// datedName is the name of a backup with the time of its request. It is truncated to the maximum
+// length of a name.
 func datedName(id manifest.BackupID) string { return fmt.Sprintf("%.47s-%.16s", id.Name, id.Request) }
 
-// rename gives a backup its datedName. It can be repeated. A backup with a damaged part stays as it is, and its note keeps all objects.
+// rename gives a backup its datedName. It can be repeated. A backup with a damaged part stays as it
+// is, and its note keeps all objects.
 func (s *source) rename(ctx context.Context) error {
 	id := manifest.BackupID{Name: datedName(s.backup), Request: s.backup.Request}
 	for _, part := range s.parts {
@@ -269,13 +277,15 @@ func lacksRoot(part *manifest.BackupPart) bool { return part.Root.State == nil &
 // StoredBackup is a named backup as the store has it.
 type StoredBackup struct {
 	manifest.BackupID
-	// Partial means that some groups have no part: the backup is being made or deleted, or was interrupted.
+	// Partial means that some groups have no part: the backup is being made or deleted, or was
+	// interrupted.
 	Partial    bool
 	Unreadable error    // a part or one of its tables is damaged
 	Missing    []string // sorted keys of the objects that it needs and the store lacks
 }
 
-// ListBackups returns the backups in a store, by name and time. It reads their tables, and no bytes of streams.
+// ListBackups returns the backups in a store, by name and time. It reads their tables, and no bytes
+// of streams.
 func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, error) {
 	s := &source{backend: b}
 	if err := s.identify(ctx); err != nil {
@@ -285,7 +295,8 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 	if err != nil {
 		return nil, err
 	}
-	// All parts are read before the objects are listed: a part that is newer than the listing would seem to lack objects.
+	// All parts are read before the objects are listed: a part that is newer than the listing would
+	// seem to lack objects.
 	all, parts := make([]StoredBackup, len(ids)), make([][]*manifest.BackupPart, len(ids))
 	for i, id := range ids {
 		all[i].BackupID = id

@@ -119,8 +119,9 @@ func cpuSeconds() float64 {
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano()).Seconds()
 }
 
-// BenchmarkStore measures the commands that read a whole store, at two sizes, with and without latency of the source.
-// At both sizes the entries go to scratch files, so the times can be compared.
+// BenchmarkStore measures the commands that read a whole store, at two sizes, with and without
+// latency of the source. At both sizes the entries go to scratch files, so the times can be
+// compared.
 func BenchmarkStore(b *testing.B) {
 	for _, streams := range []int{20_000, 200_000} {
 		b.Run(fmt.Sprint("streams=", streams), func(b *testing.B) {

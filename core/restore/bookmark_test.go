@@ -9,7 +9,8 @@ import (
 	"ursula/core/stream"
 )
 
-// The logs of the restored cluster begin again, so a bookmark would hide the changes of streams from its subscription.
+// The logs of the restored cluster begin again, so a bookmark would hide the changes of streams
+// from its subscription.
 func TestARestoreDeletesBookmarks(t *testing.T) {
 	groups := []*stream.Machine{stream.NewMachine(0)}
 	for _, key := range []string{"finished/s/0", "finished/s/bookmark", "finished/acme s/bookmark", "finished/bookmark/0"} {

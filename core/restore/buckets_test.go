@@ -21,8 +21,8 @@ import (
 	"ursula/core/stream"
 )
 
-// between is a store that calls next after the next checkpoint of group 0, and before those of the others. It refuses later
-// roots of group 0.
+// between is a store that calls next after the next checkpoint of group 0, and before those of the
+// others. It refuses later roots of group 0.
 type between struct {
 	shared
 	next   atomic.Pointer[func()]
@@ -44,8 +44,8 @@ func (b *between) Replace(ctx context.Context, key string, old objstore.Version,
 	return v, err
 }
 
-// Group 0, which knows the buckets, may have an older checkpoint than others. A bucket with streams is back, and no stream is made in one
-// that is not.
+// Group 0, which knows the buckets, may have an older checkpoint than others. A bucket with streams
+// is back, and no stream is made in one that is not.
 func TestBucketsThatTheLastCheckpointLacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &between{shared: newShared(t)}
@@ -104,7 +104,8 @@ func TestBucketsThatTheLastCheckpointLacks(t *testing.T) {
 	})
 }
 
-// A change of a bucket is in the store long before the next regular checkpoint, also if it follows another one at once.
+// A change of a bucket is in the store long before the next regular checkpoint, also if it follows
+// another one at once.
 func TestARestoreHasRecentChangesOfBuckets(t *testing.T) {
 	risky := namespace.Settings{PublicRead: true, KeepBytes: 1}
 	for name, change := range map[string]func(context.Context, buckets.Service) error{

@@ -13,7 +13,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// Right after a split no heartbeat lists the new group, which a checkpoint of the old one usually waits for.
+// Right after a split no heartbeat lists the new group, which a checkpoint of the old one usually
+// waits for.
 func TestACleanStopDuringASplitLosesNothing(t *testing.T) {
 	for _, after := range []time.Duration{0, time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

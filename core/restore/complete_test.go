@@ -61,7 +61,8 @@ func TestABackupNeedsThePartsOfGroupsWithoutSlots(t *testing.T) {
 	})
 }
 
-// restorePartially restores the backup "b" in place without some parts, and returns the bytes that the new node checkpoints.
+// restorePartially restores the backup "b" in place without some parts, and returns the bytes that
+// the new node checkpoints.
 func restorePartially(t *testing.T, s shared, lost ...int) (bytes uint64) {
 	t.Helper()
 	key := func(g int) string { return fmt.Sprintf("backups/b/r-b/g%05d.json", g) }

@@ -13,16 +13,19 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxAttempts bounds how often a call reads the roots to confirm losses. Later attempts read only new objects.
+// maxAttempts bounds how often a call reads the roots to confirm losses. Later attempts read only
+// new objects.
 const maxAttempts = 8
 
-// ErrOutpaced says that a call could not tell lost objects from those that the cluster has replaced.
+// ErrOutpaced says that a call could not tell lost objects from those that the cluster has
+// replaced.
 var ErrOutpaced = errors.New("the cluster replaces objects faster than they can be read: use a named backup, or raise --cold-grace")
 
 var errDeletedMeanwhile = fmt.Errorf("%w: it was deleted while it was read", manifest.ErrNoBackup)
 
-// liveStore is a store that a cluster may be using. A grace period after the cluster has replaced a root, it deletes the
-// objects that only that root needed. So a missing object is a loss only if a root needs it after it was found missing.
+// liveStore is a store that a cluster may be using. A grace period after the cluster has replaced a
+// root, it deletes the objects that only that root needed. So a missing object is a loss only if a
+// root needs it after it was found missing.
 type liveStore struct {
 	objstore.Conditional
 	missing sync.Map     // keys of the cold objects that were not found
@@ -53,8 +56,8 @@ func (s *liveStore) note(key string, err error) {
 	}
 }
 
-// confirm repeats an attempt until its losses are proven: it has missed no further object, or the roots that it returns are
-// still current. Each attempt but the first must read the roots again.
+// confirm repeats an attempt until its losses are proven: it has missed no further object, or the
+// roots that it returns are still current. Each attempt but the first must read the roots again.
 func (s *liveStore) confirm(ctx context.Context, attempt func(first bool) ([]*manifest.Root, error)) error {
 	for i := range maxAttempts {
 		known := s.misses.Load()
@@ -82,8 +85,9 @@ func (s *liveStore) replaced(ctx context.Context, roots []*manifest.Root) (bool,
 	return false, nil
 }
 
-// confirmBackup returns errDeletedMeanwhile if the backup that was read has lost a part since. A group deletes its part before
-// the objects, so otherwise the objects that were missed until now are lost.
+// confirmBackup returns errDeletedMeanwhile if the backup that was read has lost a part since. A
+// group deletes its part before the objects, so otherwise the objects that were missed until now
+// are lost.
 func (s *source) confirmBackup(ctx context.Context) error {
 	now := &source{backend: s.backend, id: s.id, found: s.found}
 	switch err := now.readParts(ctx, s.backup); {
@@ -98,7 +102,8 @@ func (s *source) confirmBackup(ctx context.Context) error {
 	}
 }
 
-// toConfirm ends an attempt of liveStore.confirm. A plan for a backup has no roots that could be replaced.
+// toConfirm ends an attempt of liveStore.confirm. A plan for a backup has no roots that could be
+// replaced.
 func (p *Plan) toConfirm(ctx context.Context) ([]*manifest.Root, error) {
 	if p.store.parts == nil {
 		return p.present.roots, nil
@@ -109,7 +114,8 @@ func (p *Plan) toConfirm(ctx context.Context) ([]*manifest.Root, error) {
 	return nil, p.store.confirmBackup(ctx)
 }
 
-// refresh replaces the plan with one for the current roots. Objects that were copied already are not copied again.
+// refresh replaces the plan with one for the current roots. Objects that were copied already are
+// not copied again.
 func (p *Plan) refresh(ctx context.Context) error {
 	p.groups = nil // frees their memory
 	next, err := prepareLive(ctx, p.live, p.options)

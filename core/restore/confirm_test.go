@@ -14,7 +14,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// once is sync.OnceFunc for a function that sleeps in virtual time, which stands still while anybody waits for a mutex.
+// once is sync.OnceFunc for a function that sleeps in virtual time, which stands still while
+// anybody waits for a mutex.
 func once(do func()) func() {
 	var begun atomic.Bool
 	done := make(chan struct{})
@@ -39,7 +40,8 @@ func (s getHook) Get(ctx context.Context, key string, dst []byte, offset int64) 
 	return s.shared.Get(ctx, key, dst, offset)
 }
 
-// outlasting runs a test with a pause before the tables are read, and with one before the objects are.
+// outlasting runs a test with a pause before the tables are read, and with one before the objects
+// are.
 func outlasting(t *testing.T, test func(t *testing.T, s shared, paused func(during func()) shared)) {
 	for before, hook := range map[string]func(shared, func()) objstore.Conditional{
 		"tables":  func(s shared, do func()) objstore.Conditional { return getHook{s, do} },

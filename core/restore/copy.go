@@ -24,8 +24,9 @@ func successor(id manifest.StoreIdentity) manifest.StoreIdentity {
 	return id
 }
 
-// unclaimed refuses an object store with anything of another cluster: the new one would overwrite or
-// delete it. It accepts one that only an earlier restore has written to, and returns the identity that this left.
+// unclaimed refuses an object store with anything of another cluster: the new one would overwrite
+// or delete it. It accepts one that only an earlier restore has written to, and returns the
+// identity that this left.
 func unclaimed(ctx context.Context, b objstore.Conditional) (manifest.StoreIdentity, error) {
 	id, err := manifest.ReadIdentity(ctx, b)
 	anonymous := errors.Is(err, objstore.ErrNotFound)
@@ -46,7 +47,8 @@ func unclaimed(ctx context.Context, b objstore.Conditional) (manifest.StoreIdent
 	return id, nil
 }
 
-// onlyCopied reports whether a store has nothing but what a restore copied there. An interrupted recovery leaves an emptied store like that.
+// onlyCopied reports whether a store has nothing but what a restore copied there. An interrupted
+// recovery leaves an emptied store like that.
 func onlyCopied(ctx context.Context, b objstore.Conditional) (bool, error) {
 	_, err := unclaimed(ctx, b)
 	if errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrDamaged) {
@@ -55,7 +57,8 @@ func onlyCopied(ctx context.Context, b objstore.Conditional) (bool, error) {
 	return err == nil, err
 }
 
-// claimTarget gives the store of Options.To the identity of the new cluster, before any object is copied there.
+// claimTarget gives the store of Options.To the identity of the new cluster, before any object is
+// copied there.
 func (p *Plan) claimTarget(ctx context.Context) error {
 	to := p.options.To
 	left, err := unclaimed(ctx, to)
@@ -68,7 +71,8 @@ func (p *Plan) claimTarget(ctx context.Context) error {
 	return manifest.Claim(ctx, to, p.Store)
 }
 
-// copyToTarget fills the store of Options.To. It moves on to newer roots if objects disappear meanwhile.
+// copyToTarget fills the store of Options.To. It moves on to newer roots if objects disappear
+// meanwhile.
 func (p *Plan) copyToTarget(ctx context.Context) error {
 	err := p.live.confirm(ctx, func(first bool) ([]*manifest.Root, error) {
 		if !first {
@@ -107,7 +111,8 @@ type objects struct {
 	stored  map[coldobject.ID]int64     // sizes of the objects in the store
 	local   map[string][]objstore.Store // by key
 	damaged map[string]bool             // objects that are damaged in all places
-	// checked records whether the first place has an intact copy, for the objects that were read to find out.
+	// checked records whether the first place has an intact copy, for the objects that were read to
+	// find out.
 	checked  map[string]bool
 	copied   map[string]bool   // intact, to the new cluster's store
 	holes    map[string][]bool // damaged blocks of objects that were copied anyway
@@ -132,7 +137,8 @@ func newObjects() *objects {
 	}
 }
 
-// intact reports whether the first place that has an object has all of it. It reads each object once.
+// intact reports whether the first place that has an object has all of it. It reads each object
+// once.
 func (o *objects) intact(ctx context.Context, key string) (bool, error) {
 	places := o.places(key)
 	if _, known := o.checked[key]; !known && len(places) > 0 {
@@ -157,7 +163,8 @@ func (o *objects) places(key string) (places []objstore.Store) {
 	return append(places, o.local[key]...)
 }
 
-// addObjects notes the objects that a survivor has. A place that fails matters only if objects are missing: see listLosses.
+// addObjects notes the objects that a survivor has. A place that fails matters only if objects are
+// missing: see listLosses.
 func (o *objects) addObjects(ctx context.Context, dir string, places []objstore.Store) {
 	for _, place := range places {
 		other := survivorStore{sizes: make(map[coldobject.ID]int64), namesakes: make(map[string]bool)}
@@ -184,8 +191,8 @@ func (o *objects) lost(group uint32, object uint64) bool {
 	return len(o.places(coldobject.Of(group, object).Key())) == 0
 }
 
-// copyObjects copies the objects that the new cluster's store lacks. It rebuilds what it can of those without
-// any intact copy, and adds the rest to the losses.
+// copyObjects copies the objects that the new cluster's store lacks. It rebuilds what it can of
+// those without any intact copy, and adds the rest to the losses.
 func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 	var mu sync.Mutex
 	var damaged []damagedObject

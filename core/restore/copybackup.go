@@ -21,11 +21,13 @@ import (
 	"ursula/core/stream"
 )
 
-// CopyBackup copies a named backup to another store, from which it can be restored. Backups of the same
-// history share their objects there, too. The backup is there once it is complete; after an error the copy can be repeated.
+// CopyBackup copies a named backup to another store, from which it can be restored. Backups of the
+// same history share their objects there, too. The backup is there once it is complete; after an
+// error the copy can be repeated.
 //
-// A cluster that was restored in place in two stores has two histories, which use the same keys for different objects. If
-// the store has a backup or an object of another history, CopyBackup changes nothing, and the error wraps ErrDiverged.
+// A cluster that was restored in place in two stores has two histories, which use the same keys for
+// different objects. If the store has a backup or an object of another history, CopyBackup changes
+// nothing, and the error wraps ErrDiverged.
 func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string) (c CopyReport, err error) {
 	s := &source{backend: from}
 	if err := s.open(ctx, name); err != nil {
@@ -68,8 +70,8 @@ func (s *source) copyTo(ctx context.Context, to objstore.Conditional) (int64, er
 	return copied.Load(), eachGroup(len(s.parts), func(i int) error { return manifest.WriteBackup(ctx, to, s.backup, s.parts[i]) })
 }
 
-// claimCopy reserves a store for copies of this cluster's backups, or checks that it is reserved. No
-// cluster may use it: that one would have other objects under the same keys.
+// claimCopy reserves a store for copies of this cluster's backups, or checks that it is reserved.
+// No cluster may use it: that one would have other objects under the same keys.
 func (s *source) claimCopy(ctx context.Context, to objstore.Conditional) error {
 	id, err := manifest.ReadIdentity(ctx, to)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -94,8 +96,9 @@ func (s *source) claimCopy(ctx context.Context, to objstore.Conditional) error {
 	return nil
 }
 
-// checkUnused refuses a store without an identity that a cluster uses all the same: a member's directory, or a store that has lost
-// its identity. A store of copies that has lost its identity has backups, and no root.
+// checkUnused refuses a store without an identity that a cluster uses all the same: a member's
+// directory, or a store that has lost its identity. A store of copies that has lost its identity
+// has backups, and no root.
 func checkUnused(ctx context.Context, to objstore.Store) error {
 	keys, err := keysOfStore(ctx, to, math.MaxInt)
 	if err != nil || len(keys) == 0 {
@@ -144,7 +147,8 @@ func (s *source) toCopy(ctx context.Context, to objstore.Conditional) (keys []st
 	if err != nil {
 		return nil, err
 	}
-	// One history uses no key twice, so what a related backup needs too is the same object. All others have to be read.
+	// One history uses no key twice, so what a related backup needs too is the same object. All
+	// others have to be read.
 	for i := 0; i < len(related) && len(unproven) > 0; i++ {
 		shared, err := neededBy(ctx, to, related[i])
 		if err != nil && !isDamage(err) {
@@ -186,11 +190,12 @@ func errOtherHistory(has string) error {
 	return fmt.Errorf("%w, as after restores in two stores: the destination has %s: choose another prefix for the copy", ErrDiverged, has)
 }
 
-// maxCompared bounds the backups in a destination whose history a copy looks at. Objects that only older ones need are read.
+// maxCompared bounds the backups in a destination whose history a copy looks at. Objects that only
+// older ones need are read.
 const maxCompared = 16
 
-// relatedIn returns the parts of a store's backups that are known to be of this backup's history, newest first. It fails
-// if one is known to be of another.
+// relatedIn returns the parts of a store's backups that are known to be of this backup's history,
+// newest first. It fails if one is known to be of another.
 func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (related [][]*manifest.BackupPart, err error) {
 	ids, err := manifest.Backups(ctx, to, 1)
 	if err != nil || len(ids) == 0 {
@@ -231,7 +236,8 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 	return related, nil
 }
 
-// lineagesOf returns a backup's lineages by group. They are in the metadata entries, and not in the roots of the parts. A damaged one is empty.
+// lineagesOf returns a backup's lineages by group. They are in the metadata entries, and not in the
+// roots of the parts. A damaged one is empty.
 func lineagesOf(ctx context.Context, b objstore.Store, parts []*manifest.BackupPart) (map[uint32]manifest.Lineage, error) {
 	lineages := make([]manifest.Lineage, len(parts))
 	err := eachGroup(len(parts), func(i int) error {
@@ -253,8 +259,9 @@ func lineagesOf(ctx context.Context, b objstore.Store, parts []*manifest.BackupP
 	return all, err
 }
 
-// compareHistories reports whether the lineages of two backups prove that they are of one history, or of two. They may
-// prove neither. An object's number begins with its leader's term, so histories collide where one term has two leaderships.
+// compareHistories reports whether the lineages of two backups prove that they are of one history,
+// or of two. They may prove neither. An object's number begins with its leader's term, so histories
+// collide where one term has two leaderships.
 func compareHistories(ours, theirs map[uint32]manifest.Lineage) (same, forked bool) {
 	has := func(l manifest.Lineage, s manifest.Span) bool {
 		return s.ID != "" && slices.ContainsFunc(l, func(t manifest.Span) bool { return t.ID == s.ID })

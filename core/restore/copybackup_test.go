@@ -48,8 +48,8 @@ func withBase(t *testing.T) shared {
 	return s
 }
 
-// putNamesakes gives to another intact object under the name of each object of from that holds data. Two histories of
-// release 0.6 or earlier have such objects.
+// putNamesakes gives to another intact object under the name of each object of from that holds
+// data. Two histories of release 0.6 or earlier have such objects.
 func putNamesakes(t *testing.T, from, to shared, data string, sameSize bool) {
 	t.Helper()
 	for key, content := range contentsOf(t, from) {
@@ -177,7 +177,8 @@ func TestACopyOfOneHistoryReadsNoDataAgainAndRepairs(t *testing.T) {
 			}
 		}
 		copyBackup(t, s, vault, "b1")
-		// The node may have compacted the object of the first backup, which this one then does not need.
+		// The node may have compacted the object of the first backup, which this one then does not
+		// need.
 		parts, err := manifest.ReadBackupParts(t.Context(), s, manifest.BackupID{Name: "b1", Request: "r-b1"})
 		if err != nil {
 			t.Fatal(err)

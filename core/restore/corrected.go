@@ -13,7 +13,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// correctedStore reads a store with single flipped bits undone: those of all documents, and those that correct has found in cold objects.
+// correctedStore reads a store with single flipped bits undone: those of all documents, and those
+// that correct has found in cold objects.
 type correctedStore struct {
 	objstore.Conditional
 
@@ -87,7 +88,8 @@ func (s *correctedStore) Get(ctx context.Context, key string, dst []byte, offset
 	return n, err
 }
 
-// correct looks for a flipped bit in each object of a root, and returns the corrections, which must be listed.
+// correct looks for a flipped bit in each object of a root, and returns the corrections, which must
+// be listed.
 func (s *correctedStore) correct(ctx context.Context, root *manifest.Root) (corrections []error, _ error) {
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(root.Keys()))) {
 		content, err := readObject(ctx, s, key)

@@ -31,7 +31,8 @@ type coverage struct {
 
 func (c *coverage) groupOf(name stream.Name) int { return int(c.slots.Group(name)) }
 
-// check returns what is wrong with each stream that lacks bytes, up to maxListed. After an error the result is unknown.
+// check returns what is wrong with each stream that lacks bytes, up to maxListed. After an error
+// the result is unknown.
 func (c *coverage) check() (lacking []error, _ error) {
 	more := 0
 	for _, m := range c.groups {
@@ -108,7 +109,8 @@ func describeGaps(gaps []gap) (err error) {
 	return err
 }
 
-// appendGaps appends the gaps in the bytes [from, to) of a stream, also those that it inherits. plan and err are the results of InheritedPlan.
+// appendGaps appends the gaps in the bytes [from, to) of a stream, also those that it inherits.
+// plan and err are the results of InheritedPlan.
 func (c *coverage) appendGaps(gaps []gap, name stream.Name, from, to uint64, plan stream.Plan, err error) []gap {
 	if err != nil || plan.To != to {
 		return append(gaps, gap{from, to, fmt.Sprintf("those of %s, which has them no more", name)})
@@ -130,7 +132,8 @@ func (c *coverage) appendGaps(gaps []gap, name stream.Name, from, to uint64, pla
 	return gaps
 }
 
-// whyUncovered describes a range that no whole object has. The intact blocks of a damaged object can still be read.
+// whyUncovered describes a range that no whole object has. The intact blocks of a damaged object
+// can still be read.
 func (c *coverage) whyUncovered(group uint32, s stream.Span) string {
 	if s.Cold != nil {
 		key := coldobject.Of(group, s.Cold.Object).Key()
@@ -175,8 +178,8 @@ type objectRanges struct {
 	pages   []uint64 // the offset of the first range in each page
 }
 
-// rangeFile holds the indexes of the objects that were verified. Together they have more entries than the store has
-// streams, so they go to a file. Only calls of add may be concurrent.
+// rangeFile holds the indexes of the objects that were verified. Together they have more entries
+// than the store has streams, so they go to a file. Only calls of add may be concurrent.
 type rangeFile struct {
 	file vfs.File // nil keeps them in memory
 

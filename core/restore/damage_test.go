@@ -29,7 +29,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// wreck is the disk of a standalone node that was killed, with its cold objects in "cold", and what the node had acknowledged.
+// wreck is the disk of a standalone node that was killed, with its cold objects in "cold", and what
+// the node had acknowledged.
 type wreck struct {
 	disk     *faultfs.FS
 	earlier  *faultfs.FS // a copy from the moment of the last Raft snapshots
@@ -55,7 +56,8 @@ func (w *wreck) options(t *testing.T, disk *faultfs.FS) (node.Options, shared) {
 	return o, objects
 }
 
-// newWreck leaves streams in all places: in old and new tables, in Raft snapshots, in the journal alone, and in the store.
+// newWreck leaves streams in all places: in old and new tables, in Raft snapshots, in the journal
+// alone, and in the store.
 func newWreck(t *testing.T, manifest, splits bool, random *rand.Rand) *wreck {
 	w, disk := &wreck{manifest: manifest, streams: make(map[stream.Name]acknowledged)}, faultfs.New()
 	o, _ := w.options(t, disk)
@@ -116,7 +118,8 @@ func newWreck(t *testing.T, manifest, splits bool, random *rand.Rand) *wreck {
 	return w
 }
 
-// files returns the contents of the files below a directory, without unused journal segments and the zeros at their ends.
+// files returns the contents of the files below a directory, without unused journal segments and
+// the zeros at their ends.
 func (w *wreck) files(dir string) map[string][]byte {
 	found := make(map[string][]byte)
 	names, _ := w.disk.List(dir)
@@ -148,8 +151,8 @@ func (w *wreck) recover(t *testing.T, disk *faultfs.FS, damage string, others ..
 	return len(w.recoverStreams(t, disk, damage, others...))
 }
 
-// recoverStreams recovers a damaged disk, and returns the contents of the streams whose bytes or offsets are not as they
-// were. Each of them must be listed.
+// recoverStreams recovers a damaged disk, and returns the contents of the streams whose bytes or
+// offsets are not as they were. Each of them must be listed.
 func (w *wreck) recoverStreams(t *testing.T, disk *faultfs.FS, damage string, others ...restore.Survivor) map[stream.Name]string {
 	lost := make(map[stream.Name]string)
 	from, o := w.prepare(t, disk)
@@ -201,10 +204,12 @@ type fileKind struct {
 	most    int
 }
 
-// One flipped bit costs nothing, wherever it is. Wider damage costs what it hits, and all of that is listed.
+// One flipped bit costs nothing, wherever it is. Wider damage costs what it hits, and all of that
+// is listed.
 func TestDamageStaysSmall(t *testing.T) {
 	scenario.Large(t)
-	// block is the number of streams in two blocks of a table, or new in the journal; group is the number in a group.
+	// block is the number of streams in two blocks of a table, or new in the journal; group is the
+	// number in a group.
 	const block, group = 125, wreckStreams * 6 / 10
 	kinds := []fileKind{
 		{pattern: `\.sst$`, most: block}, {pattern: `\.sst$`, most: block}, {pattern: `\.sst$`, last: 900, most: block}, {pattern: `\.sst$`, last: 57},

@@ -19,8 +19,9 @@ type damagedObject struct {
 	blocks    []bool // marks the blocks with any other damage
 }
 
-// copyDamaged combines the intact parts of all copies of an object, undoes a flipped bit if that is all the damage, and copies the result
-// if any of its blocks can be read. It replaces a damaged copy in the target only with an intact one, or if losses are accepted.
+// copyDamaged combines the intact parts of all copies of an object, undoes a flipped bit if that is
+// all the damage, and copies the result if any of its blocks can be read. It replaces a damaged
+// copy in the target only with an intact one, or if losses are accepted.
 func copyDamaged(ctx context.Context, t *transfer, to objstore.Store, places []objstore.Store, partial bool) (d damagedObject, err error) {
 	key := t.key
 	id, _ := coldobject.ParseKey(key)
@@ -58,7 +59,8 @@ func copyDamaged(ctx context.Context, t *transfer, to objstore.Store, places []o
 	return d, ctx.Err()
 }
 
-// damagedBlocks reports for each block of an object whether it is damaged. It returns nil if the index is, because readers need that.
+// damagedBlocks reports for each block of an object whether it is damaged. It returns nil if the
+// index is, because readers need that.
 func damagedBlocks(ctx context.Context, id coldobject.ID, content []byte) (damaged []bool) {
 	index, err := coldobject.ReadIndex(ctx, loaded(content), id, int64(len(content)))
 	if err != nil {

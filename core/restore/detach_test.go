@@ -81,7 +81,8 @@ func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
 	})
 }
 
-// Whichever object is missing, a restore of a backup has the forks from before its request, or fails.
+// Whichever object is missing, a restore of a backup has the forks from before its request, or
+// fails.
 func TestDamageNeverDropsAForkSilently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const forks = 8 // enough to have forks in all groups
@@ -119,7 +120,8 @@ func TestDamageNeverDropsAForkSilently(t *testing.T) {
 	})
 }
 
-// forkElsewhere forks stream 0 at its tail, appends to the fork, and returns its number and its group, which is not the source's.
+// forkElsewhere forks stream 0 at its tail, appends to the fork, and returns its number and its
+// group, which is not the source's.
 func forkElsewhere(t *testing.T, n *node.Node) (fork int, group uint32) {
 	t.Helper()
 	for fork = 30; groupOf(fork) == groupOf(0); {
@@ -168,7 +170,8 @@ func rootOf(t *testing.T, s shared, group uint32) (putBack func()) {
 	}
 }
 
-// A restored cluster is lost again before the fork's group has replaced the former cluster's checkpoint.
+// A restored cluster is lost again before the fork's group has replaced the former cluster's
+// checkpoint.
 func TestAForkInheritsNoBytesOfAnotherEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -194,7 +197,8 @@ func TestAForkInheritsNoBytesOfAnotherEpoch(t *testing.T) {
 	})
 }
 
-// The source's group has a later leader, which has replaced the survivor's last entry, and has written no checkpoint yet.
+// The source's group has a later leader, which has replaced the survivor's last entry, and has
+// written no checkpoint yet.
 func TestAForkInheritsNoBytesOfAReplacedEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk, o, n := withOneStream(t)

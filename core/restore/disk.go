@@ -36,8 +36,9 @@ type disk struct {
 
 func (d *disk) groups() []uint32 { return slices.Sorted(maps.Keys(d.replicas)) }
 
-// readDisk replays the groups of a directory. fallbacks supply the entries that damaged tables have lost, by group. Any error of the
-// disk ends the call, because only bytes that were read can prove damage.
+// readDisk replays the groups of a directory. fallbacks supply the entries that damaged tables have
+// lost, by group. Any error of the disk ends the call, because only bytes that were read can prove
+// damage.
 func readDisk(s Survivor, scratch *scratch, fallbacks map[uint32]*stream.Fallback) (*disk, error) {
 	d, files := &disk{Survivor: s, replicas: make(map[uint32]*replica), truncated: make(map[uint32]bool)}, &watchedFS{FS: s.FS}
 	err := d.read(files, scratch, fallbacks)
@@ -97,8 +98,9 @@ func (d *disk) read(files vfs.FS, scratch *scratch, fallbacks map[uint32]*stream
 	return d.noteOrphans(logs)
 }
 
-// noteOrphans lists the groups that were split off, and have a log but no state to apply it to. Until its first snapshot,
-// such a group starts from its parent's state at the split, which damage may have kept the replay from reaching.
+// noteOrphans lists the groups that were split off, and have a log but no state to apply it to.
+// Until its first snapshot, such a group starts from its parent's state at the split, which damage
+// may have kept the replay from reaching.
 func (d *disk) noteOrphans(logs raftgroup.Logs) error {
 	if len(d.truncated) == 0 || d.gaps {
 		// The loss that is listed for a damaged journal covers all groups.
@@ -120,8 +122,8 @@ func (d *disk) noteOrphans(logs raftgroup.Logs) error {
 	return nil
 }
 
-// correct returns the files with the flipped bits of the journal and the Raft snapshots undone. No second checksum confirms these
-// corrections, so they are listed with the damage.
+// correct returns the files with the flipped bits of the journal and the Raft snapshots undone. No
+// second checksum confirms these corrections, so they are listed with the damage.
 func (d *disk) correct(files vfs.FS, groups []uint32) (vfs.FS, error) {
 	flips := make(flipfs.Flips)
 	if err := journal.FindFlips(files, datadir.JournalPath(d.Dir), flips); err != nil {
@@ -147,7 +149,8 @@ func correction(file string, offset int64) error {
 	return fmt.Errorf("probably nothing: the checksum of %s corrects a flipped bit at offset %d", file, offset)
 }
 
-// openLogs opens the journal. That of a member is used up to its first damage, and that of a standalone node beyond.
+// openLogs opens the journal. That of a member is used up to its first damage, and that of a
+// standalone node beyond.
 func (d *disk) openLogs(files vfs.FS) (raftgroup.Logs, error) {
 	logs, err := raftlog.OpenReadOnly(files, datadir.JournalPath(d.Dir))
 	if err != nil {
@@ -204,8 +207,8 @@ func (d *disk) add(group uint32, state *raftgroup.Replayed, err error) error {
 	return err
 }
 
-// withoutAdvice says where a file is damaged. The errors of the formats go on to advise emptying the directory, which is for a member
-// of a running cluster and would destroy the only copy here.
+// withoutAdvice says where a file is damaged. The errors of the formats go on to advise emptying
+// the directory, which is for a member of a running cluster and would destroy the only copy here.
 func withoutAdvice(err error) error {
 	if e, ok := errors.AsType[*journal.CorruptionError](err); ok {
 		return fmt.Errorf("%s is damaged at offset %d: %w", e.File, e.Offset, e.Err)
@@ -216,7 +219,8 @@ func withoutAdvice(err error) error {
 	return err
 }
 
-// watchedFS keeps the first error of reading a file that exists. The readers of the formats report some of these as damage.
+// watchedFS keeps the first error of reading a file that exists. The readers of the formats report
+// some of these as damage.
 type watchedFS struct {
 	vfs.FS
 	failure atomic.Pointer[error]

@@ -105,7 +105,8 @@ func TestBucketsThatCannotBeRestored(t *testing.T) {
 	})
 }
 
-// firstObject is the oldest object of group 1 that has bytes of streams. A table of the first checkpoint may be older.
+// firstObject is the oldest object of group 1 that has bytes of streams. A table of the first
+// checkpoint may be older.
 func firstObject(t *testing.T, s shared) uint64 {
 	t.Helper()
 	root, err := manifest.ReadRoot(t.Context(), s, 1)

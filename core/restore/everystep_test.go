@@ -65,8 +65,9 @@ func filled(t *testing.T) disks {
 	return d
 }
 
-// TestARestoreEndsAtEveryStep makes nodes of the store itself, and of copies in another one. What an
-// interrupted restore leaves is whole, or no node starts with it; the next restore has everything.
+// TestARestoreEndsAtEveryStep makes nodes of the store itself, and of copies in another one. What
+// an interrupted restore leaves is whole, or no node starts with it; the next restore has
+// everything.
 func TestARestoreEndsAtEveryStep(t *testing.T) {
 	for _, elsewhere := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -107,7 +108,8 @@ func TestARestoreEndsAtEveryStep(t *testing.T) {
 	}
 }
 
-// TestARestoreEndsAfterAnIOError fails each sync of the journal. No group can be elected afterwards, and the restore must not wait for that.
+// TestARestoreEndsAfterAnIOError fails each sync of the journal. No group can be elected
+// afterwards, and the restore must not wait for that.
 func TestARestoreEndsAfterAnIOError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := filled(t).store

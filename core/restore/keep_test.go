@@ -12,7 +12,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// rewrite deletes the streams from 30 on. The node then moves the bytes of the others to new objects, and deletes the old ones.
+// rewrite deletes the streams from 30 on. The node then moves the bytes of the others to new
+// objects, and deletes the old ones.
 func rewrite(t *testing.T, n *node.Node) {
 	t.Helper()
 	for i := 30; i < 45; i++ {
@@ -37,7 +38,8 @@ func beforeRewrite(t *testing.T, s shared, disk *faultfs.FS) *node.Node {
 	return n
 }
 
-// An older copy of the store lacks a stream of the survivor, and may have bytes that no proof reaches.
+// An older copy of the store lacks a stream of the survivor, and may have bytes that no proof
+// reaches.
 func TestARecoveryThatLacksObjectsKeepsTheStoresRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket, disk := faultfs.New(), faultfs.New()

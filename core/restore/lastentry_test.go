@@ -15,8 +15,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// asMember returns a copy of a standalone node's disk that claims to be a cluster member's. Its last
-// entry is then not known to be committed.
+// asMember returns a copy of a standalone node's disk that claims to be a cluster member's. Its
+// last entry is then not known to be committed.
 func asMember(t *testing.T, disk *faultfs.FS) *faultfs.FS {
 	t.Helper()
 	disk = disk.KillClone()
@@ -101,7 +101,8 @@ func TestTheLastEntryOfADeposedLeader(t *testing.T) {
 	})
 }
 
-// aroundASplit splits a group. It returns the disk as it was before the log had the split, and after, but without the child.
+// aroundASplit splits a group. It returns the disk as it was before the log had the split, and
+// after, but without the child.
 func aroundASplit(t *testing.T, n *node.Node, disk *faultfs.FS, group uint32) (before, after *faultfs.FS) {
 	t.Helper()
 	var mu sync.Mutex
@@ -122,7 +123,8 @@ func aroundASplit(t *testing.T, n *node.Node, disk *faultfs.FS, group uint32) (b
 	return before, after
 }
 
-// The child of a split that a later leader has replaced never existed, and must not take the slots from its parent.
+// The child of a split that a later leader has replaced never existed, and must not take the slots
+// from its parent.
 func TestASplitInTheLastEntryOfADeposedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk, o, n := withOneStream(t)

@@ -61,7 +61,8 @@ func TestBackupsAreListedWithoutNodes(t *testing.T) {
 	})
 }
 
-// A restore forgets which objects a group has shared, unless live streams use them. A backup of the child still needs them.
+// A restore forgets which objects a group has shared, unless live streams use them. A backup of the
+// child still needs them.
 func TestABackupKeepsBorrowedObjectsAfterARestore(t *testing.T) {
 	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {

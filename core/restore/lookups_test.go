@@ -8,7 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// A lookup costs several times as much as a step of a scan. Only the entries that a pass finds cached may need one.
+// A lookup costs several times as much as a step of a scan. Only the entries that a pass finds
+// cached may need one.
 func TestPassesOverAllStreamsNeedFewLookups(t *testing.T) {
 	const streams, now = 1000, 7
 	tables := index.New(index.Options{FS: faultfs.New(), Dir: "/scratch", Scratch: true})

@@ -14,18 +14,21 @@ import (
 	"ursula/core/stream"
 )
 
-// maxListed bounds the streams that a report names for bytes in lost objects. Further ones are counted.
+// maxListed bounds the streams that a report names for bytes in lost objects. Further ones are
+// counted.
 const maxListed = 100_000
 
 // lossesInError bounds the losses that an error names. The report has all.
 const lossesInError = 3
 
-// isDamage reports whether an error means missing or corrupt data, as opposed to a possibly temporary failure.
+// isDamage reports whether an error means missing or corrupt data, as opposed to a possibly
+// temporary failure.
 func isDamage(err error) bool {
 	return coldobject.IsCorrupt(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged)
 }
 
-// CheckLosses returns ErrIncomplete if the options do not accept the plan's losses. Unlike Check, it does not wait.
+// CheckLosses returns ErrIncomplete if the options do not accept the plan's losses. Unlike Check,
+// it does not wait.
 func (p *Plan) CheckLosses() error {
 	accepted, remedy := p.options.Partial, "--partial restores the rest"
 	if p.rootless && p.TakesOver { // the new cluster would delete the lost group's objects
@@ -38,8 +41,9 @@ func (p *Plan) CheckLosses() error {
 		ErrIncomplete, remedy, len(p.Losses), errors.Join(p.Losses[:min(len(p.Losses), lossesInError)]...))
 }
 
-// listLosses adds the bytes in lost objects to the damage. Their streams keep all other bytes and offsets, and are whole again when the object is
-// put back. It returns an error if the list would be a guess: a store that may have the objects did not answer.
+// listLosses adds the bytes in lost objects to the damage. Their streams keep all other bytes and
+// offsets, and are whole again when the object is put back. It returns an error if the list would
+// be a guess: a store that may have the objects did not answer.
 func (p *Plan) listLosses() error {
 	p.Losses = slices.Clone(p.damage)
 	if len(p.objects.holes) == 0 && !slices.ContainsFunc(dataKeys(p.groups), func(key string) bool { return len(p.objects.places(key)) == 0 }) {
@@ -81,7 +85,8 @@ func (p *Plan) listLosses() error {
 	return indexErr(p.groups)
 }
 
-// indexErr returns why the entries of some groups could not be read or written. Streams then seem to be missing.
+// indexErr returns why the entries of some groups could not be read or written. Streams then seem
+// to be missing.
 func indexErr(groups []*stream.Machine) error {
 	for g, m := range groups {
 		if err := m.Err(); err != nil {
@@ -91,7 +96,8 @@ func indexErr(groups []*stream.Machine) error {
 	return nil
 }
 
-// eachHole visits the ranges among the bytes [from, to) of a stream, inherited ones too, whose object is lost.
+// eachHole visits the ranges among the bytes [from, to) of a stream, inherited ones too, whose
+// object is lost.
 func (p *Plan) eachHole(name stream.Name, id, from, to uint64, visit func(from, to uint64, key string)) {
 	group := uint32(p.groupOf(name))
 	// Reconcile has dropped forks without a source.
@@ -105,7 +111,8 @@ func (p *Plan) eachHole(name stream.Name, id, from, to uint64, visit func(from, 
 	}
 }
 
-// readableParts returns a root without the tables' blocks and the metadata entries that are missing or damaged, and says what these had.
+// readableParts returns a root without the tables' blocks and the metadata entries that are missing
+// or damaged, and says what these had.
 func readableParts(ctx context.Context, b objstore.Store, root *manifest.Root) (_ *manifest.Root, losses []error, _ error) {
 	rest := *root
 	if _, err := cold.ReadMetadata(ctx, b, root); isDamage(err) {

@@ -21,7 +21,8 @@ type foundRange struct {
 	coldobject.Range
 }
 
-// history returns what identifies the state that a group was loaded from. Call it for the groups in their order.
+// history returns what identifies the state that a group was loaded from. Call it for the groups in
+// their order.
 func (p *Plan) history(g int, o origin, m *stream.Machine) *search.Origin {
 	group, lineage := uint32(g), manifest.Lineage(nil)
 	if o.replica != nil {
@@ -37,7 +38,8 @@ func (p *Plan) history(g int, o origin, m *stream.Machine) *search.Origin {
 	return h
 }
 
-// recordHistories lets the new cluster prove which bytes it shares with the checkpoints of the old one.
+// recordHistories lets the new cluster prove which bytes it shares with the checkpoints of the old
+// one.
 func (p *Plan) recordHistories(now int64) error {
 	for g, h := range p.histories {
 		if value := h.Ancestors(); value != nil {
@@ -65,7 +67,8 @@ func (o *objects) searcher() *search.Search {
 	return o.search
 }
 
-// unwatched returns a store without its liveStore: an object that only a search misses is no reason to read the roots again.
+// unwatched returns a store without its liveStore: an object that only a search misses is no reason
+// to read the roots again.
 func unwatched(s objstore.Store) objstore.Store {
 	switch s := s.(type) {
 	case *correctedStore:
@@ -76,7 +79,8 @@ func unwatched(s objstore.Store) objstore.Store {
 	return s
 }
 
-// dropNamesakes forgets the objects that are from another history than the replica which refers to their keys.
+// dropNamesakes forgets the objects that are from another history than the replica which refers to
+// their keys.
 func (p *Plan) dropNamesakes(ctx context.Context, g uint32, r *replica) error {
 	history := search.NewOrigin(p.store.id, g, r.lineage, nil)
 	state := r.Machine.Freeze()
@@ -99,8 +103,8 @@ func (p *Plan) dropNamesakes(ctx context.Context, g uint32, r *replica) error {
 	return nil
 }
 
-// dropOtherSizes forgets the objects under a reusable key that have another size than a state knows, if it knows one. Those
-// without an intact index stay, since they may be truncated copies.
+// dropOtherSizes forgets the objects under a reusable key that have another size than a state
+// knows, if it knows one. Those without an intact index stay, since they may be truncated copies.
 func (o *objects) dropOtherSizes(ctx context.Context, id coldobject.ID, size int64) error {
 	if size == 0 || !search.ReusableKey(id) {
 		return nil
@@ -128,7 +132,8 @@ func (o *objects) dropOtherSizes(ctx context.Context, id coldobject.ID, size int
 	return check(o.store, o.stored[id], o.namesakes)
 }
 
-// findLost searches other objects for the bytes in lost and damaged ones, and visits those that can take their place.
+// findLost searches other objects for the bytes in lost and damaged ones, and visits those that can
+// take their place.
 func (p *Plan) findLost(ctx context.Context, visit func(foundRange) error) error {
 	var wants []search.Want
 	var counted []bool
@@ -158,7 +163,8 @@ func (p *Plan) findLost(ctx context.Context, visit func(foundRange) error) error
 	return find()
 }
 
-// eachLostStream visits the streams of a group, hidden and internal ones too, with their ranges in lost or damaged objects.
+// eachLostStream visits the streams of a group, hidden and internal ones too, with their ranges in
+// lost or damaged objects.
 func (p *Plan) eachLostStream(g int, visit func(*stream.Info, []search.Want) error) (err error) {
 	group, lost := uint32(g), make(map[uint64]bool)
 	for _, object := range p.groups[g].Objects() {
@@ -199,8 +205,9 @@ func (p *Plan) eachLostStream(g int, visit func(*stream.Info, []search.Want) err
 	return err
 }
 
-// usable joins the adjacent parts of a want, and returns those that are worth a new object. A stream that counts its
-// messages cannot use a part from the middle, because the numbers of its messages are unknown.
+// usable joins the adjacent parts of a want, and returns those that are worth a new object. A
+// stream that counts its messages cannot use a part from the middle, because the numbers of its
+// messages are unknown.
 func (p *Plan) usable(w *search.Want, counted bool, found []search.Found) (ranges []coldobject.Range) {
 	key := w.Object.Key()
 	gains := p.objects.holes[key] == nil
@@ -264,7 +271,8 @@ func (p *Plan) foreseeRebuild(ctx context.Context) error {
 	})
 }
 
-// exceptFindable returns a visitor that passes on the parts of a stream's ranges that rebuild will not find.
+// exceptFindable returns a visitor that passes on the parts of a stream's ranges that rebuild will
+// not find.
 func (p *Plan) exceptFindable(s incarnation, visit func(from, to uint64, key string)) func(from, to uint64, key string) {
 	return func(from, to uint64, key string) {
 		for _, found := range p.findable[s] { // ascending

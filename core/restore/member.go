@@ -9,8 +9,9 @@ import (
 	"ursula/core/stream"
 )
 
-// A member writes no manifest to its directory, and neither does a node with --cold local. Nothing there says which objects
-// it needs, so a new cluster would delete them as orphans. The checks in this file find the traces of such a node.
+// A member writes no manifest to its directory, and neither does a node with --cold local. Nothing
+// there says which objects it needs, so a new cluster would delete them as orphans. The checks in
+// this file find the traces of such a node.
 
 // checkTakeover returns ErrMember if a node has used the directory after its manifest ended.
 func (p *Plan) checkTakeover(ctx context.Context) error {
@@ -23,7 +24,8 @@ func (p *Plan) checkTakeover(ctx context.Context) error {
 	if !hasRoots && (now.heartbeat.Store != "" || now.damagedBeat) {
 		return usedByMember("it has a heartbeat, but no checkpoints")
 	}
-	// A member of release 0.5 or earlier leaves the roots, but does not claim them before it writes objects in a new term.
+	// A member of release 0.5 or earlier leaves the roots, but does not claim them before it writes
+	// objects in a new term.
 	known, err := p.newestRootTerm(ctx)
 	if err != nil {
 		return err
@@ -40,7 +42,8 @@ func (p *Plan) checkTakeover(ctx context.Context) error {
 	return nil
 }
 
-// newestRootTerm returns the newest term in which a leader is known to have written a root, those of backups included.
+// newestRootTerm returns the newest term in which a leader is known to have written a root, those
+// of backups included.
 func (p *Plan) newestRootTerm(ctx context.Context) (term uint64, _ error) {
 	for _, root := range p.present.roots {
 		term = max(term, root.Term, root.AsCheckpointed().Term)
@@ -54,8 +57,9 @@ func (p *Plan) newestRootTerm(ctx context.Context) (term uint64, _ error) {
 	return term, err
 }
 
-// checkTarget returns ErrMember if the store of Options.To has an object that no restore of this cluster can have copied.
-// The node of an earlier restore writes such objects, and no root, if it starts as a member.
+// checkTarget returns ErrMember if the store of Options.To has an object that no restore of this
+// cluster can have copied. The node of an earlier restore writes such objects, and no root, if it
+// starts as a member.
 func (p *Plan) checkTarget(ctx context.Context) error {
 	target := &source{backend: p.options.To}
 	if err := target.list(ctx); err != nil || target.term <= p.term+spareTerms/2 {

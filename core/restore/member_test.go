@@ -18,7 +18,8 @@ import (
 // unmanaged hides the conditional writes of a store, so that a node writes no manifest there.
 type unmanaged struct{ objstore.Store }
 
-// Delete keeps the object. A member keeps what the backups in its directory need, which control/stores sees to.
+// Delete keeps the object. A member keeps what the backups in its directory need, which
+// control/stores sees to.
 func (unmanaged) Delete(context.Context, string) error { return nil }
 
 // Close implements node.Objects.

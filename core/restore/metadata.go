@@ -13,8 +13,8 @@ import (
 	"ursula/core/subscription"
 )
 
-// restoreMetadata removes the old cluster's entries, such as its members and secret, and adjusts subscriptions to the restored streams. notes has
-// the notes of the new store's backups, by group.
+// restoreMetadata removes the old cluster's entries, such as its members and secret, and adjusts
+// subscriptions to the restored streams. notes has the notes of the new store's backups, by group.
 func restoreMetadata(
 	groups []*stream.Machine, slots *routing.Map, notes map[int][]cold.BackupNote, id manifest.StoreIdentity, now int64,
 ) error {
@@ -58,7 +58,8 @@ func restoreMetadata(
 	return nil
 }
 
-// storeEntries returns the entries of group 0 with the store's identity and, if groups were split, the slot map.
+// storeEntries returns the entries of group 0 with the store's identity and, if groups were split,
+// the slot map.
 func storeEntries(slots *routing.Map, id manifest.StoreIdentity) ([]stream.MetadataSet, error) {
 	entries := []stream.MetadataSet{fence.IdentityEntry(id)}
 	if slots.Groups() == id.Groups {
@@ -68,8 +69,9 @@ func storeEntries(slots *routing.Map, id manifest.StoreIdentity) ([]stream.Metad
 	return append(entries, stream.MetadataSet{Key: routing.RecordKey, Value: record}), err
 }
 
-// restoreBuckets reconciles buckets with streams, since group 0, which lists the buckets, was saved at another time than the other groups. A
-// bucket that it lacks is recreated if it has streams. Otherwise its creation fences are removed, so that no group creates streams in it.
+// restoreBuckets reconciles buckets with streams, since group 0, which lists the buckets, was saved
+// at another time than the other groups. A bucket that it lacks is recreated if it has streams.
+// Otherwise its creation fences are removed, so that no group creates streams in it.
 func restoreBuckets(groups []*stream.Machine, now int64) error {
 	streams := make(map[string]int64) // by bucket
 	for _, m := range groups {

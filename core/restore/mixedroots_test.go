@@ -43,8 +43,8 @@ func splitRandomly(t *testing.T, n *node.Node, random *rand.Rand, owners []uint3
 	return owners
 }
 
-// A node starts on a copy of its store from before several splits and a compaction. The backup that it saves has roots
-// from before the splits, and those of the descendants that lack no object.
+// A node starts on a copy of its store from before several splits and a compaction. The backup that
+// it saves has roots from before the splits, and those of the descendants that lack no object.
 func TestRootsSavedAfterSeveralSplitsCanBeRestored(t *testing.T) {
 	for seed := range uint64(7) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -106,7 +106,8 @@ func TestOnlyTheSecondChildHasARoot(t *testing.T) {
 	})
 }
 
-// After a restore, an initial group names all groups with its slots. It does not wait for the root of one that was added to a later group.
+// After a restore, an initial group names all groups with its slots. It does not wait for the root
+// of one that was added to a later group.
 func TestAnAddedGroupWithoutARootIsRestoredFromItsParent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)

@@ -34,7 +34,8 @@ const safeAfter = 20 * time.Second
 type writtenStream struct {
 	inherited string // bytes from the source of a fork
 	forked    *stream.Fork
-	// first is where the stream begins without a snapshot. It is not 0 if a restore has detached the stream or its source.
+	// first is where the stream begins without a snapshot. It is not 0 if a restore has detached
+	// the stream or its source.
 	first   uint64
 	created time.Time
 	records []record
@@ -78,9 +79,9 @@ type life struct {
 
 var histories = scenario.NewHistories()
 
-// TestSeedsOfRestores writes, forks, deletes, splits groups, makes backups, restarts and restores at random. After a
-// restore every stream has what was acknowledged some time before, whole records in order, and
-// when its producer repeats everything, each record is there once.
+// TestSeedsOfRestores writes, forks, deletes, splits groups, makes backups, restarts and restores
+// at random. After a restore every stream has what was acknowledged some time before, whole records
+// in order, and when its producer repeats everything, each record is there once.
 func TestSeedsOfRestores(t *testing.T) {
 	lost, split, cuts, backups := 0, 0, 0, 0
 	histories.Run(t, 60, func(t *testing.T, seed uint64) {
@@ -260,8 +261,8 @@ func (l *life) check() {
 	}
 }
 
-// read reads a stream in small pages, which end where records do. What the stream no longer retains is taken as written,
-// if it has a snapshot instead.
+// read reads a stream in small pages, which end where records do. What the stream no longer retains
+// is taken as written, if it has a snapshot instead.
 func (l *life) read(name stream.Name) (string, error) {
 	var all strings.Builder
 	info, err := l.node.Head(l.t.Context(), name)
@@ -367,8 +368,8 @@ func (l *life) list() map[stream.Name]bool {
 	return listed
 }
 
-// unsavedSincePartial returns the groups whose checkpoint is older than a restore that has kept the state before it. The next
-// restore cannot tell that the earlier one continued them.
+// unsavedSincePartial returns the groups whose checkpoint is older than a restore that has kept the
+// state before it. The next restore cannot tell that the earlier one continued them.
 func (l *life) unsavedSincePartial() (groups []uint32) {
 	backups, err := manifest.Backups(l.t.Context(), l.bucket, 1)
 	if err != nil {
@@ -386,8 +387,9 @@ func (l *life) unsavedSincePartial() (groups []uint32) {
 	return groups
 }
 
-// withoutCheckpoint returns the initial groups that have no checkpoint yet. One that splits before its first checkpoint
-// waits for a heartbeat, so only a young store has any. A restore cannot tell it from a store that a cluster is moving to.
+// withoutCheckpoint returns the initial groups that have no checkpoint yet. One that splits before
+// its first checkpoint waits for a heartbeat, so only a young store has any. A restore cannot tell
+// it from a store that a cluster is moving to.
 func (l *life) withoutCheckpoint() (groups []uint32) {
 	for g := range uint32(3) {
 		root, err := manifest.ReadRoot(l.t.Context(), l.bucket, g)
@@ -404,8 +406,8 @@ func (l *life) withoutCheckpoint() (groups []uint32) {
 	return groups
 }
 
-// hasObjects reports whether the store has a cold object of a group. A flush leaves one before the first checkpoint, and so does a
-// restart that interrupts that checkpoint.
+// hasObjects reports whether the store has a cold object of a group. A flush leaves one before the
+// first checkpoint, and so does a restart that interrupts that checkpoint.
 func (l *life) hasObjects(g uint32) bool {
 	for object, err := range l.bucket.List(l.t.Context(), coldobject.Prefix(g)) {
 		if err != nil {
@@ -418,7 +420,8 @@ func (l *life) hasObjects(g uint32) bool {
 	return false
 }
 
-// detach notes the forks that a partial restore has trimmed at their fork point. Only a young one can lack its source's bytes.
+// detach notes the forks that a partial restore has trimmed at their fork point. Only a young one
+// can lack its source's bytes.
 func (l *life) detach(forks []stream.Name, crash time.Time) {
 	for _, name := range forks {
 		s := l.streams[name]

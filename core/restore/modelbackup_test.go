@@ -43,8 +43,8 @@ func (l *life) backUp() {
 	l.dropped, l.backups = append(l.dropped, l.backups[0].name), l.backups[1:]
 }
 
-// verify checks the store. If a node has stopped while it deleted a backup, and no checkpoint has the deletion, then
-// that backup is rightly reported as incomplete.
+// verify checks the store. If a node has stopped while it deleted a backup, and no checkpoint has
+// the deletion, then that backup is rightly reported as incomplete.
 func (l *life) verify() {
 	f, err := restore.Verify(l.t.Context(), l.bucket)
 	if err != nil {
@@ -60,8 +60,8 @@ func (l *life) verify() {
 	}
 }
 
-// restoreBackup goes back or forward to any backup: in place, into another store, or in a copy. It must have exactly the
-// streams of its time.
+// restoreBackup goes back or forward to any backup: in place, into another store, or in a copy. It
+// must have exactly the streams of its time.
 func (l *life) restoreBackup() {
 	if len(l.backups) == 0 {
 		return

@@ -19,7 +19,8 @@ import (
 	"ursula/core/stream"
 )
 
-// This file is the oracle of TestSeedsOfRepairs. It decodes the stored formats, and does not use package search.
+// This file is the oracle of TestSeedsOfRepairs. It decodes the stored formats, and does not use
+// package search.
 
 // versionedStore keeps each object as it was written, and tells the auditor of missing ones.
 type versionedStore struct {
@@ -166,7 +167,8 @@ func (d *decay) rotten() []string {
 	return slices.DeleteFunc(d.objects(d.store.shared), func(key string) bool { return d.intact(d.store.shared, key) })
 }
 
-// goodBytes returns the bytes of the streams that the store has in intact objects, whether or not anything refers to these.
+// goodBytes returns the bytes of the streams that the store has in intact objects, whether or not
+// anything refers to these.
 func (d *decay) goodBytes() (good []piece) {
 	for _, key := range d.objects(d.store.shared) {
 		id, ok := coldobject.ParseKey(key)
@@ -193,7 +195,8 @@ func (d *decay) goodBytes() (good []piece) {
 	return good
 }
 
-// sparesOfKnownDamage returns the bytes that are in objects on the list of damage, and that the store has a good copy of.
+// sparesOfKnownDamage returns the bytes that are in objects on the list of damage, and that the
+// store has a good copy of.
 func (d *decay) sparesOfKnownDamage() (spares []piece) {
 	known, err := d.node.Cold().Damage(d.t.Context())
 	d.ok(err)
@@ -210,11 +213,13 @@ func (d *decay) sparesOfKnownDamage() (spares []piece) {
 	return spares
 }
 
-// provableBytes returns bytes whose good copy a repair must find: a store has them in an intact object, which a checkpoint
-// of the present history names. That is one of the store's own, or a current root. A repair may prove more.
+// provableBytes returns bytes whose good copy a repair must find: a store has them in an intact
+// object, which a checkpoint of the present history names. That is one of the store's own, or a
+// current root. A repair may prove more.
 func (d *decay) provableBytes() (provable []piece) {
 	ctx, current, present := d.t.Context(), make(map[piece]bool), true
-	// Only snapshots use a name again within one history, so the current roots say which of them count.
+	// Only snapshots use a name again within one history, so the current roots say which of them
+	// count.
 	incarnation := func(s *stream.Flushed) piece { return piece{name: s.Name, from: s.ID} }
 	add := func(tables shared, root *manifest.Root, in ...storeCopy) {
 		err := manifest.Each(ctx, tables, root, func(_ string, entry []byte) error {

@@ -23,9 +23,10 @@ import (
 	"ursula/core/stream"
 )
 
-// TestSeedsOfRepairs rots, truncates and deletes objects, and repairs them from copies of the store, from backups and from
-// other histories, while streams change, groups split and backups rotate. No read returns a wrong byte, and no deletion
-// takes the last good copy of known damage. A repair brings back each byte with a provably good copy, and reports the rest.
+// TestSeedsOfRepairs rots, truncates and deletes objects, and repairs them from copies of the
+// store, from backups and from other histories, while streams change, groups split and backups
+// rotate. No read returns a wrong byte, and no deletion takes the last good copy of known damage. A
+// repair brings back each byte with a provably good copy, and reports the rest.
 func TestSeedsOfRepairs(t *testing.T) {
 	reached := make(map[string]int)
 	histories.Run(t, 6, func(t *testing.T, seed uint64) {
@@ -59,7 +60,8 @@ func TestSeedsOfRepairs(t *testing.T) {
 	}
 }
 
-// A restore can bring the children of splits to a standalone node: with their streams, or only with the later backups' parts.
+// A restore can bring the children of splits to a standalone node: with their streams, or only with
+// the later backups' parts.
 func TestAStandaloneNodeRepairsTheGroupsOfRestoredSplits(t *testing.T) {
 	for backup := range 2 {
 		synctest.Test(t, func(t *testing.T) {
@@ -129,7 +131,8 @@ func (d *decay) ok(err error) {
 	}
 }
 
-// dice returns a source for a number of draws that depends on timing, so that it does not change the later steps.
+// dice returns a source for a number of draws that depends on timing, so that it does not change
+// the later steps.
 func (d *decay) dice() *rand.Rand { return rand.New(rand.NewPCG(d.random.Uint64(), 5)) }
 
 // decayGrace is the time for which an unneeded object stays.
@@ -232,7 +235,8 @@ func (d *decay) create() {
 	d.append(name, 1)
 }
 
-// append appends a record of so many units of 512 bytes. Other histories thus have other bytes between the same positions.
+// append appends a record of so many units of 512 bytes. Other histories thus have other bytes
+// between the same positions.
 func (d *decay) append(name stream.Name, units int) {
 	data := []byte{'"'}
 	for len(data) < 512*units {
@@ -288,8 +292,8 @@ func (d *decay) backUp() {
 	d.t.Fatalf("backup %s is not made", name)
 }
 
-// compact writes small objects until some are merged. Their bytes are then still under the former keys: in the store for a
-// while, and in whatever keep has made meanwhile.
+// compact writes small objects until some are merged. Their bytes are then still under the former
+// keys: in the store for a while, and in whatever keep has made meanwhile.
 func (d *decay) compact(keep func()) {
 	live := func() (n int) {
 		for group := range uint32(d.node.Groups()) {
@@ -306,13 +310,15 @@ func (d *decay) compact(keep func()) {
 	}
 }
 
-// loseMerged rots the larger objects after a compaction, and lets the older copies become due for deletion.
+// loseMerged rots the larger objects after a compaction, and lets the older copies become due for
+// deletion.
 func (d *decay) loseMerged(kind int) {
 	d.compact([]func(){func() {}, d.backUp, d.copyStore}[kind])
 	if kind > 0 {
 		time.Sleep(4 * decayGrace)
 	}
-	// A missing object would stop all deletions. Rot leaves it to the protection of the older copies.
+	// A missing object would stop all deletions. Rot leaves it to the protection of the older
+	// copies.
 	synctest.Wait()
 	objects := d.contents(d.store.shared)
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
@@ -352,8 +358,8 @@ func (d *decay) copyBackup() {
 	d.copies = append(d.copies, storeCopy{"copy of " + name, to})
 }
 
-// diverge rolls back disk and store, and keeps the store of the abandoned history as the first place to search. It has the
-// same identity, terms, incarnations and offsets, and other bytes.
+// diverge rolls back disk and store, and keeps the store of the abandoned history as the first
+// place to search. It has the same identity, terms, incarnations and offsets, and other bytes.
 func (d *decay) diverge() {
 	d.stop()
 	other := newDecay(d.t, d.random, d.reached)
@@ -369,7 +375,8 @@ func (d *decay) diverge() {
 	d.appendToAll()
 }
 
-// restoreBackup goes back or forward to a backup. The later backups and copies are then from another history.
+// restoreBackup goes back or forward to a backup. The later backups and copies are then from
+// another history.
 func (d *decay) restoreBackup(b keptBackup) {
 	d.repairAll()
 	d.copyStore()
@@ -390,7 +397,8 @@ func (d *decay) needed(key string) bool {
 	return ok && d.node.Cold().Audit.Groups.Refers(id)
 }
 
-// damage rots, truncates or deletes some objects with stream bytes or tables, mostly those that streams need.
+// damage rots, truncates or deletes some objects with stream bytes or tables, mostly those that
+// streams need.
 func (d *decay) damage() {
 	synctest.Wait()
 	random := d.dice()
@@ -416,7 +424,8 @@ func (d *decay) damage() {
 	}
 }
 
-// rotate lets reads find the damage, deletes old backups until that needs consent, and waits for the sweeps.
+// rotate lets reads find the damage, deletes old backups until that needs consent, and waits for
+// the sweeps.
 func (d *decay) rotate() {
 	d.restart()
 	d.unreadable()
@@ -445,7 +454,8 @@ func (d *decay) rotate() {
 	}
 }
 
-// mender is the servers' side of a repair. Its changes take a while, so that other steps come between them.
+// mender is the servers' side of a repair. Its changes take a while, so that other steps come
+// between them.
 type mender struct {
 	*leader.Node
 	auditor *audit.Auditor
@@ -470,8 +480,8 @@ func (m mender) Finish(ctx context.Context) error {
 	return errors.Join(m.auditor.Recheck(ctx), m.Node.Finish(ctx), m.auditor.Recheck(ctx))
 }
 
-// repairOptions has a repair search the given stores, the copies and the cluster's own store. It names the rotten objects, as
-// an operator does after a verification.
+// repairOptions has a repair search the given stores, the copies and the cluster's own store. It
+// names the rotten objects, as an operator does after a verification.
 func (d *decay) repairOptions(sources ...repair.Source) repair.Options {
 	for _, c := range d.copies {
 		sources = append(sources, repair.Source{Name: c.name, Stores: []objstore.Store{c.store}})
@@ -482,7 +492,8 @@ func (d *decay) repairOptions(sources ...repair.Source) repair.Options {
 	}
 }
 
-// beginRepair starts a repair beside the next steps. It is interrupted by a restart, by the next repair, or after a while.
+// beginRepair starts a repair beside the next steps. It is interrupted by a restart, by the next
+// repair, or after a while.
 func (d *decay) beginRepair() {
 	d.interrupt()
 	cluster, o, limit := d.cluster, d.repairOptions(), time.Duration(1+d.random.IntN(20))*time.Second
@@ -534,14 +545,15 @@ func (d *decay) repair(sources ...repair.Source) (lost []piece) {
 	return lost
 }
 
-// repairWhatIsProvable repairs from the copies and backups. It must report all that stays unreadable, and nothing that has a
-// provably good copy.
+// repairWhatIsProvable repairs from the copies and backups. It must report all that stays
+// unreadable, and nothing that has a provably good copy.
 func (d *decay) repairWhatIsProvable() {
 	lost := d.repair()
 	synctest.Wait()
 	provable := d.provableBytes()
 	for _, p := range lost {
-		// The messages in the middle of a lost range have unknown numbers, so a repair works from both ends.
+		// The messages in the middle of a lost range have unknown numbers, so a repair works from
+		// both ends.
 		left := p.without(provable)
 		if len(left) == 0 || left[0].from != p.from || left[len(left)-1].to != p.to {
 			d.t.Errorf("%v is reported as lost, but only %v has no provably good copy", p, left)

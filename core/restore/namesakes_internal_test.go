@@ -11,7 +11,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// After a rollback, release 0.6 used keys again. No root and no digest tells the histories apart here.
+// After a rollback, release 0.6 used keys again. No root and no digest tells the histories apart
+// here.
 func TestAnIntactObjectOfAnotherSizeIsNoCopy(t *testing.T) {
 	must := func(err error) {
 		t.Helper()

@@ -30,7 +30,8 @@ func raiseObjectVersion(_ *testing.T, object []byte) []byte {
 	return object
 }
 
-// raiseFeatureVersion changes the state of a root, or of a backup's part, and keeps the version of the document. Release 0.4 did so.
+// raiseFeatureVersion changes the state of a root, or of a backup's part, and keeps the version of
+// the document. Release 0.4 did so.
 func raiseFeatureVersion(t *testing.T, data []byte) []byte {
 	var document struct{ Content map[string]any }
 	decoder := json.NewDecoder(bytes.NewReader(data))

@@ -42,7 +42,8 @@ func (o *origin) applied() uint64 {
 type choice struct {
 	origins       []origin // by group
 	discardsStore bool     // the store's newest state is not continued
-	// overStore means that the survivors' replicas are preferred to whatever the store has of their groups.
+	// overStore means that the survivors' replicas are preferred to whatever the store has of their
+	// groups.
 	overStore   bool
 	term        uint64          // the newest that any replica knows
 	incarnation uint64          // the newest incarnation that any replica knows
@@ -134,8 +135,9 @@ func (p *Plan) chooseStateless(c *choice) error {
 	return nil
 }
 
-// rootBeforeSplit returns the root that still has the slots which a group names as moved, or nil. It may be that of a
-// later group, because an initial group names all of its descendants after a restore.
+// rootBeforeSplit returns the root that still has the slots which a group names as moved, or nil.
+// It may be that of a later group, because an initial group names all of its descendants after a
+// restore.
 func (p *Plan) rootBeforeSplit(group uint32, given stream.MovedSlots) (found *manifest.Root) {
 	for g := group; g < given.Group; g++ {
 		if root := p.present.root(g); root.State != nil && contains(p.store.id.ShareOf(g, root.Share), given.Share) {
@@ -199,7 +201,8 @@ func contains(whole, part slot.Share) bool {
 	return !part.Empty() && whole.Parts <= part.Parts && whole.Has(part.Part*part.Groups+part.Root)
 }
 
-// loadGroup returns the state of a group, with the streams of its slots. It is for those that loadIntact leaves out.
+// loadGroup returns the state of a group, with the streams of its slots. It is for those that
+// loadIntact leaves out.
 func (p *Plan) loadGroup(ctx context.Context, g uint32, o origin) (m *stream.Machine, err error) {
 	share := p.store.slots.At(g).Share
 	switch {
@@ -277,7 +280,8 @@ func splitOff(parent *stream.Machine, child uint32, share slot.Share) (*stream.M
 	return parent.Child().Machine()
 }
 
-// rootsOf returns the roots that parts of a backup have, by group. A group without a part had no slots then.
+// rootsOf returns the roots that parts of a backup have, by group. A group without a part had no
+// slots then.
 func (s *source) rootsOf(parts []*manifest.BackupPart) []*manifest.Root {
 	roots := make([]*manifest.Root, s.found)
 	for _, part := range parts {

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// objectsAtOnce bounds the objects in transfer. Small objects need that many to hide a store's latency.
+	// objectsAtOnce bounds the objects in transfer. Small objects need that many to hide a store's
+	// latency.
 	objectsAtOnce = 256
 	// bytesAtOnce bounds their total size. A larger object is transferred alone.
 	bytesAtOnce = 128 << 20
@@ -23,8 +24,8 @@ const (
 	minGroupsAtOnce = 8
 )
 
-// eachGroup calls do for the numbers below n, on all cores, and returns the error of the lowest that fails. After an error
-// it starts no further call.
+// eachGroup calls do for the numbers below n, on all cores, and returns the error of the lowest
+// that fails. After an error it starts no further call.
 func eachGroup(n int, do func(i int) error) error {
 	errs := make([]error, n)
 	all, failed := errgroup.WithContext(context.Background())
@@ -56,15 +57,16 @@ func eachObject(ctx context.Context, keys []string, do func(ctx context.Context,
 	return cmp.Or(all.Wait(), ctx.Err())
 }
 
-// transfer is the work on one object. It reserves memory for the largest copy that it has read, so comparing two copies
-// takes up to twice bytesAtOnce.
+// transfer is the work on one object. It reserves memory for the largest copy that it has read, so
+// comparing two copies takes up to twice bytesAtOnce.
 type transfer struct {
 	key      string
 	memory   *semaphore.Weighted
 	reserved int64
 }
 
-// read reads the whole object from a store, and checks it. It also returns content that fails the check.
+// read reads the whole object from a store, and checks it. It also returns content that fails the
+// check.
 func (t *transfer) read(ctx context.Context, b objstore.Store) ([]byte, error) {
 	object, err := b.Stat(ctx, t.key)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// uniform has objects of one size. They fail their check, so a transfer reads each twice, in a second.
+// uniform has objects of one size. They fail their check, so a transfer reads each twice, in a
+// second.
 type uniform struct {
 	objstore.Store
 	size int64

@@ -46,7 +46,8 @@ type Plan struct {
 	rootless  bool            // a group is lost, and nothing says which objects its streams need
 }
 
-// Prepare reads the store and the survivors. from is nil if there are survivors and no store. Close the plan when it is no longer needed.
+// Prepare reads the store and the survivors. from is nil if there are survivors and no store. Close
+// the plan when it is no longer needed.
 func Prepare(ctx context.Context, from objstore.Conditional, o Options) (*Plan, error) {
 	return prepareLive(ctx, &liveStore{Conditional: from}, o)
 }
@@ -138,7 +139,8 @@ func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scrat
 // Close frees the files and the memory that hold the entries of idle streams.
 func (p *Plan) Close() { p.scratch.close() }
 
-// openStore reads the identity and the roots. With survivors, an emptied store is accepted and filled again.
+// openStore reads the identity and the roots. With survivors, an emptied store is accepted and
+// filled again.
 func (p *Plan) openStore(ctx context.Context) (err error) {
 	s, o := p.store, &p.options
 	if s.backend == nil {
@@ -234,11 +236,13 @@ func (p *Plan) groupOf(name stream.Name) int { return int(p.store.slots.Group(na
 
 var errDamagedHeartbeat = errors.New("deletions since the last checkpoints, so those streams may be back: the store's heartbeat is damaged")
 
-// applyDeletions deletes the streams that the heartbeat lists as deleted since their checkpoint. It goes
-// by incarnation, so a stream that was created again, or restored since, stays. So do those of a replica that is preferred to the store.
+// applyDeletions deletes the streams that the heartbeat lists as deleted since their checkpoint. It
+// goes by incarnation, so a stream that was created again, or restored since, stays. So do those of
+// a replica that is preferred to the store.
 //
-// A state that is newer than the heartbeat has these deletions already, and a stream may have returned in it,
-// because a wrong clock had made it expire. The log of a split's child continues its parent's, so their indexes can be compared.
+// A state that is newer than the heartbeat has these deletions already, and a stream may have
+// returned in it, because a wrong clock had made it expire. The log of a split's child continues
+// its parent's, so their indexes can be compared.
 func (p *Plan) applyDeletions(c *choice) {
 	for _, status := range p.present.heartbeat.Groups {
 		for _, ended := range status.Ended {
@@ -255,9 +259,10 @@ func (p *Plan) applyDeletions(c *choice) {
 
 var errOutdatedRoot = errors.New("its checkpoint has a state that an earlier restore may have replaced, unlike those of other groups")
 
-// noteOutdatedRoots lists the groups that have written no checkpoint since a restore replaced the store's state, if others have.
-// Together they may be a state that never existed. The store does not say whether that restore continued the intact groups of a
-// damaged state, so these are listed too.
+// noteOutdatedRoots lists the groups that have written no checkpoint since a restore replaced the
+// store's state, if others have. Together they may be a state that never existed. The store does
+// not say whether that restore continued the intact groups of a damaged state, so these are listed
+// too.
 func (p *Plan) noteOutdatedRoots(ctx context.Context, c *choice) error {
 	epochs, newest := make([]uint64, len(c.origins)), uint64(0)
 	for g, o := range c.origins {
@@ -282,11 +287,13 @@ func (p *Plan) noteOutdatedRoots(ctx context.Context, c *choice) error {
 	return err
 }
 
-// keptName is the name of the backup in which a restore keeps the state of an epoch that it does not continue.
+// keptName is the name of the backup in which a restore keeps the state of an epoch that it does
+// not continue.
 func keptName(epoch uint64) string { return fmt.Sprint(deletion.ReplacedPrefix, epoch) }
 
-// nameKept sets Report.Kept if the store's roots may have something that the new cluster lacks. Lost objects count if a
-// survivor's state replaces a root, which may have the same bytes in other objects.
+// nameKept sets Report.Kept if the store's roots may have something that the new cluster lacks.
+// Lost objects count if a survivor's state replaces a root, which may have the same bytes in other
+// objects.
 func (p *Plan) nameKept() {
 	recovered := slices.ContainsFunc(p.Groups, func(g Group) bool { return g.From != "" && g.From != TheStore })
 	lacks := p.discards || len(p.damage)+len(p.Lost) > 0 || recovered && len(p.Losses) > 0

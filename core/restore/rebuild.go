@@ -13,7 +13,8 @@ import (
 // rebuiltSize is the size of data and index from which a rebuilt object takes no further range.
 const rebuiltSize = 8 << 20
 
-// rebuiltCounters is the lowest counter in the number of a rebuilt object. Leaders begin to count below 2³¹, so none gets there.
+// rebuiltCounters is the lowest counter in the number of a rebuilt object. Leaders begin to count
+// below 2³¹, so none gets there.
 const rebuiltCounters = 3 << 30
 
 // isRebuilt reports whether a restore has written an object.
@@ -33,7 +34,8 @@ type rebuilder struct {
 	written map[coldobject.ID]int64
 }
 
-// rebuild stores the bytes of lost and damaged objects that other objects have in new ones, and lets the streams refer to those.
+// rebuild stores the bytes of lost and damaged objects that other objects have in new ones, and
+// lets the streams refer to those.
 func (p *Plan) rebuild(ctx context.Context, to objstore.Store) error {
 	b := &rebuilder{
 		to: to, next: (p.term+1)<<stream.ObjectTermShift + rebuiltCounters + rand.Uint64N(1<<29),

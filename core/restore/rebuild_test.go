@@ -112,7 +112,8 @@ func TestACopiedBackupFillsTheGapsOfADisk(t *testing.T) {
 	})
 }
 
-// The bytes after the backup are lost, so the digest proves nothing. The copy is from before a restore in place.
+// The bytes after the backup are lost, so the digest proves nothing. The copy is from before a
+// restore in place.
 func TestOnlyWhatNoObjectHasIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk, table := newShared(t), faultfs.New(), stream.Name("v1/table")

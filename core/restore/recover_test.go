@@ -526,7 +526,8 @@ func TestAPreferredDirectoryKeepsStreamsThatTheHeartbeatDeletes(t *testing.T) {
 	})
 }
 
-// A group that the preferred directory lacks comes from the store, without the streams that the heartbeat deletes.
+// A group that the preferred directory lacks comes from the store, without the streams that the
+// heartbeat deletes.
 func TestAPreferredDirectoryRevivesNoStreamOfAnotherGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk, o, n := withOneStream(t)
@@ -574,7 +575,8 @@ func (s statHook) Stat(ctx context.Context, key string) (objstore.Object, error)
 	return s.shared.Stat(ctx, key)
 }
 
-// A leader's first checkpoint begins with requests to the store, and has the appends that were committed meanwhile.
+// A leader's first checkpoint begins with requests to the store, and has the appends that were
+// committed meanwhile.
 func TestARootWinsAgainstAReplicaThatEndsWhileItsCheckpointBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk, o, n := withOneStream(t)

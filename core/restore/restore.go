@@ -1,9 +1,11 @@
 // Package restore creates the data directory of a new node from what is left of a cluster: its
 // object store, data directories of its nodes, or both.
 //
-// Prepare reads everything, and writes only unlinked files in the new directory. It takes the newest state of each group, reconciles the groups,
-// and reports what is kept and what is lost. Execute then fills the directory. The new cluster either continues in another store, leaving the old
-// one unchanged, or takes the old store over by starting a new epoch, which fences the old nodes.
+// Prepare reads everything, and writes only unlinked files in the new directory. It takes the
+// newest state of each group, reconciles the groups, and reports what is kept and what is lost.
+// Execute then fills the directory. The new cluster either continues in another store, leaving the
+// old one unchanged, or takes the old store over by starting a new epoch, which fences the old
+// nodes.
 //
 // Invariants:
 //   - Surviving directories are never changed.
@@ -11,8 +13,8 @@
 //   - State in the store that the new cluster does not continue is kept as a named backup.
 //   - A directory with the traces of a member is not taken over.
 //   - Offsets of lost bytes are never issued again.
-//   - A loss is proven: an object is missing that the current root needs, or its complete bytes fail a check.
-//     Any other error ends the call.
+//   - A loss is proven: an object is missing that the current root needs, or its complete bytes
+//     fail a check. Any other error ends the call.
 //
 // Verify does what a restore would do, without a result, and reads everything.
 //
@@ -52,7 +54,8 @@ type Options struct {
 	Partial bool
 	// Force takes the store over although its heartbeat or a root shows a running cluster.
 	Force bool
-	// Directory says that the store is a directory, which a member may have gone on using without a manifest.
+	// Directory says that the store is a directory, which a member may have gone on using without a
+	// manifest.
 	Directory bool
 	// Waiting is called before a wait of at most the given time for the heartbeat. Optional.
 	Waiting func(time.Duration)
@@ -62,7 +65,8 @@ type Options struct {
 type Survivor struct {
 	*datadir.Survivor
 	Objects []objstore.Store
-	// Corrected has the flipped bits that the FS of the directory undoes already. They are reported.
+	// Corrected has the flipped bits that the FS of the directory undoes already. They are
+	// reported.
 	Corrected flipfs.Flips
 }
 
@@ -74,26 +78,32 @@ type Report struct {
 	Store manifest.StoreIdentity // identity of the restored cluster
 	// TakesOver means that the cluster continues in the old store, and fences the old nodes.
 	TakesOver bool
-	// Replaces means that an earlier restore, finished or not, has claimed the target, and its node has not started.
+	// Replaces means that an earlier restore, finished or not, has claimed the target, and its node
+	// has not started.
 	Replaces bool
 	Groups   []Group
 	Settings Settings
 	Webhooks int // subscriptions that call the old cluster's receivers, with its keys
-	// Lost lists the forks that do not fit the saved state of their source; damage is the cause only if there are Losses.
+	// Lost lists the forks that do not fit the saved state of their source; damage is the cause
+	// only if there are Losses.
 	Lost     []stream.Name
 	Detached []stream.Name // such forks that keep their own bytes, as trimmed streams
-	// Uncovered counts the groups of a recovery that no survivor has, and that therefore end at their last checkpoint.
+	// Uncovered counts the groups of a recovery that no survivor has, and that therefore end at
+	// their last checkpoint.
 	Uncovered int
 	Deleted   int // streams that the heartbeat lists as deleted after their checkpoint
-	// Repaired lists the damaged index tables and documents of the manifest that were recovered in full.
+	// Repaired lists the damaged index tables and documents of the manifest that were recovered in
+	// full.
 	Repaired []string
 	Losses   []error // losses that only Options.Partial accepts
 	// Kept is the named backup with the state that the store had; "" if none is needed.
 	Kept    string
 	Renamed []string // the new names of backups that have the name of a newer one
-	// Fallback is the dated name of the restored backup, if a newer one of the requested name lacks parts.
+	// Fallback is the dated name of the restored backup, if a newer one of the requested name lacks
+	// parts.
 	Fallback string
-	// Refreshed means that Execute has moved on to newer roots, because the running cluster deleted objects of the plan's.
+	// Refreshed means that Execute has moved on to newer roots, because the running cluster deleted
+	// objects of the plan's.
 	Refreshed bool
 	Copied    int64 // bytes of cold objects that were copied
 	Rebuilt   int64 // bytes of streams in lost or damaged objects that other objects have
@@ -123,8 +133,8 @@ var (
 	ErrDiverged = errors.New("the histories have diverged")
 )
 
-// spareTerms is how many terms the new cluster skips, because old leaders may still write objects, whose numbers begin with the term. Groups with
-// more than 2^19 terms cannot split.
+// spareTerms is how many terms the new cluster skips, because old leaders may still write objects,
+// whose numbers begin with the term. Groups with more than 2^19 terms cannot split.
 const spareTerms = 1 << 12
 
 // Restore prepares a plan and executes it. from is nil if there are survivors and no store.
@@ -148,7 +158,8 @@ func (p *Plan) Check(ctx context.Context) error {
 	return p.CheckLosses()
 }
 
-// startupTime is how long a node that has just begun to serve gets to claim a root and write a heartbeat.
+// startupTime is how long a node that has just begun to serve gets to claim a root and write a
+// heartbeat.
 const startupTime = time.Second
 
 // checkStopped returns ErrAlive if a cluster uses the store.
@@ -162,8 +173,9 @@ func (p *Plan) checkStopped(ctx context.Context) error {
 	return awaitSilence(ctx, p.store.backend, p.store.found, p.options.Waiting)
 }
 
-// Execute checks the plan and creates the data directory of a standalone node. After an error the directory is empty, and the restore can be
-// repeated. The store is then unchanged, apart from copied and corrected objects, unless the takeover itself failed.
+// Execute checks the plan and creates the data directory of a standalone node. After an error the
+// directory is empty, and the restore can be repeated. The store is then unchanged, apart from
+// copied and corrected objects, unless the takeover itself failed.
 func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
 	if err := p.Check(ctx); err != nil {
 		return nil, err
@@ -188,8 +200,8 @@ func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
 	return &p.Report, datadir.FinishSeed(o.FS, o.Dir)
 }
 
-// supply gives the new cluster's store the objects that it lacks. It comes before fill, because the losses that it finds
-// decide which backups the groups note.
+// supply gives the new cluster's store the objects that it lacks. It comes before fill, because the
+// losses that it finds decide which backups the groups note.
 func (p *Plan) supply(ctx context.Context) error {
 	switch {
 	case p.options.To != nil:
@@ -207,7 +219,8 @@ func (p *Plan) supply(ctx context.Context) error {
 	return nil
 }
 
-// fill writes the plan's groups to the data directory, and also their objects if the new cluster has no other store.
+// fill writes the plan's groups to the data directory, and also their objects if the new cluster
+// has no other store.
 func (p *Plan) fill(ctx context.Context) error {
 	o, now := p.options.Node, time.Now().UnixMilli()
 	if err := datadir.DiscardSeed(o.FS, o.Dir); err != nil {

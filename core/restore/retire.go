@@ -47,11 +47,13 @@ func Use(ctx context.Context, b objstore.Conditional) (claimed, data bool, err e
 	return len(keys) > 0, data, nil
 }
 
-// Retire moves all objects of a stopped cluster below a prefix of the same store, where they are a store that can be restored, so that a new
-// cluster can claim the original place. It returns that prefix, "" if there was nothing to move. Nothing is deleted before everything is copied,
-// and Retire can be repeated after an error. The error wraps ErrAlive while the cluster runs.
+// Retire moves all objects of a stopped cluster below a prefix of the same store, where they are a
+// store that can be restored, so that a new cluster can claim the original place. It returns that
+// prefix, "" if there was nothing to move. Nothing is deleted before everything is copied, and
+// Retire can be repeated after an error. The error wraps ErrAlive while the cluster runs.
 //
-// beforeDelete, which may be nil, gets the prefix when the copies are complete. Its error ends the call.
+// beforeDelete, which may be nil, gets the prefix when the copies are complete. Its error ends the
+// call.
 func Retire(ctx context.Context, b objstore.Conditional, beforeDelete func(to string) error) (string, error) {
 	if err := manifest.CheckOverlap(ctx, b); err != nil {
 		return "", err
@@ -125,8 +127,8 @@ func retirement(ctx context.Context, b objstore.Conditional) (to string, copied 
 	return r.To, true, nil
 }
 
-// keysOfStore lists up to limit objects of docs/internals/formats/manifest.md. Other objects below the
-// store's prefix, such as those of retired stores, are not included.
+// keysOfStore lists up to limit objects of docs/internals/formats/manifest.md. Other objects below
+// the store's prefix, such as those of retired stores, are not included.
 func keysOfStore(ctx context.Context, b objstore.Store, limit int) (keys []string, err error) {
 	for _, prefix := range []string{"backups/", "g", "heartbeat", "identity", "private/"} {
 		for object, err := range b.List(ctx, prefix) {
@@ -167,7 +169,8 @@ func duplicate(ctx context.Context, b objstore.Conditional, from, to string) err
 	return b.Put(ctx, to, content)
 }
 
-// readVerbatim returns an object as it is stored. Anything but an intact cold object takes two reads.
+// readVerbatim returns an object as it is stored. Anything but an intact cold object takes two
+// reads.
 func readVerbatim(ctx context.Context, b objstore.Conditional, key string, limit int64) (content []byte, err error) {
 	id, isCold := coldobject.ParseAnyKey(key)
 	err = objstore.Confirm(key, func() ([]byte, bool, error) {

@@ -23,8 +23,8 @@ func (o overlay) Salvage(id uint64, correct bool) (*stream.Remains, error) {
 // whole reports whether the replica has lost nothing to damaged tables.
 func (r *replica) whole() bool { return len(r.Salvaged.Losses) == 0 }
 
-// salvage replays the chosen replicas again that have lost entries, if the store or another directory has an earlier state of their
-// group. It then lists what they still lack.
+// salvage replays the chosen replicas again that have lost entries, if the store or another
+// directory has an earlier state of their group. It then lists what they still lack.
 func (p *Plan) salvage(ctx context.Context, c *choice, disks []*disk, epoch uint64) error {
 	for _, d := range disks {
 		fallbacks := make(map[uint32]*stream.Fallback)
@@ -110,7 +110,8 @@ func (p *Plan) checkpoint(ctx context.Context, root *manifest.Root, r *replica, 
 	}), nil
 }
 
-// settleSalvaged completes the state of a replica whose entries may come from older tables or from a fallback.
+// settleSalvaged completes the state of a replica whose entries may come from older tables or from
+// a fallback.
 func (p *Plan) settleSalvaged(ctx context.Context, g uint32, r *replica) (err error) {
 	for _, name := range r.Salvaged.Unconfirmed {
 		p.unsure[name] = stream.AllOffsets

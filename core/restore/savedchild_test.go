@@ -14,7 +14,8 @@ import (
 	"ursula/core/store"
 )
 
-// savedWithoutRoots splits the given groups, loses or damages some roots, and saves a backup. It returns how many streams those roots had.
+// savedWithoutRoots splits the given groups, loses or damages some roots, and saves a backup. It
+// returns how many streams those roots had.
 func savedWithoutRoots(t *testing.T, parents []uint32, all, damaged bool, groups ...uint32) (s shared, backup string, lost int) {
 	t.Helper()
 	s = newShared(t)

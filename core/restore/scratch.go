@@ -16,7 +16,8 @@ import (
 // scratchBatch is how many idle entries each group of a plan has in memory by default.
 const scratchBatch = 1 << 12
 
-// ErrNoScratch says that no file can be created in the directory of a Scratch. Nothing was verified yet.
+// ErrNoScratch says that no file can be created in the directory of a Scratch. Nothing was verified
+// yet.
 var ErrNoScratch = errors.New("cannot create a temporary file")
 
 // scratch holds the entries of a plan's idle streams, in unlinked files in the new data directory.

@@ -7,8 +7,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Settings lists the restored buckets whose settings do harm if they are outdated. Nothing in the store or on a disk
-// proves that they are not.
+// Settings lists the restored buckets whose settings do harm if they are outdated. Nothing in the
+// store or on a disk proves that they are not.
 type Settings struct {
 	AsOf     time.Time // the last change of group 0, which has the settings
 	Public   []string  // buckets that can be read without a credential

@@ -12,8 +12,9 @@ import (
 // errSlotsUncovered says that roots do not cover all slots.
 var errSlotsUncovered = errors.New("the groups do not have all slots")
 
-// addedGroup is a group that a restore splits off. A root can predate several splits, of which only some children have
-// roots. The slots that it is left with may then be several shares, and a group can have only one.
+// addedGroup is a group that a restore splits off. A root can predate several splits, of which only
+// some children have roots. The slots that it is left with may then be several shares, and a group
+// can have only one.
 type addedGroup struct {
 	stream.MovedSlots
 	parent uint32
@@ -27,8 +28,8 @@ func (s *source) claim(group uint32) slot.Share {
 	return s.id.ShareOf(group, s.roots[group].Share)
 }
 
-// divide finds out which slots each group has. The root of one that was split may be older than the new group's: then the new
-// one has the slots (manifest.Heartbeat.Owner).
+// divide finds out which slots each group has. The root of one that was split may be older than the
+// new group's: then the new one has the slots (manifest.Heartbeat.Owner).
 func (s *source) divide() error {
 	claims := make([]slot.Share, len(s.roots))
 	for g := range claims {
@@ -37,7 +38,8 @@ func (s *source) divide() error {
 	return s.divideClaims(claims)
 }
 
-// divideClaims gives each slot to the greatest group that claims it, or to an addedGroup of that group.
+// divideClaims gives each slot to the greatest group that claims it, or to an addedGroup of that
+// group.
 func (s *source) divideClaims(claims []slot.Share) (err error) {
 	owners := make([]uint32, slot.Count(uint32(s.id.Groups)))
 	for g, claim := range claims {
@@ -80,8 +82,9 @@ func remainingShares(share slot.Share, group uint32, owners []uint32) []slot.Sha
 	return append(remainingShares(kept, group, owners), remainingShares(moved, group, owners)...)
 }
 
-// movedSlots returns the shares that have moved from an initial group to others. A reader that knows of no splits asks the initial groups.
-// For a later group it returns those of its added groups, so that it keeps its root until they have theirs.
+// movedSlots returns the shares that have moved from an initial group to others. A reader that
+// knows of no splits asks the initial groups. For a later group it returns those of its added
+// groups, so that it keeps its root until they have theirs.
 func (s *source) movedSlots(group uint32) (given []stream.MovedSlots) {
 	for g := s.id.Groups; g < s.slots.Groups() && int(group) < s.id.Groups; g++ {
 		if share := s.slots.At(uint32(g)).Share; !share.Empty() && share.Root == group {

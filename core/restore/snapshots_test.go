@@ -43,7 +43,8 @@ func (l *life) cut() {
 // stateAt is the snapshot of any stream at an offset.
 func stateAt(at uint64) string { return strings.Repeat(fmt.Sprintln(at), 500) }
 
-// checkSnapshot reads the snapshot of a stream. There must be one if the stream lacks its beginning, unless a restore has cut that off.
+// checkSnapshot reads the snapshot of a stream. There must be one if the stream lacks its
+// beginning, unless a restore has cut that off.
 func (l *life) checkSnapshot(info *stream.Info) error {
 	p := info.Snapshot
 	switch {

@@ -32,7 +32,8 @@ type source struct {
 	added  []addedGroup      // the last groups of slots, which have no roots
 	backup manifest.BackupID // where the roots are from; zero: the last checkpoints
 	parts  []*manifest.BackupPart
-	// lacks lists the groups whose parts are missing, if the others have all slots or readRemains has run.
+	// lacks lists the groups whose parts are missing, if the others have all slots or readRemains
+	// has run.
 	lacks    []uint32
 	notes    map[int][]cold.BackupNote // notes of all backups, by group
 	shadowed []*source                 // backups that have the name of a newer one
@@ -63,8 +64,8 @@ func (s *source) identify(ctx context.Context) (err error) {
 	return err
 }
 
-// list looks for roots, cold objects and parts of backups. Each of them reserves the number of its group: a split that used
-// the number again would take the group's objects for orphans.
+// list looks for roots, cold objects and parts of backups. Each of them reserves the number of its
+// group: a split that used the number again would take the group's objects for orphans.
 func (s *source) list(ctx context.Context) error {
 	s.sizes, s.found = make(map[coldobject.ID]int64), s.id.Groups
 	for _, prefix := range []string{"g", coldobject.PrivatePrefix + "g", manifest.BackupsPrefix} {
@@ -95,8 +96,8 @@ func (s *source) reserve(group uint32) {
 	}
 }
 
-// bound is greater than the number of every object of the old cluster, also of one that is newer than the listing. The new
-// cluster's numbers begin there.
+// bound is greater than the number of every object of the old cluster, also of one that is newer
+// than the listing. The new cluster's numbers begin there.
 func (s *source) bound() uint64 { return (s.term + spareTerms) << stream.ObjectTermShift }
 
 // hasObjects reports whether the store has a cold object of a group.
@@ -145,9 +146,10 @@ func (s *source) readRootsOnce(ctx context.Context) error {
 	return s.divide()
 }
 
-// reserveSavedChildren reserves and returns the groups that were split off, and that a heartbeat lists with slots and a checkpoint.
-// Until its parent's next checkpoint, nothing else shows that such a group had a root, because objects precede the root.
-// The heartbeat may be nil, and must be read before the roots.
+// reserveSavedChildren reserves and returns the groups that were split off, and that a heartbeat
+// lists with slots and a checkpoint. Until its parent's next checkpoint, nothing else shows that
+// such a group had a root, because objects precede the root. The heartbeat may be nil, and must be
+// read before the roots.
 func (s *source) reserveSavedChildren(h *manifest.Heartbeat) map[uint32]bool {
 	if h == nil || h.Store != s.id.Store {
 		return nil
@@ -162,8 +164,9 @@ func (s *source) reserveSavedChildren(h *manifest.Heartbeat) map[uint32]bool {
 	return saved
 }
 
-// checkNeverHadRoot returns an error if an initial group has objects but no root. A split's child may write objects before its first root; until
-// then its streams are in its parent's. See reserveSavedChildren.
+// checkNeverHadRoot returns an error if an initial group has objects but no root. A split's child
+// may write objects before its first root; until then its streams are in its parent's. See
+// reserveSavedChildren.
 func (s *source) checkNeverHadRoot(group uint32) error {
 	if int(group) >= s.id.Groups || !s.hasObjects(group) {
 		return nil
@@ -172,13 +175,15 @@ func (s *source) checkNeverHadRoot(group uint32) error {
 		objstore.ErrNotFound, coldobject.Prefix(group))
 }
 
-// awaitsCheckpoint reports whether a group has no root, or only the empty one with which a leader claims its place. Leaders of
-// release 0.2, which record no lineage, leave it at that for a group without streams.
+// awaitsCheckpoint reports whether a group has no root, or only the empty one with which a leader
+// claims its place. Leaders of release 0.2, which record no lineage, leave it at that for a group
+// without streams.
 func awaitsCheckpoint(root *manifest.Root) bool {
 	return root.State == nil && (root.Store == "" || len(root.Lineage) > 0)
 }
 
-// group rebuilds the state of a group at its last checkpoint, without what other groups have now. Its streams may have bytes in missing objects.
+// group rebuilds the state of a group at its last checkpoint, without what other groups have now.
+// Its streams may have bytes in missing objects.
 func (s *source) group(ctx context.Context, g uint32, root *manifest.Root) (*stream.Machine, error) {
 	if root.State == nil { // there was no checkpoint yet
 		m := stream.NewMachine(g)
@@ -195,7 +200,8 @@ func (s *source) group(ctx context.Context, g uint32, root *manifest.Root) (*str
 	return m, m.Err()
 }
 
-// rebuild returns the state that a root describes, restricted to a share. Its streams may have bytes in missing objects.
+// rebuild returns the state that a root describes, restricted to a share. Its streams may have
+// bytes in missing objects.
 func (s *source) rebuild(ctx context.Context, root *manifest.Root, share slot.Share, moved []stream.MovedSlots) (*stream.Machine, error) {
 	metadata, err := cold.ReadMetadata(ctx, s.backend, root)
 	if err != nil {
@@ -253,8 +259,8 @@ func (s *source) size(ctx context.Context, id coldobject.ID) (int64, error) {
 
 const identityKey = "identity.json"
 
-// identifyByState finds the identity of a store whose identity.json is missing or damaged in the checkpoint of
-// group 0, and reports whether it is there.
+// identifyByState finds the identity of a store whose identity.json is missing or damaged in the
+// checkpoint of group 0, and reports whether it is there.
 func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 	root, err := manifest.ReadRoot(ctx, s.backend, 0)
 	var metadata []byte
@@ -290,7 +296,8 @@ func (s *source) repairIdentity(ctx context.Context) error {
 	return manifest.Claim(ctx, s.backend, s.id)
 }
 
-// readHeartbeat returns nil for a store without a heartbeat, and an empty heartbeat for a damaged one.
+// readHeartbeat returns nil for a store without a heartbeat, and an empty heartbeat for a damaged
+// one.
 func readHeartbeat(ctx context.Context, b objstore.Conditional) (*manifest.Heartbeat, time.Duration, error) {
 	h, age, err := manifest.ReadHeartbeat(ctx, b)
 	switch {

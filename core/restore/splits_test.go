@@ -45,7 +45,8 @@ func expectFilled(t *testing.T, from shared, backup string) {
 	}
 }
 
-// A parent waits for its child's root. If it has none itself, the roots would leave a gap between grandparent and child.
+// A parent waits for its child's root. If it has none itself, the roots would leave a gap between
+// grandparent and child.
 func TestAChildThatSplitsDuringAnOutageLeavesARestorableStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &noNewRoots{shared: newShared(t)}
@@ -70,7 +71,8 @@ func TestAChildThatSplitsDuringAnOutageLeavesARestorableStore(t *testing.T) {
 	})
 }
 
-// Only a group's own state is sure to name its parent, and the group passes the parent's objects on to its children.
+// Only a group's own state is sure to name its parent, and the group passes the parent's objects on
+// to its children.
 func TestAGroupWithoutSlotsOrRootStillLendsItsParentsObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -92,7 +94,8 @@ func TestAGroupWithoutSlotsOrRootStillLendsItsParentsObjects(t *testing.T) {
 	})
 }
 
-// The parent's root from before the split has all slots, so only the heartbeat shows that the child had a root.
+// The parent's root from before the split has all slots, so only the heartbeat shows that the child
+// had a root.
 func TestALostRootOfAChildIsALossBesideItsParentsOlderRoot(t *testing.T) {
 	for _, lost := range []string{"g00003/root.json", "g00003/"} {
 		synctest.Test(t, func(t *testing.T) {

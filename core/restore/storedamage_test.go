@@ -92,7 +92,8 @@ func (w *wreck) spoil(t *testing.T, offsets map[string]int) *faultfs.FS {
 	return disk
 }
 
-// A damaged object never costs more than a missing one, whose bytes come from the journal. Two copies make up for each other.
+// A damaged object never costs more than a missing one, whose bytes come from the journal. Two
+// copies make up for each other.
 func TestDamagedObjectsAreMendedFromElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()

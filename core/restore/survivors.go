@@ -19,8 +19,9 @@ type replica struct {
 	lineage manifest.Lineage
 	// committed is the lineage without a last command that a later leader may have replaced.
 	committed manifest.Lineage
-	// splitFrom is the parent, if the replica is only the result of a split in the parent's last command. If a later leader has
-	// replaced that command, the group never existed, or its number went to another split.
+	// splitFrom is the parent, if the replica is only the result of a split in the parent's last
+	// command. If a later leader has replaced that command, the group never existed, or its number
+	// went to another split.
 	splitFrom *replica
 }
 
@@ -54,7 +55,8 @@ func (p *Plan) chooseReplicas(ctx context.Context, c *choice) error {
 	if err != nil {
 		return err
 	}
-	// A preference that only chooses among directories leaves the store's newer states of that history in.
+	// A preference that only chooses among directories leaves the store's newer states of that
+	// history in.
 	c.overStore = p.options.Prefer != "" && len(disks) == len(p.options.Survivors)
 	for g, o := range newest {
 		c.overStore = c.overStore || p.options.Prefer != "" && compareRoot(p.present.root(g).AsCheckpointed(), o.replica, epoch) == manifest.Diverged
@@ -88,8 +90,9 @@ func (p *Plan) chooseReplicas(ctx context.Context, c *choice) error {
 	return p.salvage(ctx, c, disks, epoch)
 }
 
-// unstartedChild returns the initial state of a group, if a survivor's last command has split it off and the parent's chosen
-// replica has that command. A checkpoint with the split needs none, because the child writes its own first.
+// unstartedChild returns the initial state of a group, if a survivor's last command has split it
+// off and the parent's chosen replica has that command. A checkpoint with the split needs none,
+// because the child writes its own first.
 func (c *choice) unstartedChild(g uint32, disks []*disk) origin {
 	for _, d := range disks {
 		r := d.replicas[g]
@@ -103,7 +106,8 @@ func (c *choice) unstartedChild(g uint32, disks []*disk) origin {
 	return origin{}
 }
 
-// dropLaterSplits forgets the groups that only the store's history has split off from a chosen replica.
+// dropLaterSplits forgets the groups that only the store's history has split off from a chosen
+// replica.
 func (c *choice) dropLaterSplits() {
 	for g, o := range c.origins {
 		if o.root != nil && slices.ContainsFunc(c.origins, func(parent origin) bool {
@@ -170,7 +174,8 @@ func difference(a, b *disk) string {
 	return ""
 }
 
-// order compares two replicas of a group. A last command that a later leader has replaced was never acknowledged, and does not count.
+// order compares two replicas of a group. A last command that a later leader has replaced was never
+// acknowledged, and does not count.
 func order(a, b *replica) manifest.Relation {
 	relation := manifest.Compare(a.lineage, b.lineage)
 	switch {
@@ -196,8 +201,8 @@ func newer(a, b *replica) bool {
 	return relation == manifest.Descendant || relation == manifest.Same && a.End.Term > b.End.Term
 }
 
-// epochOf checks that the survivors belong to the store, and returns their epoch there, 0 if none of
-// them has group 0. Without a store it takes over their identity.
+// epochOf checks that the survivors belong to the store, and returns their epoch there, 0 if none
+// of them has group 0. Without a store it takes over their identity.
 func (p *Plan) epochOf(disks []*disk) (uint64, error) {
 	id := &p.store.id
 	for _, d := range disks {

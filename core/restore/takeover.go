@@ -15,8 +15,9 @@ import (
 	"ursula/core/stream"
 )
 
-// takeOver starts the new epoch in the store. If the old cluster wrote a checkpoint, a backup or a heartbeat after the
-// plan was prepared, it fills the directory again. It returns the plan that counts.
+// takeOver starts the new epoch in the store. If the old cluster wrote a checkpoint, a backup or a
+// heartbeat after the plan was prepared, it fills the directory again. It returns the plan that
+// counts.
 func (p *Plan) takeOver(ctx context.Context) (*Plan, error) {
 	s := p.store
 	if err := p.Check(ctx); err != nil { // filling the directory took time
@@ -90,7 +91,8 @@ func (p *Plan) missesBackup(ctx context.Context) (bool, error) {
 	}), err
 }
 
-// missesHeartbeat reports whether the store has a newer heartbeat than the plan. It may list further deletions.
+// missesHeartbeat reports whether the store has a newer heartbeat than the plan. It may list
+// further deletions.
 func (p *Plan) missesHeartbeat(ctx context.Context) (bool, error) {
 	h, _, err := readHeartbeat(ctx, p.store.backend)
 	return h != nil && h.Store == p.Store.Store && h.Nonce != p.present.heartbeat.Nonce, err
@@ -108,8 +110,8 @@ func setAside(ctx context.Context, b objstore.Conditional, key string) error {
 	return deletion.DamagedDocument(ctx, b, key)
 }
 
-// keepPresent stores the backups as the plan has noted them. It renames those whose name is taken, and saves the store's roots
-// as a backup if the plan does not continue them.
+// keepPresent stores the backups as the plan has noted them. It renames those whose name is taken,
+// and saves the store's roots as a backup if the plan does not continue them.
 func (p *Plan) keepPresent(ctx context.Context) error {
 	for _, b := range p.store.shadowed {
 		if err := b.rename(ctx); err != nil {
@@ -124,7 +126,8 @@ func (p *Plan) keepPresent(ctx context.Context) error {
 	return nil
 }
 
-// keepBackups has the new cluster keep the objects of all named backups, the one of Report.Kept too.
+// keepBackups has the new cluster keep the objects of all named backups, the one of Report.Kept
+// too.
 func (p *Plan) keepBackups(ctx context.Context) error {
 	p.nameKept()
 	p.store.roots = make([]*manifest.Root, len(p.groups)) // each group gets notes
@@ -151,7 +154,8 @@ func (p *Plan) keptParts() (parts []*manifest.BackupPart) {
 		part := &manifest.BackupPart{Root: *root, To: p.store.bound()}
 		vanished := root.Store == "" && p.present.heartbeat.Lists(root.Group)
 		if vanished {
-			// Without these slots, the backup would count as incomplete, and none of it could be restored.
+			// Without these slots, the backup would count as incomplete, and none of it could be
+			// restored.
 			part.Root.Share = p.present.heartbeat.Groups[root.Group].Share
 		}
 		if vanished || p.present.unreadable[root.Group] != nil {
@@ -172,7 +176,8 @@ type present struct {
 	incarnation uint64             // the greatest that the roots know
 }
 
-// readPresent reads the heartbeat and the roots. It then looks for further roots, because a running cluster may have split a group meanwhile.
+// readPresent reads the heartbeat and the roots. It then looks for further roots, because a running
+// cluster may have split a group meanwhile.
 func readPresent(ctx context.Context, s *source) (p present, err error) {
 	heartbeat, _, err := readHeartbeat(ctx, s.backend)
 	if err != nil {

@@ -324,7 +324,8 @@ func TestTheReplacedStateKeepsTheObjectsOfADamagedRoot(t *testing.T) {
 	})
 }
 
-// A leader writes its part after its checkpoint, so a backup can become complete without a change of any root.
+// A leader writes its part after its checkpoint, so a backup can become complete without a change
+// of any root.
 func TestATakeoverKeepsABackupThatIsNewerThanItsPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, id := newShared(t), manifest.BackupID{Name: "b", Request: "r-b"}
@@ -353,7 +354,8 @@ func TestATakeoverKeepsABackupThatIsNewerThanItsPlan(t *testing.T) {
 	})
 }
 
-// A leader claims its root before its first checkpoint, for example in a store that the cluster is moving to.
+// A leader claims its root before its first checkpoint, for example in a store that the cluster is
+// moving to.
 func TestAGroupWithoutACheckpointIsALoss(t *testing.T) {
 	for _, copied := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -426,7 +428,8 @@ func TestABackupThatEndsAfterATakeoverDoesNotSucceed(t *testing.T) {
 	})
 }
 
-// A leader writes its first checkpoint at once, also for a group without streams. A split's parent waits for a heartbeat.
+// A leader writes its first checkpoint at once, also for a group without streams. A split's parent
+// waits for a heartbeat.
 func TestAYoungClusterWithoutStreamsIsRestored(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

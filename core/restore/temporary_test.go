@@ -19,7 +19,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// errDropped is a dropped connection as the network reports it, without the help of objstore.Unavailable.
+// errDropped is a dropped connection as the network reports it, without the help of
+// objstore.Unavailable.
 var errDropped = fmt.Errorf("connection closed: %w", io.EOF)
 
 // flaky is a store of which one call fails. A listing counts as a call for each object.
@@ -89,8 +90,8 @@ func outcome(r *restore.Report, err error) (string, error) {
 
 func findings(f *restore.Findings, err error) (string, error) { return fmt.Sprintf("%+v", f), err }
 
-// A command that meets a temporary error at any call either stops with that error, and can be repeated, or has the result that
-// it has without the error. That holds with --partial too.
+// A command that meets a temporary error at any call either stops with that error, and can be
+// repeated, or has the result that it has without the error. That holds with --partial too.
 func TestATemporaryErrorIsNoDamage(t *testing.T) {
 	partial := func(t *testing.T, from, to flaky, o restore.Options) (string, error) {
 		o.Node, o.Partial = to.options(t, faultfs.New()), true
@@ -154,7 +155,8 @@ func atEachCall(t *testing.T, prepare func(left *atomic.Int64) func() (string, e
 	}
 }
 
-// A recovery takes neither a store that does not answer for an empty one, nor a failure for a sign of whose the store is.
+// A recovery takes neither a store that does not answer for an empty one, nor a failure for a sign
+// of whose the store is.
 func TestATemporaryErrorIsNoLossOfARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		former, disk := faultfs.New(), faultfs.New()

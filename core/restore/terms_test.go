@@ -10,8 +10,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// withoutStreams returns a store with the backups "old" and "young", which are two restores apart. Its only cold objects are
-// those with metadata entries.
+// withoutStreams returns a store with the backups "old" and "young", which are two restores apart.
+// Its only cold objects are those with metadata entries.
 func withoutStreams(t *testing.T) shared {
 	t.Helper()
 	s := newShared(t)
@@ -27,7 +27,8 @@ func withoutStreams(t *testing.T) shared {
 	return s
 }
 
-// restoreAndIdle restores a backup in place, and lets the node delete all that it takes for unneeded.
+// restoreAndIdle restores a backup in place, and lets the node delete all that it takes for
+// unneeded.
 func restoreAndIdle(t *testing.T, s shared, backup string) {
 	t.Helper()
 	o := restore.Options{Node: s.options(t, faultfs.New()), Backup: backup, Force: true}

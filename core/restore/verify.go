@@ -27,10 +27,12 @@ type Findings struct {
 	Backups []manifest.BackupID
 	Objects int   // number of objects read
 	Bytes   int64 // total size of the objects read
-	// OnlyObjects says that the store has no manifest, so that only the checksums of its objects were checked.
+	// OnlyObjects says that the store has no manifest, so that only the checksums of its objects
+	// were checked.
 	OnlyObjects bool
 
-	// Unsaved lists the groups whose first checkpoint is still to come, so that nothing is known of their streams.
+	// Unsaved lists the groups whose first checkpoint is still to come, so that nothing is known of
+	// their streams.
 	Unsaved []uint32
 	Damage  []error  // what is damaged or missing
 	Pending int      // unreferenced objects that nodes are about to reference or delete
@@ -40,12 +42,12 @@ type Findings struct {
 // ErrUnneeded marks the damage of an object that the checkpoints and backups have left behind.
 var ErrUnneeded = errors.New("nothing needs this object")
 
-// deletionDeadline is how long after a group's last change its leader has deleted unreferenced objects: an hour for readers, two to find what an
-// earlier leader left, and one to spare.
+// deletionDeadline is how long after a group's last change its leader has deleted unreferenced
+// objects: an hour for readers, two to find what an earlier leader left, and one to spare.
 const deletionDeadline = 4 * time.Hour
 
-// Scratch says where a verification keeps what grows with the number of streams. Its files are unlinked at once. The zero
-// value keeps everything in memory.
+// Scratch says where a verification keeps what grows with the number of streams. Its files are
+// unlinked at once. The zero value keeps everything in memory.
 type Scratch struct {
 	FS    vfs.FS
 	Dir   string
@@ -57,16 +59,19 @@ func Verify(ctx context.Context, b objstore.Conditional) (*Findings, error) {
 	return VerifyWith(ctx, b, Scratch{})
 }
 
-// VerifyWith reads everything in a store, and writes nothing there. Each stream must have all of its bytes,
-// now and in the named backups. Nodes may use the store meanwhile, however long it takes: see liveStore.
+// VerifyWith reads everything in a store, and writes nothing there. Each stream must have all of
+// its bytes, now and in the named backups. Nodes may use the store meanwhile, however long it
+// takes: see liveStore.
 //
-// Findings are proven. A failure of the store or of the scratch files, or a newer format (formats.ErrNewer), ends the call with an error.
+// Findings are proven. A failure of the store or of the scratch files, or a newer format
+// (formats.ErrNewer), ends the call with an error.
 func VerifyWith(ctx context.Context, b objstore.Conditional, scratch Scratch) (*Findings, error) {
 	return verifyStore(ctx, b, scratch, false)
 }
 
-// VerifyDirectory is VerifyWith for a store that is a directory. If its node has become a member, it has a heartbeat and no
-// roots, and only its backups are checked. A directory without a manifest has only the checksums of its objects checked.
+// VerifyDirectory is VerifyWith for a store that is a directory. If its node has become a member,
+// it has a heartbeat and no roots, and only its backups are checked. A directory without a manifest
+// has only the checksums of its objects checked.
 func VerifyDirectory(ctx context.Context, b objstore.Conditional, scratch Scratch) (*Findings, error) {
 	return verifyStore(ctx, b, scratch, true)
 }
@@ -118,8 +123,9 @@ func verifyStore(ctx context.Context, b objstore.Conditional, scratch Scratch, d
 	return &v.Findings, ctx.Err()
 }
 
-// usedByCluster reports whether the store has a heartbeat or any root, even a damaged one. A copy of backups has neither.
-// In a directory, the heartbeat does not count, because a member leaves it behind.
+// usedByCluster reports whether the store has a heartbeat or any root, even a damaged one. A copy
+// of backups has neither. In a directory, the heartbeat does not count, because a member leaves it
+// behind.
 func (s *source) usedByCluster(ctx context.Context, directory bool) (bool, error) {
 	err := objstore.ErrNotFound
 	if !directory {
@@ -134,7 +140,8 @@ func (s *source) usedByCluster(ctx context.Context, directory bool) (bool, error
 	return !errors.Is(err, objstore.ErrNotFound), nil
 }
 
-// unsaved returns the initial groups that await their first checkpoint. A later group's streams are its parent's until then.
+// unsaved returns the initial groups that await their first checkpoint. A later group's streams are
+// its parent's until then.
 func (s *source) unsaved() (groups []uint32) {
 	for _, root := range s.roots[:s.id.Groups] {
 		if awaitsCheckpoint(root) {
@@ -158,7 +165,8 @@ type verifier struct {
 	complete []manifest.BackupID // the backups that the checkpoints of all groups note as written
 }
 
-// isFinding reports whether an error is about what the store holds, rather than about the attempt to read it.
+// isFinding reports whether an error is about what the store holds, rather than about the attempt
+// to read it.
 func isFinding(err error) bool {
 	undecodable := errors.Is(err, stream.ErrCodec) && !errors.Is(err, stream.ErrIndex)
 	return isDamage(err) || undecodable || errors.Is(err, errSlotsUncovered) || errors.Is(err, objstore.ErrTooLarge)
@@ -173,8 +181,8 @@ func (w *view) unreadable(err error) error {
 	return nil
 }
 
-// completeBackups returns the backups whose parts all groups have written, and that none has begun to delete. A group without
-// slots may have no note: see complete.Check.
+// completeBackups returns the backups whose parts all groups have written, and that none has begun
+// to delete. A group without slots may have no note: see complete.Check.
 func completeBackups(groups []*stream.Machine) (ids []manifest.BackupID) {
 	for _, note := range new(cold.BackupReader).Notes(groups[0]) {
 		ids = append(ids, note.BackupID)
@@ -255,7 +263,8 @@ type view struct {
 	partial  bool     // some groups could not be read
 }
 
-// accept records what a view needs, and returns its damage. An object counts only for the first view that needs it.
+// accept records what a view needs, and returns its damage. An object counts only for the first
+// view that needs it.
 func (v *verifier) accept(w *view) (damage []error) {
 	for _, key := range w.keys {
 		if err := v.checked[key]; err != nil && !v.needed[key] {
@@ -402,8 +411,9 @@ func rootIsRecent(ctx context.Context, b objstore.Conditional, group uint32) (bo
 	return age < deletionDeadline, err
 }
 
-// mayBePending reports whether a group's leader may still reference or delete an unreferenced object. A leader writes objects before the root
-// that names them, so one that is newer than all of the root's may hold bytes that only nodes know of.
+// mayBePending reports whether a group's leader may still reference or delete an unreferenced
+// object. A leader writes objects before the root that names them, so one that is newer than all of
+// the root's may hold bytes that only nodes know of.
 func mayBePending(object uint64, root *manifest.Root) bool {
 	return object > newestObject(root) || time.Since(time.UnixMilli(root.Cut)) < deletionDeadline
 }

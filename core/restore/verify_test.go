@@ -179,8 +179,8 @@ func TestAnObjectThatNobodyKnows(t *testing.T) {
 	})
 }
 
-// A node that ends between the first object of a group and the first root that names it leaves an object that is no fault. The
-// next leader deletes it.
+// A node that ends between the first object of a group and the first root that names it leaves an
+// object that is no fault. The next leader deletes it.
 func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
 	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -239,7 +239,8 @@ func TestObjectsBeforeTheNextCheckpoint(t *testing.T) {
 	})
 }
 
-// interrupted is a bucket in which something happens before an object is read whose key has a certain end.
+// interrupted is a bucket in which something happens before an object is read whose key has a
+// certain end.
 type interrupted struct {
 	shared
 	before string
@@ -262,7 +263,8 @@ func (b interrupted) Stat(ctx context.Context, key string) (objstore.Object, err
 	return b.shared.Stat(ctx, key)
 }
 
-// A group splits while a store is verified. The new group's objects are no fault, and all groups together have all streams.
+// A group splits while a store is verified. The new group's objects are no fault, and all groups
+// together have all streams.
 func TestAGroupSplitsDuringAVerification(t *testing.T) {
 	for _, before := range []string{"g00002/root.json", ".cold"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -306,7 +308,8 @@ func TestAStoreWithoutCheckpointsIsNotWhole(t *testing.T) {
 	}
 }
 
-// A store that has lost the root of group 0 is not taken for a copy of backups, which has no current state to check.
+// A store that has lost the root of group 0 is not taken for a copy of backups, which has no
+// current state to check.
 func TestAMissingRootIsFoundBesideABackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
@@ -335,7 +338,8 @@ func TestAMissingRootIsFoundBesideABackup(t *testing.T) {
 	})
 }
 
-// A backup without one of its parts cannot be restored. That is normal only until the groups have noted it as complete.
+// A backup without one of its parts cannot be restored. That is normal only until the groups have
+// noted it as complete.
 func TestALostPartOfABackupIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, copies := newShared(t), newShared(t)

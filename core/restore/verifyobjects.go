@@ -11,8 +11,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// verifyObjects checks the checksums of all objects in a directory without a manifest. It returns noIdentity, the error
-// that led here, for a directory without objects, and for one with a manifest that has lost its identity.
+// verifyObjects checks the checksums of all objects in a directory without a manifest. It returns
+// noIdentity, the error that led here, for a directory without objects, and for one with a manifest
+// that has lost its identity.
 func verifyObjects(ctx context.Context, b objstore.Store, noIdentity error) (*Findings, error) {
 	var keys []string
 	for object, err := range b.List(ctx, "") {

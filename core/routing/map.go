@@ -1,5 +1,6 @@
-// Package routing maps streams to groups: name to slot (package slot), and slot to group. A Map is one version of the latter, a
-// Table holds the newest one that a node knows, and a Splitter changes it by splitting groups.
+// Package routing maps streams to groups: name to slot (package slot), and slot to group. A Map is
+// one version of the latter, a Table holds the newest one that a node knows, and a Splitter changes
+// it by splitting groups.
 //
 // The package knows nothing of Raft or HTTP.
 package routing
@@ -13,13 +14,15 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// ErrFull means that a group cannot be split: it has too few slots or is already splitting, or the cluster has stream.MaxGroups groups.
+// ErrFull means that a group cannot be split: it has too few slots or is already splitting, or the
+// cluster has stream.MaxGroups groups.
 var ErrFull = errors.New("group cannot be split")
 
-// Map assigns each slot to a group. It is immutable, and so safe for concurrent use. A cluster starts with NewMap.
+// Map assigns each slot to a group. It is immutable, and so safe for concurrent use. A cluster
+// starts with NewMap.
 //
-// A split takes two versions: the first reserves the child's number, and the second moves the slots. A node that still sends a
-// request to the parent gets a stream.MovedError.
+// A split takes two versions: the first reserves the child's number, and the second moves the
+// slots. A node that still sends a request to the parent gets a stream.MovedError.
 type Map struct {
 	Version uint64 // version of the record that all nodes share; 0 for the cluster's initial map
 
@@ -36,7 +39,8 @@ type Group struct {
 	From  uint32     // the parent; 0 for an initial group
 }
 
-// NewMap returns a cluster's initial map, which assigns the slots to the groups round-robin. This is part of the data format.
+// NewMap returns a cluster's initial map, which assigns the slots to the groups round-robin. This
+// is part of the data format.
 func NewMap(groups uint32) *Map {
 	m := &Map{initial: groups, groups: make([]Group, groups)}
 	for g := range groups {
@@ -46,7 +50,8 @@ func NewMap(groups uint32) *Map {
 	return m
 }
 
-// MapOf builds a map from the number of initial groups and the share of each group. It fails unless each slot has exactly one owner.
+// MapOf builds a map from the number of initial groups and the share of each group. It fails unless
+// each slot has exactly one owner.
 func MapOf(initial uint32, shares []slot.Share) (*Map, error) {
 	m := &Map{Version: 1, initial: initial}
 	for id, share := range shares {
@@ -110,7 +115,8 @@ func (m *Map) Home(home string) uint32 { return m.of(slot.Home(home)) }
 
 func (m *Map) of(key string) uint32 { return uint32(m.owners[slot.Of(key, m.initial)]) }
 
-// Reserve returns the next map, which plans to move half or all of a group's slots to a new child, and the child's number.
+// Reserve returns the next map, which plans to move half or all of a group's slots to a new child,
+// and the child's number.
 func (m *Map) Reserve(group uint32, all bool) (next *Map, number uint32, err error) {
 	g := m.groups[group]
 	if _, _, ok := g.Share.Halve(); !ok && !all || g.Share.Empty() || g.Into != 0 || len(m.groups) == stream.MaxGroups {
@@ -144,7 +150,8 @@ func (m *Map) hasSplit(parent, child uint32) bool {
 	return int(child) < m.Groups() && m.At(parent).Into != child
 }
 
-// withSplitsOf returns m with those of its planned splits carried out that are complete in another map.
+// withSplitsOf returns m with those of its planned splits carried out that are complete in another
+// map.
 func (m *Map) withSplitsOf(other *Map) *Map {
 	next := m
 	for parent, g := range m.groups {

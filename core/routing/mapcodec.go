@@ -17,8 +17,8 @@ var ErrInvalid = errors.New("invalid map of slots")
 
 const mapFormat = 1
 
-// encodedMap is a map as JSON (docs/internals/formats/control.md). A group is the tuple of Share.Root, Share.Parts, Share.Part,
-// Into (negated if All is set) and From.
+// encodedMap is a map as JSON (docs/internals/formats/control.md). A group is the tuple of
+// Share.Root, Share.Parts, Share.Part, Into (negated if All is set) and From.
 type encodedMap struct {
 	Format  int        `json:"format"`
 	Version uint64     `json:"version"`

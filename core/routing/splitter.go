@@ -15,7 +15,8 @@ import (
 
 // Record is the metadata entry RecordKey.
 type Record interface {
-	// Next waits until the entry has a later version than the given one. It fails only when ctx ends.
+	// Next waits until the entry has a later version than the given one. It fails only when ctx
+	// ends.
 	Next(ctx context.Context, version uint64) (value []byte, now uint64, err error)
 	// Update replaces the value by what change returns, atomically. nil leaves it as it is.
 	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
@@ -33,12 +34,14 @@ type Parent struct {
 type Host interface {
 	// SplitState describes the replica of a group; ok is false if there is none.
 	SplitState(group uint32) (p Parent, ok bool)
-	// PrepareSplit counts the idle streams that a split will move, so that the replica does not pause for that. It
-	// returns at once if that has been done.
+	// PrepareSplit counts the idle streams that a split will move, so that the replica does not
+	// pause for that. It returns at once if that has been done.
 	PrepareSplit(ctx context.Context, parent, child uint32, all bool) error
-	// OthersPreparing reports whether another voter of a group says that it has not finished PrepareSplit.
+	// OthersPreparing reports whether another voter of a group says that it has not finished
+	// PrepareSplit.
 	OthersPreparing(ctx context.Context, parent uint32) bool
-	// BeginSplit proposes that a group which this node leads gives half or all of its slots to a child.
+	// BeginSplit proposes that a group which this node leads gives half or all of its slots to a
+	// child.
 	BeginSplit(ctx context.Context, parent, child uint32, all bool) error
 	// OpenChild opens this node's replica of a child, if it is to have one and has none yet.
 	OpenChild(ctx context.Context, parent uint32, child *stream.Child) error
@@ -53,15 +56,17 @@ type SplitterOptions struct {
 	Table  *Table
 	Record Record
 	Host   Host
-	// Published reports whether readers of the object store know a group. It is true if there is no manifest.
+	// Published reports whether readers of the object store know a group. It is true if there is no
+	// manifest.
 	Published func(ctx context.Context, group uint32) bool
 	// Rerouted is called for each group when a new map is adopted. It must not block.
 	Rerouted func(group uint32)
 	Logger   *slog.Logger
 }
 
-// Splitter plans splits in the shared map, carries them out where this node leads, and keeps a Table up to date.
-// Every step follows from replicated state, so it can be continued after a restart or by another leader.
+// Splitter plans splits in the shared map, carries them out where this node leads, and keeps a
+// Table up to date. Every step follows from replicated state, so it can be continued after a
+// restart or by another leader.
 type Splitter struct {
 	o       SplitterOptions
 	pending *dirty.Set[uint32] // groups that may have a split to continue
@@ -72,8 +77,9 @@ func NewSplitter(o SplitterOptions) *Splitter {
 	return &Splitter{o: o, pending: dirty.NewSet[uint32]()}
 }
 
-// Split plans that a group gives half of its slots, or all of them, to a new group, and returns that group's number.
-// The group's leader carries the plan out. Split may be repeated. The error wraps ErrFull if the group cannot be split.
+// Split plans that a group gives half of its slots, or all of them, to a new group, and returns
+// that group's number. The group's leader carries the plan out. Split may be repeated. The error
+// wraps ErrFull if the group cannot be split.
 func (s *Splitter) Split(ctx context.Context, group uint32, all bool) (child uint32, err error) {
 	err = s.change(ctx, func(m *Map) (next *Map, err error) {
 		if int(group) >= m.Groups() {
@@ -89,7 +95,8 @@ func (s *Splitter) Split(ctx context.Context, group uint32, all bool) (child uin
 	return child, err
 }
 
-// Slots returns, by group, the number of slots in the shared map, and the child of a planned split or 0.
+// Slots returns, by group, the number of slots in the shared map, and the child of a planned split
+// or 0.
 func (s *Splitter) Slots() (slots []int, into []uint32) {
 	for _, g := range s.o.Table.Shared().groups {
 		slots, into = append(slots, g.Share.Slots()), append(into, g.Into)
@@ -115,8 +122,9 @@ func (s *Splitter) Follow(ctx context.Context) {
 	}
 }
 
-// AdoptRestored takes the place of Follow on a standalone node. That plans no splits, but may be the restore of a cluster that
-// has had some. value is the shared map, or nil. One with a planned split is not from a restore, and is left alone.
+// AdoptRestored takes the place of Follow on a standalone node. That plans no splits, but may be
+// the restore of a cluster that has had some. value is the shared map, or nil. One with a planned
+// split is not from a restore, and is left alone.
 func (s *Splitter) AdoptRestored(value []byte) {
 	if value == nil {
 		return
@@ -169,9 +177,10 @@ const (
 	splitPoll     = 100 * time.Millisecond // interval between two steps of a split
 	publishedPoll = time.Second            // interval between two reads of the object store
 
-	// A prepared leader waits for the other voters for othersWait, and streamWait more for each stream:
-	// 21 minutes for 10 million. A voter may be busy, or have received the group only just now. One that
-	// takes longer pauses while it applies the split, but must not keep the group from splitting.
+	// A prepared leader waits for the other voters for othersWait, and streamWait more for each
+	// stream: 21 minutes for 10 million. A voter may be busy, or have received the group only just
+	// now. One that takes longer pauses while it applies the split, but must not keep the group
+	// from splitting.
 	othersWait = time.Minute
 	streamWait = 120 * time.Microsecond
 )
@@ -180,8 +189,8 @@ var errUnpublished = errors.New("readers of the object store do not know the new
 
 // Run carries out planned splits until ctx ends.
 //
-// Each group has a goroutine. A step may wait long for the object store or another node, and must not delay the opening of another
-// group's child, whose streams are unavailable until then.
+// Each group has a goroutine. A step may wait long for the object store or another node, and must
+// not delay the opening of another group's child, whose streams are unavailable until then.
 func (s *Splitter) Run(ctx context.Context) {
 	var drivers sync.WaitGroup
 	defer drivers.Wait()
@@ -234,7 +243,8 @@ type wait struct {
 	since time.Time
 }
 
-// over begins the wait for a child unless it has begun, and reports whether it has lasted long enough.
+// over begins the wait for a child unless it has begun, and reports whether it has lasted long
+// enough.
 func (w *wait) over(child uint32, streams int) bool {
 	if w.child != child {
 		*w = wait{child, time.Now()}
@@ -263,7 +273,8 @@ func (s *Splitter) step(ctx context.Context, id uint32, waiting *wait) (done boo
 	case slices.Contains(p.Children, plan.Into): // an earlier leader failed to record it
 		return false, s.record(ctx, id, plan.Into)
 	case int(id) >= s.o.Table.Shared().Initial() && !s.o.Published(ctx, id):
-		// The child's root would precede the group's own, and a restore would find no root for the group's slots.
+		// The child's root would precede the group's own, and a restore would find no root for the
+		// group's slots.
 		return false, errUnpublished
 	case !waiting.over(plan.Into, p.Streams) && s.o.Host.OthersPreparing(ctx, id):
 		return false, nil
@@ -271,11 +282,12 @@ func (s *Splitter) step(ctx context.Context, id uint32, waiting *wait) (done boo
 	return false, s.o.Host.BeginSplit(ctx, id, plan.Into, plan.All)
 }
 
-// finish records the split once all voters of the child have its state on disk. From then on the child's replicas may
-// move, and other groups may split.
+// finish records the split once all voters of the child have its state on disk. From then on the
+// child's replicas may move, and other groups may split.
 //
-// The parent keeps the child's state, and cannot split again, until the child is in the object store: a restore may need
-// the parent's root for half of its slots, and could not create a group of three quarters.
+// The parent keeps the child's state, and cannot split again, until the child is in the object
+// store: a restore may need the parent's root for half of its slots, and could not create a group
+// of three quarters.
 func (s *Splitter) finish(ctx context.Context, parent, child uint32) error {
 	if !s.o.Table.HasSplit(parent, child) {
 		if !s.o.Host.StoredByAll(ctx, child) {

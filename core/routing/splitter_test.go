@@ -170,8 +170,8 @@ func (h *several) OpenChild(_ context.Context, parent uint32, child *stream.Chil
 	return nil
 }
 
-// The streams of a child are unavailable from the split until its voters have opened it. An earlier split, which waits for an
-// object store that does not answer, must not delay that.
+// The streams of a child are unavailable from the split until its voters have opened it. An earlier
+// split, which waits for an object store that does not answer, must not delay that.
 func TestAChildOpensWhileAnotherSplitWaitsForTheObjectStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := &several{lone: lone{stored: true}, opens: make(chan uint32, 8)}

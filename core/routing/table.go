@@ -18,7 +18,8 @@ type Directory interface {
 // slotsFile is a cache: without it, a node follows the redirections of the groups.
 const slotsFile = "slots.json"
 
-// Table is a node's knowledge of which group has each slot. Its methods may be called concurrently, and lookups take no lock.
+// Table is a node's knowledge of which group has each slot. Its methods may be called concurrently,
+// and lookups take no lock.
 type Table struct {
 	current atomic.Pointer[Map] // the shared map, plus the splits that groups have reported since
 	shared  atomic.Pointer[Map] // newest version of the cluster's record that this node has read
@@ -27,7 +28,8 @@ type Table struct {
 	dir      Directory
 }
 
-// OpenTable returns the table of a cluster that began with the given number of groups. If dir is nil, nothing is stored.
+// OpenTable returns the table of a cluster that began with the given number of groups. If dir is
+// nil, nothing is stored.
 func OpenTable(dir Directory, groups int) (*Table, error) {
 	m := NewMap(uint32(groups))
 	if dir != nil {
@@ -47,7 +49,8 @@ func OpenTable(dir Directory, groups int) (*Table, error) {
 	return t, nil
 }
 
-// Map returns the map by which requests are routed. It may be out of date; the group then answers with a stream.MovedError.
+// Map returns the map by which requests are routed. It may be out of date; the group then answers
+// with a stream.MovedError.
 func (t *Table) Map() *Map { return t.current.Load() }
 
 // Shared returns the newest version of the cluster's record that this node has read.
@@ -66,14 +69,16 @@ func (t *Table) HasSplit(parent, child uint32) bool {
 	return t.Shared().hasSplit(parent, child)
 }
 
-// Redirect routes later requests straight to the child of a planned split that the parent has carried out.
+// Redirect routes later requests straight to the child of a planned split that the parent has
+// carried out.
 func (t *Table) Redirect(parent, child uint32) {
 	if m := t.Map(); int(parent) < m.Groups() && m.At(parent).Into == child {
 		t.current.CompareAndSwap(m, m.Split(parent))
 	}
 }
 
-// adopt adopts a version of the shared map if it is newer, calls adopted, and saves it. Redirections stay in force.
+// adopt adopts a version of the shared map if it is newer, calls adopted, and saves it.
+// Redirections stay in force.
 func (t *Table) adopt(m *Map, adopted func()) error {
 	t.adopting <- struct{}{}
 	defer func() { <-t.adopting }()

@@ -7,7 +7,8 @@ import (
 	"ursula/core/stream/message"
 )
 
-// The methods in this file move the end of a page. Call them before its first Advance, with the request that it answers.
+// The methods in this file move the end of a page. Call them before its first Advance, with the
+// request that it answers.
 
 // AppendEnds is a Source that knows where the appends to a stream end, unless the stream is JSON.
 type AppendEnds interface {
@@ -15,9 +16,10 @@ type AppendEnds interface {
 	AppendEnd(ctx context.Context, from, to uint64) (uint64, error)
 }
 
-// UseOffsets prepares a page of a JSON stream for stream.Info.AppendWithOffsets. The page then ends between two appends, because
-// a client that resumed at the offset of a message would skip the rest of its append. Only a client's own limit can end the
-// page earlier. That limit, and the server's for a catch-up read, are lowered so that they also hold with the offsets.
+// UseOffsets prepares a page of a JSON stream for stream.Info.AppendWithOffsets. The page then ends
+// between two appends, because a client that resumed at the offset of a message would skip the rest
+// of its append. Only a client's own limit can end the page earlier. That limit, and the server's
+// for a catch-up read, are lowered so that they also hold with the offsets.
 func (p *Page) UseOffsets(ctx context.Context, r ReadRequest) (err error) {
 	p.Offsets = true
 	next := p.Next
@@ -59,13 +61,15 @@ func (p *Page) markedEnd(ctx context.Context, at uint64) (uint64, error) {
 	return end, err
 }
 
-// WithOffsets is stream.Info.AppendWithOffsets for the messages from a position to the end of the page.
+// WithOffsets is stream.Info.AppendWithOffsets for the messages from a position to the end of the
+// page.
 func (p *Page) WithOffsets(dst, stored []byte, at uint64) []byte {
 	return p.Info.AppendWithOffsets(dst, stored, at, p.appendEnd)
 }
 
-// EndBetweenAppends makes a page of a stream that is not JSON end where an append does. With a client's own limit that is
-// the last such end within the limit, if there is one. Otherwise it is the next.
+// EndBetweenAppends makes a page of a stream that is not JSON end where an append does. With a
+// client's own limit that is the last such end within the limit, if there is one. Otherwise it is
+// the next.
 func (p *Page) EndBetweenAppends(ctx context.Context, r ReadRequest) error {
 	ends, ok := p.rest.(AppendEnds)
 	if !ok || p.Next == p.Info.Tail {
@@ -87,8 +91,8 @@ func (p *Page) EndBetweenAppends(ctx context.Context, r ReadRequest) error {
 	return err
 }
 
-// appendEndAfter returns the first end of an append after a position. It searches growing ranges, because the cost of a
-// search grows with its range.
+// appendEndAfter returns the first end of an append after a position. It searches growing ranges,
+// because the cost of a search grows with its range.
 func (p *Page) appendEndAfter(ctx context.Context, ends AppendEnds, from uint64) (uint64, error) {
 	for size := uint64(searchBytes); ; size *= 2 {
 		to := min(from+size, p.Info.Tail)
@@ -100,7 +104,8 @@ func (p *Page) appendEndAfter(ctx context.Context, ends AppendEnds, from uint64)
 	}
 }
 
-// endAt moves the end of the page. Extending the page to an unconfirmed tail does not set AtTail, because that tail may be stale.
+// endAt moves the end of the page. Extending the page to an unconfirmed tail does not set AtTail,
+// because that tail may be stale.
 func (p *Page) endAt(next uint64) {
 	p.first.Clip(next - p.From)
 	p.Next, p.AtTail = next, next == p.Info.Tail && (p.AtTail || !p.Info.Unconfirmed)

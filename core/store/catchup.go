@@ -7,18 +7,20 @@ import (
 	"ursula/core/stream"
 )
 
-// ConfirmedFor is how long a catch-up relies on a leader's confirmation. It bounds how long the catch-up misses a deletion or a trim.
+// ConfirmedFor is how long a catch-up relies on a leader's confirmation. It bounds how long the
+// catch-up misses a deletion or a trim.
 const ConfirmedFor = time.Second
 
-// CatchUp reads consecutive pages of one stream for a client that reads on to the tail. The pages share one Source, and with it
-// what that has read ahead. Those that end before the tail also share one confirmation by the leader. A page that reaches the
-// tail is always confirmed on its own.
+// CatchUp reads consecutive pages of one stream for a client that reads on to the tail. The pages
+// share one Source, and with it what that has read ahead. Those that end before the tail also share
+// one confirmation by the leader. A page that reaches the tail is always confirmed on its own.
 //
-// Each page passes through the whole Reader, so it is the page that a plain read would return. The zero value is ready for use.
-// A CatchUp and its pages are for one goroutine at a time.
+// Each page passes through the whole Reader, so it is the page that a plain read would return. The
+// zero value is ready for use. A CatchUp and its pages are for one goroutine at a time.
 type CatchUp struct {
 	shared *sharedSource // nil if there is none
-	// confirmed is when the read that confirmed shared.info began; zero if the next page needs a confirmation.
+	// confirmed is when the read that confirmed shared.info began; zero if the next page needs a
+	// confirmation.
 	confirmed time.Time
 
 	// These describe the call of Read in progress.
@@ -43,7 +45,8 @@ func (c *CatchUp) Read(ctx context.Context, r Reader, name stream.Name, q ReadRe
 	return r.Read(ctx, name, q)
 }
 
-// mayTrust reports whether the last confirmation is recent, and the page is likely to end before the tail that it saw.
+// mayTrust reports whether the last confirmation is recent, and the page is likely to end before
+// the tail that it saw.
 func (c *CatchUp) mayTrust(q *ReadRequest) bool {
 	if c.confirmed.IsZero() || time.Since(c.confirmed) >= ConfirmedFor || q.Now || q.Earliest {
 		return false
@@ -53,10 +56,12 @@ func (c *CatchUp) mayTrust(q *ReadRequest) bool {
 	return from < info.Tail && q.Max < info.Tail-from
 }
 
-// Doubt makes the next page ask the leader. Call it if the stream may have been deleted, such as after a gap of the change feed.
+// Doubt makes the next page ask the leader. Call it if the stream may have been deleted, such as
+// after a gap of the change feed.
 func (c *CatchUp) Doubt() { c.confirmed = time.Time{} }
 
-// Close releases the source. Call it at the tail, and when the client has left. A later Read begins a new catch-up.
+// Close releases the source. Call it at the tail, and when the client has left. A later Read begins
+// a new catch-up.
 func (c *CatchUp) Close() {
 	if c.shared != nil {
 		c.shared.Close()
@@ -64,10 +69,12 @@ func (c *CatchUp) Close() {
 	c.shared, c.confirmed = nil, time.Time{}
 }
 
-// Source is for implementations of Reader. It returns the source of a page that begins at a position of the stream in info: that of
-// the previous page if it fits, and otherwise the result of open, which must implement AppendEnds. The caller closes it as usual.
+// Source is for implementations of Reader. It returns the source of a page that begins at a
+// position of the stream in info: that of the previous page if it fits, and otherwise the result of
+// open, which must implement AppendEnds. The caller closes it as usual.
 //
-// origin is a comparable value that tells apart sources which cannot replace each other. c may be nil.
+// origin is a comparable value that tells apart sources which cannot replace each other. c may be
+// nil.
 func (c *CatchUp) Source(origin any, info *stream.Info, from uint64, open func() Source) Source {
 	if c == nil {
 		return open()
@@ -85,8 +92,9 @@ func (c *CatchUp) Source(origin any, info *stream.Info, from uint64, open func()
 	return c.shared
 }
 
-// Confirmed is for implementations of Reader. If a read need not ask the leader, it returns the state that origin last passed to
-// Source, and the source that it opened. Otherwise it returns nil. c may be nil.
+// Confirmed is for implementations of Reader. If a read need not ask the leader, it returns the
+// state that origin last passed to Source, and the source that it opened. Otherwise it returns nil.
+// c may be nil.
 func (c *CatchUp) Confirmed(origin any) (*stream.Info, Source) {
 	if c == nil || !c.trusting || c.confirmed.IsZero() || c.shared.origin != origin {
 		return nil, nil

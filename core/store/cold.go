@@ -5,7 +5,8 @@ import "context"
 type onCold struct{}
 
 // OnCold returns a context whose reads call notify before they turn to cold bytes, cached or not.
-// notify may be called repeatedly and concurrently. It can refuse the read by canceling the context.
+// notify may be called repeatedly and concurrently. It can refuse the read by canceling the
+// context.
 func OnCold(ctx context.Context, notify func()) context.Context {
 	return context.WithValue(ctx, onCold{}, notify)
 }

@@ -11,7 +11,8 @@ import (
 // searchBytes is the number of bytes searched for the end of a message at a time.
 const searchBytes = 64 << 10
 
-// end returns the last message or character boundary up to the position limit, or the end of the first message if that is later.
+// end returns the last message or character boundary up to the position limit, or the end of the
+// first message if that is later.
 func (p *Page) end(ctx context.Context, limit uint64) (uint64, error) {
 	switch {
 	case p.Info.JSON:
@@ -62,7 +63,8 @@ func (p *Page) characterEnd(ctx context.Context, limit uint64) (uint64, error) {
 	return limit, err
 }
 
-// scan passes the parts of [from, to) to a visitor until it returns false. It does not fetch a range that is within the first piece.
+// scan passes the parts of [from, to) to a visitor until it returns false. It does not fetch a
+// range that is within the first piece.
 func (p *Page) scan(ctx context.Context, from, to uint64, visit partVisitor) error {
 	if to <= p.From+p.first.Size() {
 		visit.visitRange(p.first.Parts, p.From, from, to)

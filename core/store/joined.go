@@ -7,10 +7,12 @@ import (
 	"ursula/core/stream"
 )
 
-// Join concatenates two pages into one that info describes and that ends at next. head is a page of another stream, whose
-// positions are increased by shift. rest follows the end of that stream, and may be nil if the result ends earlier.
+// Join concatenates two pages into one that info describes and that ends at next. head is a page of
+// another stream, whose positions are increased by shift. rest follows the end of that stream, and
+// may be nil if the result ends earlier.
 //
-// Neither page may have been advanced. Releasing the result releases both. Errors of head are passed through mapError.
+// Neither page may have been advanced. Releasing the result releases both. Errors of head are
+// passed through mapError.
 func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64, mapError func(error) error) *Page {
 	from := shift + head.From
 	return &Page{

@@ -17,7 +17,8 @@ const PieceBytes = 128 << 10
 type Piece struct {
 	Parts [][]byte // adjacent, in order; not to be modified, valid until Release
 	Free  func()   // releases the parts' memory; may be nil
-	// Ends lists where the messages within Parts end, if the reader asked for that. It is not set for a JSON stream.
+	// Ends lists where the messages within Parts end, if the reader asked for that. It is not set
+	// for a JSON stream.
 	Ends []uint64
 
 	Blocks []*ring.Block // parts that are stored in these never change, even after Release
@@ -83,8 +84,8 @@ type Page struct {
 	Offsets   bool   // readers get headers.offset in State messages (see UseOffsets)
 	appendEnd uint64 // end of the append that has the last message; used with Offsets
 
-	// Copy makes Advance copy the bytes that are in a stream's memory. Without it, a piece keeps the whole append that it
-	// is a part of from being freed, for as long as its reader takes.
+	// Copy makes Advance copy the bytes that are in a stream's memory. Without it, a piece keeps
+	// the whole append that it is a part of from being freed, for as long as its reader takes.
 	Copy bool
 
 	prefix prefix
@@ -220,7 +221,8 @@ func (p *Page) Release() {
 	}
 }
 
-// UpToDate reports whether the page ends at the stream's current tail. It is false if Info may be stale.
+// UpToDate reports whether the page ends at the stream's current tail. It is false if Info may be
+// stale.
 func (p *Page) UpToDate() bool { return p.AtTail && p.Info.Age == 0 && !p.Info.Unconfirmed }
 
 // Closed reports whether the page reaches the end of a closed stream.

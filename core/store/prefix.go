@@ -13,8 +13,8 @@ type prefix struct {
 	size    uint64 // total size of header and content
 }
 
-// Prepend makes the page begin with a header and the content of another page, which it releases with itself. These bytes
-// have no positions. Call it before the first Advance of either page.
+// Prepend makes the page begin with a header and the content of another page, which it releases
+// with itself. These bytes have no positions. Call it before the first Advance of either page.
 func (p *Page) Prepend(header []byte, content *Page) {
 	p.prefix = prefix{header, content, uint64(len(header)) + content.Len()}
 }

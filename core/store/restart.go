@@ -23,9 +23,10 @@ func startOf(info *stream.Info) start {
 	return s
 }
 
-// Restart runs a read whose start may be removed meanwhile, by a trim, a new fold or snapshot, or a recreation of the stream. It
-// calls read with the stream's current state, and again for as long as read reports that its start was gone. It gives up only when
-// the start has stopped changing, so a read outlasts any number of changes.
+// Restart runs a read whose start may be removed meanwhile, by a trim, a new fold or snapshot, or a
+// recreation of the stream. It calls read with the stream's current state, and again for as long as
+// read reports that its start was gone. It gives up only when the start has stopped changing, so a
+// read outlasts any number of changes.
 //
 // Restart returns the error of Head or of ctx. The outcome of the read is for the caller to keep.
 func Restart(ctx context.Context, r Reader, name stream.Name, read func(current *stream.Info) (gone bool)) error {

@@ -21,8 +21,8 @@ var (
 	ErrTooManyRequests = errors.New("too many requests")
 	// ErrNoSeqRange refuses a range of sequence numbers during an upgrade, as the older members do.
 	ErrNoSeqRange = errors.New("some members of the cluster do not support Producer-Seq-Range yet")
-	// ErrFoldLost means that a read has failed on a fold that the stream's history can replace. Repeated, it gets the history. The
-	// error wraps ErrUnavailable.
+	// ErrFoldLost means that a read has failed on a fold that the stream's history can replace.
+	// Repeated, it gets the history. The error wraps ErrUnavailable.
 	ErrFoldLost = Unavailable("the stream's fold is damaged; repeat the request to get its history")
 	// ErrSnapshotNotFound means that a stream has no snapshot at an offset, or has replaced it.
 	ErrSnapshotNotFound = errors.New("stream has no snapshot at this offset")
@@ -35,7 +35,8 @@ var (
 // wrapped or not. A refusal's Result still tells the stream's Next and Closed
 // where core/stream says so. Methods may be called concurrently.
 type Writer interface {
-	// Create creates a stream or matches an existing one, and completes a fork. The caller may reuse c.Data only after a nil error.
+	// Create creates a stream or matches an existing one, and completes a fork. The caller may
+	// reuse c.Data only after a nil error.
 	Create(ctx context.Context, c *stream.Command) (stream.Result, error)
 	// Append appends, closes, or both. Data as in Create.
 	Append(ctx context.Context, c *stream.Command) (stream.Result, error)
@@ -60,8 +61,9 @@ type Reader interface {
 
 // Seeker finds records of JSON streams by their number. Its methods may be called concurrently.
 type Seeker interface {
-	// Seek returns the position of a record, or the number of records that end up to a position, in the incarnation of a
-	// stream that info describes. The target must be within the bounds of info. Errors are as in Writer.
+	// Seek returns the position of a record, or the number of records that end up to a position, in
+	// the incarnation of a stream that info describes. The target must be within the bounds of
+	// info. Errors are as in Writer.
 	Seek(ctx context.Context, info *stream.Info, at stream.Seek) (uint64, error)
 }
 
@@ -69,20 +71,22 @@ type Seeker interface {
 type ReadRequest struct {
 	From stream.Offset // offset of the first byte; refused if it is not from this stream
 	Now  bool          // read from the tail; From is ignored
-	// Earliest reads from the earliest retained message, unless a snapshot replaces what was trimmed. From is zero.
+	// Earliest reads from the earliest retained message, unless a snapshot replaces what was
+	// trimmed. From is zero.
 	Earliest bool
 	Max      uint64 // limit in bytes; a larger JSON message is returned whole
 	Limited  bool   // the client asked for Max, and reads on until a page is at the tail
 	Live     bool   // the reader is going to wait at the tail
 	Records  bool   // set Piece.Ends; supported by nodes, but not by object store readers
-	// Since is when the reader began to wait, if that was before the call. It may share the result of any request that started later.
+	// Since is when the reader began to wait, if that was before the call. It may share the result
+	// of any request that started later.
 	Since time.Time
-	// CatchUp is set by CatchUp.Read: the client reads on to the tail. A Reader that wraps another one passes it on with reads of
-	// the same stream, one at a time.
+	// CatchUp is set by CatchUp.Read: the client reads on to the tail. A Reader that wraps another
+	// one passes it on with reads of the same stream, one at a time.
 	CatchUp *CatchUp
 
-	// Searches, unless nil, limits the reads that fetch bytes to find the end of their page. They do
-	// so before the caller knows the page's size, and so before it can reserve memory for it.
+	// Searches, unless nil, limits the reads that fetch bytes to find the end of their page. They
+	// do so before the caller knows the page's size, and so before it can reserve memory for it.
 	Searches Limiter
 }
 
@@ -92,24 +96,28 @@ type Limiter interface {
 	Acquire(ctx context.Context) (release func(), err error)
 }
 
-// StartMayMove reports whether r may begin later now than it does in an older state of the stream. Nodes tell readers of
-// the object store about a stream's first trim and fold, and about those of closed streams, but not about every one.
+// StartMayMove reports whether r may begin later now than it does in an older state of the stream.
+// Nodes tell readers of the object store about a stream's first trim and fold, and about those of
+// closed streams, but not about every one.
 func (r *ReadRequest) StartMayMove(old *stream.Info) bool {
 	return r.Earliest && (old.First > 0 || old.Fold.HasContent()) && !old.Closed
 }
 
-// MayBeForSuccessor reports whether r may be for a stream that has replaced the one in an older state. Any offset of
-// another incarnation may be, also of an earlier one, because a fork has the offsets of its source.
+// MayBeForSuccessor reports whether r may be for a stream that has replaced the one in an older
+// state. Any offset of another incarnation may be, also of an earlier one, because a fork has the
+// offsets of its source.
 func (r *ReadRequest) MayBeForSuccessor(old *stream.Info) bool {
 	return !r.Now && old.OtherIncarnation(r.From) != 0
 }
 
-// ErrTooLarge refuses a write that some replica of its stream has too little memory for. A retry would fail too.
+// ErrTooLarge refuses a write that some replica of its stream has too little memory for. A retry
+// would fail too.
 var ErrTooLarge = errors.New("the write is too large for the cluster")
 
-// ReadIncarnation is Read for a request that follows from an earlier lookup of the name, which found the incarnation id. It returns
-// stream.ErrNotFound if the name has another one now. An offset alone does not ensure that: those of position 0 and of inherited
-// bytes also fit a later stream.
+// ReadIncarnation is Read for a request that follows from an earlier lookup of the name, which
+// found the incarnation id. It returns stream.ErrNotFound if the name has another one now. An
+// offset alone does not ensure that: those of position 0 and of inherited bytes also fit a later
+// stream.
 func ReadIncarnation(ctx context.Context, r Reader, name stream.Name, id uint64, q ReadRequest) (*Page, error) {
 	page, err := r.Read(ctx, name, q)
 	if err == nil && page.Info.ID != id {
@@ -119,8 +127,8 @@ func ReadIncarnation(ctx context.Context, r Reader, name stream.Name, id uint64,
 	return page, err
 }
 
-// ReadSnapshot returns the whole content of a stream's snapshot, or ErrSnapshotNotFound if a newer snapshot has replaced the
-// one in info.
+// ReadSnapshot returns the whole content of a stream's snapshot, or ErrSnapshotNotFound if a newer
+// snapshot has replaced the one in info.
 func ReadSnapshot(ctx context.Context, r Reader, info *stream.Info) (*Page, error) {
 	page, err := ReadIncarnation(ctx, r, info.Name.Snapshot(), info.Snapshot.ID, ReadRequest{Max: stream.MaxOffset})
 	switch {

@@ -8,14 +8,15 @@ import (
 	"ursula/core/base/feature"
 )
 
-// BucketUsage is a bucket's usage in one group, or the sum over all groups. The state machine counts usage as it
-// applies the log. So each acknowledged write counts exactly once, even after a crash or a change of leader.
+// BucketUsage is a bucket's usage in one group, or the sum over all groups. The state machine
+// counts usage as it applies the log. So each acknowledged write counts exactly once, even after a
+// crash or a change of leader.
 type BucketUsage struct {
 	Streams int64 // visible streams, and forks that are still being created
 	Bytes   int64 // stored bytes, including those of deleted streams that forks still read
 	Overhead
-	// The following are totals since the bucket was created. For the built-in bucket, counting starts when the group
-	// reaches feature version 2.
+	// The following are totals since the bucket was created. For the built-in bucket, counting
+	// starts when the group reaches feature version 2.
 	Appends   int64 // appends with data, including a stream's initial content
 	Written   int64 // bytes in those appends
 	ByteHours int64 // integral of Bytes over time
@@ -31,9 +32,9 @@ func (u *BucketUsage) Add(v BucketUsage) {
 	u.ByteHours += v.ByteHours
 }
 
-// account is the usage of a bucket in this group. Accounts are copy-on-write, because Raft snapshots share them with
-// the machine. If an account's generation is below Machine.generation, a snapshot may share it, and it must be copied
-// before it is changed.
+// account is the usage of a bucket in this group. Accounts are copy-on-write, because Raft
+// snapshots share them with the machine. If an account's generation is below Machine.generation, a
+// snapshot may share it, and it must be copied before it is changed.
 type account struct {
 	generation uint32
 	streams    int64 // the fields streams and bytes can be recomputed from the stream entries
@@ -67,8 +68,8 @@ func (a account) usage(now int64) BucketUsage {
 	}
 }
 
-// accountOf returns the account of a stream's bucket, which the caller may modify. It first brings the account's
-// byte-hours up to the time of the current command.
+// accountOf returns the account of a stream's bucket, which the caller may modify. It first brings
+// the account's byte-hours up to the time of the current command.
 func (m *Machine) accountOf(name Name) *account {
 	a := m.mutableAccount(name)
 	a.advance(m.now)
@@ -91,7 +92,8 @@ func (m *Machine) mutableAccount(name Name) *account {
 	return a
 }
 
-// countStream adds n to the number of visible streams in the bucket of s, unless s is an internal stream.
+// countStream adds n to the number of visible streams in the bucket of s, unless s is an internal
+// stream.
 func (m *Machine) countStream(s *state, n int64) {
 	if a := m.accountOf(s.name); !s.name.isInternal() {
 		a.streams += n
@@ -109,14 +111,16 @@ func (m *Machine) countWritten(s *state, n int) {
 	a.written += uint64(n)
 }
 
-// isLive reports whether the stream is neither deleted nor recorded as expired. That includes a pending fork.
+// isLive reports whether the stream is neither deleted nor recorded as expired. That includes a
+// pending fork.
 func (s *state) isLive() bool { return !s.deleted && s.expiredAt == 0 }
 
 // stored returns the number of bytes that the stream still stores, excluding inherited ones.
 func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.readExtra().start.Position)) }
 
-// closeAccount resets the cumulative totals (appends, bytes written, byte-hours) of a deleted bucket. It keeps the
-// current counts of streams and stored bytes, because forks may still read soft-deleted streams of the bucket.
+// closeAccount resets the cumulative totals (appends, bytes written, byte-hours) of a deleted
+// bucket. It keeps the current counts of streams and stored bytes, because forks may still read
+// soft-deleted streams of the bucket.
 func (m *Machine) closeAccount(bucket string) {
 	a, ok := tree(&m.accounts).Get(bucket)
 	switch {
@@ -128,15 +132,17 @@ func (m *Machine) closeAccount(bucket string) {
 	}
 }
 
-// hasTotals reports whether a bucket's cumulative totals (appends, bytes written, byte-hours) are valid at the given
-// feature version. They are, except for the built-in bucket below version 2. Below that version, some replicas may run
-// release 0.2, which does not keep these totals for that bucket. The replicas could therefore disagree on them.
+// hasTotals reports whether a bucket's cumulative totals (appends, bytes written, byte-hours) are
+// valid at the given feature version. They are, except for the built-in bucket below version 2.
+// Below that version, some replicas may run release 0.2, which does not keep these totals for that
+// bucket. The replicas could therefore disagree on them.
 func hasTotals(bucket string, featureVersion uint64) bool {
 	return bucket != DefaultBucket || featureVersion >= feature.Index
 }
 
-// startBuiltInTotals sets the built-in bucket's cumulative totals (appends, bytes written, byte-hours) to zero. It runs
-// when the group reaches feature version 2, so that all replicas count from the same values (see hasTotals).
+// startBuiltInTotals sets the built-in bucket's cumulative totals (appends, bytes written,
+// byte-hours) to zero. It runs when the group reaches feature version 2, so that all replicas count
+// from the same values (see hasTotals).
 func (m *Machine) startBuiltInTotals() {
 	u := m.BucketUsage(DefaultBucket, m.now)
 	tree(&m.accounts).Set(DefaultBucket, &account{generation: m.generation, streams: u.Streams, bytes: u.Bytes, time: m.now})
@@ -174,7 +180,8 @@ func (m *Machine) decodeAccount(d *Decoder) {
 // MaxAdded returns the most bytes that a client's command can add to its bucket.
 func (c *Command) MaxAdded() int64 { return int64(len(c.Data)+len(c.Attributes)) + c.copied() }
 
-// copied returns how many inherited bytes must be copied if c forks a stream in another bucket, and otherwise 0.
+// copied returns how many inherited bytes must be copied if c forks a stream in another bucket, and
+// otherwise 0.
 func (c *Command) copied() int64 {
 	if c.Op != OpCreate || c.Fork == nil || !c.Fork.Foreign(c.Name) {
 		return 0
@@ -182,12 +189,12 @@ func (c *Command) copied() int64 {
 	return int64(c.Fork.At - min(c.First.Position, c.Fork.At))
 }
 
-// Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true for the command. It
-// does not modify the machine.
+// Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true
+// for the command. It does not modify the machine.
 //
-// Usually the result is Command.MaxAdded. But new attributes, or a new stream snapshot, replace the current ones, and
-// so need quota for at most the difference in size. And below feature version 2, the bytes that a fork inherits from
-// another bucket need no quota.
+// Usually the result is Command.MaxAdded. But new attributes, or a new stream snapshot, replace the
+// current ones, and so need quota for at most the difference in size. And below feature version 2,
+// the bytes that a fork inherits from another bucket need no quota.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -201,18 +208,18 @@ func (m *Machine) Added(c *Command) int64 {
 	return c.MaxAdded()
 }
 
-// addedBySnapshot returns how many bytes of the bucket's quota are needed to replace the stream's snapshot by the new
-// snapshot, next. Normally that is the new size minus the current size.
+// addedBySnapshot returns how many bytes of the bucket's quota are needed to replace the stream's
+// snapshot by the new snapshot, next. Normally that is the new size minus the current size.
 //
-// A client whose bucket is full must still be able to free space. For that it must trim, and to trim it must first
-// publish a snapshot. So the new snapshot needs no quota if a trim could free at least as much as the snapshot adds.
-// That is so in two cases:
+// A client whose bucket is full must still be able to free space. For that it must trim, and to
+// trim it must first publish a snapshot. So the new snapshot needs no quota if a trim could free at
+// least as much as the snapshot adds. That is so in two cases:
 //   - The new snapshot is no larger than all stored bytes before its position.
 //   - The snapshot grows by no more than the stored bytes between its old and its new position.
 //
-// A client that never trims gains little from this exemption. Each stored byte lets at most one byte of snapshot pass
-// the quota check, so the stream's size can at most double. A stream with forks gets no exemption, because trimming it
-// frees nothing.
+// A client that never trims gains little from this exemption. Each stored byte lets at most one
+// byte of snapshot pass the quota check, so the stream's size can at most double. A stream with
+// forks gets no exemption, because trimming it frees nothing.
 func (s *state) addedBySnapshot(next *Published) int64 {
 	var old Published
 	if p := s.readExtra().snapshot; p != nil {
@@ -231,10 +238,11 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	return added
 }
 
-// Grows reports whether a client's command may increase its bucket's usage. It does not modify the machine. It returns
-// false for:
+// Grows reports whether a client's command may increase its bucket's usage. It does not modify the
+// machine. It returns false for:
 //   - a duplicate append;
-//   - a create of a stream that already exists, which either fails or succeeds without changing anything;
+//   - a create of a stream that already exists, which either fails or succeeds without changing
+//     anything;
 //   - a write to a missing stream, or an append to a closed one;
 //   - a stream snapshot or attributes that are no larger than the current ones.
 func (m *Machine) Grows(c *Command) bool {

@@ -8,9 +8,10 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// append adds data, closes the stream, or does both (PROTOCOL.md 5.2, 5.3). If several of the following are true,
-// the first decides the result: missing stream, wrong identity, duplicate append, stale producer, closed stream, wrong
-// content type, wrong producer sequence number, wrong Stream-Seq, failed condition.
+// append adds data, closes the stream, or does both (PROTOCOL.md 5.2, 5.3). If several of the
+// following are true, the first decides the result: missing stream, wrong identity, duplicate
+// append, stale producer, closed stream, wrong content type, wrong producer sequence number, wrong
+// Stream-Seq, failed condition.
 func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if err == nil {
@@ -54,11 +55,12 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	})
 }
 
-// admit validates the append c. p is the state of the append's producer, or nil if the stream has none for it. If done
-// is true, the append was refused or is a duplicate: r is then the final result, and nothing must be appended.
+// admit validates the append c. p is the state of the append's producer, or nil if the stream has
+// none for it. If done is true, the append was refused or is a duplicate: r is then the final
+// result, and nothing must be appended.
 //
-// admit changes only the stream's producers. A duplicate updates the producer's time of last use, and a new producer
-// may evict an idle one.
+// admit changes only the stream's producers. A duplicate updates the producer's time of last use,
+// and a new producer may evict an idle one.
 func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool) {
 	refuse := func(err error) (Result, bool) {
 		return Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records)}, true
@@ -108,12 +110,12 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	return Result{}, false
 }
 
-// duplicateResult returns the result for a duplicate append with sequence number seq. It can differ from the result of
-// the original append:
-//   - Result.Producer and Result.Next describe the producer's latest accepted append. That is the original one, unless
-//     the producer has appended again since.
-//   - Result.Records is the range of records that the original append wrote. The range is known only for the producer's
-//     last maxRecordRanges appends.
+// duplicateResult returns the result for a duplicate append with sequence number seq. It can differ
+// from the result of the original append:
+//   - Result.Producer and Result.Next describe the producer's latest accepted append. That is the
+//     original one, unless the producer has appended again since.
+//   - Result.Records is the range of records that the original append wrote. The range is known
+//     only for the producer's last maxRecordRanges appends.
 func (s *state) duplicateResult(p *producer, seq uint64) Result {
 	return Result{
 		Duplicate: true,

@@ -7,12 +7,13 @@ import (
 	"ursula/core/stream/message"
 )
 
-// A bucket with the setting message_offsets tells readers where each message's append ends. For that, the messages of an
-// append are marked, except the last: they end with continuedEnd instead of messageEnd. An unmarked message counts as the
-// end of an append, so messages from before the setting have an offset too.
+// A bucket with the setting message_offsets tells readers where each message's append ends. For
+// that, the messages of an append are marked, except the last: they end with continuedEnd instead
+// of messageEnd. An unmarked message counts as the end of an append, so messages from before the
+// setting have an offset too.
 //
-// The mark is stored with the message, so it follows the bytes into forks, cold objects and restores. It is white space,
-// so a page with marks is still a JSON array.
+// The mark is stored with the message, so it follows the bytes into forks, cold objects and
+// restores. It is white space, so a page with marks is still a JSON array.
 const continuedEnd = " " + messageEnd
 
 // NeedsMarks reports whether an append has several stored messages, and may have a State message.
@@ -20,7 +21,8 @@ func NeedsMarks(stored []byte) bool {
 	return bytes.IndexByte(stored, '\n') < len(stored)-1 && (bytes.Contains(stored, []byte(`"headers"`)) || bytes.Contains(stored, []byte(`\u00`)))
 }
 
-// MarkAppend marks the stored messages in data[from:] as one append if it NeedsMarks, and returns the extended data.
+// MarkAppend marks the stored messages in data[from:] as one append if it NeedsMarks, and returns
+// the extended data.
 func MarkAppend(data []byte, from int) []byte {
 	if !NeedsMarks(data[from:]) {
 		return data
@@ -35,7 +37,8 @@ func MarkAppend(data []byte, from int) []byte {
 	return data
 }
 
-// CutMessage splits whole stored messages into the first one, without its mark and separator, and the rest.
+// CutMessage splits whole stored messages into the first one, without its mark and separator, and
+// the rest.
 func CutMessage(stored []byte) (first, rest []byte) {
 	first, rest, _ = bytes.Cut(stored, []byte{'\n'})
 	return trimSeparator(first), rest
@@ -49,8 +52,9 @@ func trimSeparator(line []byte) []byte {
 // SeparatorBytes is the length of the longest separator after a stored message.
 const SeparatorBytes = len(continuedEnd)
 
-// FirstAppend returns the length of stored JSON up to the first end of an append, or 0 if it has none. It ignores ends
-// within the first skip bytes. To tell whether a message is marked, it needs the last SeparatorBytes of the message.
+// FirstAppend returns the length of stored JSON up to the first end of an append, or 0 if it has
+// none. It ignores ends within the first skip bytes. To tell whether a message is marked, it needs
+// the last SeparatorBytes of the message.
 func FirstAppend(stored []byte, skip int) int {
 	for end := skip; ; {
 		n := bytes.IndexByte(stored[end:], '\n')
@@ -64,9 +68,10 @@ func FirstAppend(stored []byte, skip int) int {
 	}
 }
 
-// NextDivergence returns the first position after the given one at which the stream or one of its sources was forked, or at
-// which it was restored. Without one, it returns MaxOffset. An append ends there even if its last message is marked,
-// because the following bytes are of another append. In a fold, the next such position is its end.
+// NextDivergence returns the first position after the given one at which the stream or one of its
+// sources was forked, or at which it was restored. Without one, it returns MaxOffset. An append
+// ends there even if its last message is marked, because the following bytes are of another append.
+// In a fold, the next such position is its end.
 func (i *Info) NextDivergence(after uint64) uint64 {
 	if i.Folded && after < i.Fold.At {
 		return i.Fold.At
@@ -81,9 +86,9 @@ func (i *Info) NextDivergence(after uint64) uint64 {
 	return next
 }
 
-// AppendWithOffsets appends whole stored messages to dst, without marks. It sets headers.offset of each State message to
-// the end of its append. The messages begin at position at. If the last of them does not end its append, lastEnd is where
-// that ends; otherwise it may be 0.
+// AppendWithOffsets appends whole stored messages to dst, without marks. It sets headers.offset of
+// each State message to the end of its append. The messages begin at position at. If the last of
+// them does not end its append, lastEnd is where that ends; otherwise it may be 0.
 func (i *Info) AppendWithOffsets(dst, stored []byte, at, lastEnd uint64) []byte {
 	var token [tokenLength]byte
 	for len(stored) > 0 {
@@ -107,7 +112,8 @@ func (i *Info) AppendWithOffsets(dst, stored []byte, at, lastEnd uint64) []byte 
 	return dst
 }
 
-// WithOffsets is Info.AppendWithOffsets for the data of an event. incarnation is that of the stream's new offsets.
+// WithOffsets is Info.AppendWithOffsets for the data of an event. incarnation is that of the
+// stream's new offsets.
 func (e *Event) WithOffsets(incarnation uint64) []byte {
 	info := Info{ID: incarnation}
 	return info.AppendWithOffsets(make([]byte, 0, len(e.Data)+len(e.Data)/2+2*tokenLength), e.Data, e.From, 0)

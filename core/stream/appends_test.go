@@ -23,7 +23,8 @@ func TestMarkAppend(t *testing.T) {
 	}
 }
 
-// A fold has other messages than the stream had at its positions, so the point of a fork may be inside one of them.
+// A fold has other messages than the stream had at its positions, so the point of a fork may be
+// inside one of them.
 func TestOffsetsInAFoldIgnoreWhereTheStreamDiverged(t *testing.T) {
 	const row = `{"headers":{"operation":"insert"}}` + messageEnd
 	size := uint64(len(row))
@@ -37,7 +38,8 @@ func TestOffsetsInAFoldIgnoreWhereTheStreamDiverged(t *testing.T) {
 	}
 }
 
-// The digest is that of the messages, and a trim erases them from it, although it lacks their marks.
+// The digest is that of the messages, and a trim erases them from it, although it lacks their
+// marks.
 func TestDigestOfMarkedMessages(t *testing.T) {
 	for count := 2; count < 40; count++ {
 		data := MarkAppend([]byte("\"headers\",\n"+strings.Repeat("7,\n", count-1)), 0)

@@ -7,15 +7,19 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// A bucket exists if it is in the cluster's metadata. In addition, each group has a creation fence (see FenceState) for each
-// bucket, which says whether the group may create streams in that bucket. The fences keep the creation of a stream from
-// racing with the deletion of its bucket:
-//   - A group's fence is opened on demand, just before the group creates its first stream of the bucket.
-//   - Deleting a bucket first closes its fence in every group. So no stream is created in a deleted bucket.
-//   - A group refuses to close the fence while it has a stream of the bucket. So deleting a bucket loses no stream.
+// A bucket exists if it is in the cluster's metadata. In addition, each group has a creation fence
+// (see FenceState) for each bucket, which says whether the group may create streams in that bucket.
+// The fences keep the creation of a stream from racing with the deletion of its bucket:
+//   - A group's fence is opened on demand, just before the group creates its first stream of the
+//     bucket.
+//   - Deleting a bucket first closes its fence in every group. So no stream is created in a deleted
+//     bucket.
+//   - A group refuses to close the fence while it has a stream of the bucket. So deleting a bucket
+//     loses no stream.
 //
-// Each change of a bucket carries an epoch, a number that rises from one change to the next. A fence stores the epoch
-// of its last change, and rejects a change with a lower epoch. So a delayed command cannot undo a later one.
+// Each change of a bucket carries an epoch, a number that rises from one change to the next. A
+// fence stores the epoch of its last change, and rejects a change with a lower epoch. So a delayed
+// command cannot undo a later one.
 
 // Errors of OpBucket.
 var (
@@ -23,7 +27,8 @@ var (
 	ErrStaleBucket    = errors.New("bucket has changed meanwhile")
 )
 
-// FenceState is the state of a creation fence, which says whether this group may create streams in a bucket.
+// FenceState is the state of a creation fence, which says whether this group may create streams in
+// a bucket.
 type FenceState uint8
 
 // The states of a creation fence.
@@ -33,27 +38,28 @@ const (
 	FenceRemoved // the bucket is deleted: the group removes its fence, which then counts as closed
 )
 
-// FencePrefix is the prefix of the metadata keys that store creation fences. The key of a bucket's fence is this prefix
-// followed by the bucket's name.
+// FencePrefix is the prefix of the metadata keys that store creation fences. The key of a bucket's
+// fence is this prefix followed by the bucket's name.
 //
-// One more entry has the bare prefix as its key. It stores the highest epoch at which any fence was removed. A bucket
-// without a fence is treated as if its fence had been closed at that epoch. So a delayed command, which has an older
-// epoch, cannot reopen a deleted bucket.
+// One more entry has the bare prefix as its key. It stores the highest epoch at which any fence was
+// removed. A bucket without a fence is treated as if its fence had been closed at that epoch. So a
+// delayed command, which has an older epoch, cannot reopen a deleted bucket.
 const FencePrefix = "gate/"
 
-// BuiltInConfigured is the key of a metadata entry that acts as a flag. It says that the built-in bucket may have
-// settings.
+// BuiltInConfigured is the key of a metadata entry that acts as a flag. It says that the built-in
+// bucket may have settings.
 //
-// The flag usually saves a request. Creating a stream needs the bucket's settings, which are stored with the cluster's
-// metadata in group 0. The flag is written to every group before the first setting is stored. So a group without the
-// flag knows that there are no settings, and need not ask group 0.
+// The flag usually saves a request. Creating a stream needs the bucket's settings, which are stored
+// with the cluster's metadata in group 0. The flag is written to every group before the first
+// setting is stored. So a group without the flag knows that there are no settings, and need not ask
+// group 0.
 //
-// The entry is not a creation fence. Its key starts with FencePrefix only because a split copies entries with that prefix to
-// the child group (see inEachGroup).
+// The entry is not a creation fence. Its key starts with FencePrefix only because a split copies
+// entries with that prefix to the child group (see inEachGroup).
 const BuiltInConfigured = FencePrefix + DefaultBucket
 
-// fence returns the epoch at which a bucket's creation fence last changed, and whether the fence is open. A missing
-// fence counts as closed (see FencePrefix for its epoch).
+// fence returns the epoch at which a bucket's creation fence last changed, and whether the fence is
+// open. A missing fence counts as closed (see FencePrefix for its epoch).
 func (m *Machine) fence(bucket string) (epoch uint64, open bool) {
 	e, ok := tree(&m.metadata).Get(FencePrefix + bucket)
 	if !ok {
@@ -72,10 +78,12 @@ func (m *Machine) setFence(bucket string, epoch uint64, fence FenceState) {
 	tree(&m.metadata).Set(FencePrefix+bucket, metadataEntry{version: m.lastVersion, value: value})
 }
 
-// changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a bucket. It is idempotent.
+// changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a
+// bucket. It is idempotent.
 //
-// Opening or closing fails with ErrStaleBucket if the fence has a higher epoch than the command, or has the command's
-// epoch but the opposite state. Result.Next.Position is then reused to tell the caller the fence's epoch.
+// Opening or closing fails with ErrStaleBucket if the fence has a higher epoch than the command, or
+// has the command's epoch but the opposite state. Result.Next.Position is then reused to tell the
+// caller the fence's epoch.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.fence(c.Bucket)
 	switch {
@@ -94,9 +102,9 @@ func (m *Machine) changeBucket(c *Command) Result {
 	return Result{}
 }
 
-// maxExamined bounds the work of bucketHasStreams, which may have to skip many expired or soft-deleted streams. After
-// this many streams, it stops and assumes that the bucket is not empty. That is the safe answer: at worst, the deletion
-// of an empty bucket is refused.
+// maxExamined bounds the work of bucketHasStreams, which may have to skip many expired or
+// soft-deleted streams. After this many streams, it stops and assumes that the bucket is not empty.
+// That is the safe answer: at worst, the deletion of an empty bucket is refused.
 const maxExamined = 1024
 
 // bucketHasStreams reports whether a bucket has visible streams or pending forks at now.
@@ -120,7 +128,8 @@ func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 //   - epoch: when the fence last changed.
 //   - deleted: when the bucket was deleted.
 //
-// If the fence changed after the deletion, it belongs to a newer bucket of the same name, and removeFence does nothing.
+// If the fence changed after the deletion, it belongs to a newer bucket of the same name, and
+// removeFence does nothing.
 func (m *Machine) removeFence(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return

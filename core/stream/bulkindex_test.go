@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// checkpointOf returns the counters and the entries of n streams. Some have a TTL, and some are forks.
+// checkpointOf returns the counters and the entries of n streams. Some have a TTL, and some are
+// forks.
 func checkpointOf(t *testing.T, n int) (counters []byte, entries [][]byte) {
 	m := NewMachine(0)
 	var last *Info
@@ -94,7 +95,8 @@ func TestRestoreWorkIsLinear(t *testing.T) {
 			}
 		}
 		t.Logf("%d streams: %d rows written, %d read", streams, written, read)
-		// Each entry is written three times and read four times. The rest is for secondary keys and forks.
+		// Each entry is written three times and read four times. The rest is for secondary keys and
+		// forks.
 		if written > 4*streams || read > 6*streams {
 			t.Errorf("%d streams: %d rows written, %d read", streams, written, read)
 		}

@@ -2,8 +2,9 @@ package stream
 
 import "ursula/core/stream/slot"
 
-// MaxEntryBytes returns an upper bound on the size of the group's encoded stream entries, without reading them. It
-// includes outdated rows that await a merge, and after a split the rows of the other group. A Census has the real size.
+// MaxEntryBytes returns an upper bound on the size of the group's encoded stream entries, without
+// reading them. It includes outdated rows that await a merge, and after a split the rows of the
+// other group. A Census has the real size.
 func (m *Machine) MaxEntryBytes() int64 {
 	t := &m.streams
 	bytes := int64(tree(&t.cache).Len())*ordinaryBytes + t.excess.Idle + t.excess.Pinned
@@ -13,9 +14,9 @@ func (m *Machine) MaxEntryBytes() int64 {
 	return bytes
 }
 
-// Census finds out how a group's streams are spread over its slots. It reads them in batches, each from another
-// snapshot, so that a slow census keeps no index table from being deleted. Its results are exact if no stream changes
-// meanwhile.
+// Census finds out how a group's streams are spread over its slots. It reads them in batches, each
+// from another snapshot, so that a slow census keeps no index table from being deleted. Its results
+// are exact if no stream changes meanwhile.
 type Census struct {
 	groups uint32 // initial groups of the cluster, which determine the slots
 	next   Name   // the first stream of the next batch
@@ -37,14 +38,16 @@ const (
 	censusBytes   = 8 << 20
 )
 
-// NewCensus begins a census of the group with the given slots. Its results are void if the group splits before the end.
+// NewCensus begins a census of the group with the given slots. Its results are void if the group
+// splits before the end.
 func NewCensus(share slot.Share) *Census {
 	groups := max(share.Groups, 1)
 	empty := func() tally { return tally{slots: make([]int64, slot.Count(groups))} }
 	return &Census{groups: groups, streams: empty(), entryBytes: empty(), bytes: empty()}
 }
 
-// Read counts the next batch of streams, and reports whether that was the last. The error wraps ErrIndex.
+// Read counts the next batch of streams, and reports whether that was the last. The error wraps
+// ErrIndex.
 func (c *Census) Read(from *Snapshot) (done bool, err error) {
 	entries, before := 0, c.entryBytes.Total
 	done = true
@@ -82,8 +85,8 @@ func (c *Census) EntryBytes() Portion { return c.entryBytes.Portion }
 // Bytes is the size of the streams' data, without what they inherit or have trimmed.
 func (c *Census) Bytes() Portion { return c.bytes.Portion }
 
-// tally adds up a Portion. Several keys can share a slot, so it picks Portion.Key by the majority vote of Boyer and
-// Moore, which begins anew whenever another slot takes the lead.
+// tally adds up a Portion. Several keys can share a slot, so it picks Portion.Key by the majority
+// vote of Boyer and Moore, which begins anew whenever another slot takes the lead.
 type tally struct {
 	Portion
 	slots   []int64

@@ -5,20 +5,21 @@ import (
 	"slices"
 )
 
-// Stamp returns the log index of the last command. A stream that changes later gets a higher stamp, on every replica.
-// The child of a split continues the log indexes of its parent.
+// Stamp returns the log index of the last command. A stream that changes later gets a higher stamp,
+// on every replica. The child of a split continues the log indexes of its parent.
 func (m *Machine) Stamp() uint64 { return m.logIndex }
 
-// skipsPerStream is how many unchanged entries ListChanged may pass over for each stream that it may return. They are
-// not decoded, and so cost that much less.
+// skipsPerStream is how many unchanged entries ListChanged may pass over for each stream that it
+// may return. They are not decoded, and so cost that much less.
 const skipsPerStream = 64
 
-// ListChanged is List for the streams that have changed after the given Stamp of this group or of an ancestor. It
-// returns at most limit streams, and a short result does not mean that the listing is complete.
+// ListChanged is List for the streams that have changed after the given Stamp of this group or of
+// an ancestor. It returns at most limit streams, and a short result does not mean that the listing
+// is complete.
 //
-// It may return other streams too: those whose stamps a portable snapshot or a repair has lost, and all of them if this
-// replica has not reached the stamp. It includes expired streams until a command records the expiry, because setting
-// the clock back would revive them without a change.
+// It may return other streams too: those whose stamps a portable snapshot or a repair has lost, and
+// all of them if this replica has not reached the stamp. It includes expired streams until a
+// command records the expiry, because setting the clock back would revive them without a change.
 //
 // It reads only the tables that have a newer row than the stamp, unless stamps may be missing.
 func (m *Machine) ListChanged(prefix string, startName Name, after uint64, limit int) (found []Info, next Name) {
@@ -43,7 +44,8 @@ func (m *Machine) ListChanged(prefix string, startName Name, after uint64, limit
 	end := Name(prefix + "\xff") // no name has this byte
 	cache := tree(&t.cache).Iter()
 	cached := cache.Seek(startName)
-	// cachedThrough takes the cached entries up to a name, and reports whether that name is among them.
+	// cachedThrough takes the cached entries up to a name, and reports whether that name is among
+	// them.
 	cachedThrough := func(last []byte) (has bool) {
 		for ; cached && next == "" && string(cache.Key()) <= string(last); cached = cache.Next() {
 			switch s := cache.Value(); {

@@ -6,7 +6,8 @@ import (
 	"unsafe"
 )
 
-// ErrCodec means that the input is not a valid encoding. What a later release has encoded gives formats.ErrNewer instead.
+// ErrCodec means that the input is not a valid encoding. What a later release has encoded gives
+// formats.ErrNewer instead.
 var ErrCodec = errors.New("malformed encoding")
 
 // The codec's primitives: unsigned and zig-zag varints, and byte strings with
@@ -24,7 +25,8 @@ type Decoder struct {
 	err error
 }
 
-// NewDecoder returns a Decoder of buf, for formats outside this package that use the same primitives.
+// NewDecoder returns a Decoder of buf, for formats outside this package that use the same
+// primitives.
 func NewDecoder(buf []byte) Decoder { return Decoder{buf: buf} }
 
 // Rest returns the bytes that are not read yet.
@@ -85,8 +87,9 @@ func (d *Decoder) Bytes() []byte {
 	return v
 }
 
-// string returns a string that aliases the buffer, so the buffer must not be modified. The machine clones such a string
-// before storing it, because the string would keep the whole log entry in memory.
+// string returns a string that aliases the buffer, so the buffer must not be modified. The machine
+// clones such a string before storing it, because the string would keep the whole log entry in
+// memory.
 func (d *Decoder) string() string {
 	b := d.Bytes()
 	if len(b) == 0 {
@@ -97,8 +100,9 @@ func (d *Decoder) string() string {
 
 func (d *Decoder) bool() bool { return d.Uvarint() != 0 }
 
-// Count reads the length of a list whose items take at least size bytes each. It fails if the remaining input is too
-// short for that many items, so that a damaged length cannot cause a huge allocation.
+// Count reads the length of a list whose items take at least size bytes each. It fails if the
+// remaining input is too short for that many items, so that a damaged length cannot cause a huge
+// allocation.
 func (d *Decoder) Count(size int) int {
 	n := d.Uvarint()
 	if n > uint64(len(d.buf)/size) {

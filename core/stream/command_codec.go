@@ -50,12 +50,13 @@ const (
 
 	tagCondition = 40
 
-	// tagFeatureVersion encodes the feature version in an OpUpgrade, if that version is 2 or higher. Lower versions are encoded
-	// under tagAt.
+	// tagFeatureVersion encodes the feature version in an OpUpgrade, if that version is 2 or
+	// higher. Lower versions are encoded under tagAt.
 	//
-	// The separate tag makes replicas of release 0.2, which cannot run version 2, refuse the command: they do not know
-	// the tag. If the version were encoded under tagAt, they would accept the upgrade. They would then apply
-	// the rest of the log by their old rules, and diverge from the other replicas.
+	// The separate tag makes replicas of release 0.2, which cannot run version 2, refuse the
+	// command: they do not know the tag. If the version were encoded under tagAt, they would accept
+	// the upgrade. They would then apply the rest of the log by their old rules, and diverge from
+	// the other replicas.
 	tagFeatureVersion = 50
 
 	tagSeqSpan = 55
@@ -186,8 +187,8 @@ func (c *Command) allField() *bool {
 	return nil
 }
 
-// DecodeCommand decodes buf, which must hold exactly one command. The command's strings and data alias buf, so buf must
-// not be modified afterwards.
+// DecodeCommand decodes buf, which must hold exactly one command. The command's strings and data
+// alias buf, so buf must not be modified afterwards.
 func DecodeCommand(buf []byte) (Command, error) {
 	if len(buf) == 0 {
 		return Command{}, fmt.Errorf("command: %w", ErrCodec)
@@ -312,7 +313,8 @@ func appendTagged[T ~string | ~[]byte](dst []byte, tag byte, v T) []byte {
 	return appendBytes(append(dst, tag), v)
 }
 
-// appendNumber encodes the tag and *v, or nothing if v is nil. Unlike appendTaggedUint, it does not omit the value 0.
+// appendNumber encodes the tag and *v, or nothing if v is nil. Unlike appendTaggedUint, it does not
+// omit the value 0.
 func appendNumber(dst []byte, tag byte, v *uint64) []byte {
 	if v == nil {
 		return dst
@@ -327,13 +329,13 @@ func appendTaggedUint(dst []byte, tag byte, v uint64) []byte {
 	return binary.AppendUvarint(append(dst, tag), v)
 }
 
-// batchVersion is the first byte of a batch, which is the content of one log entry. The commands follow that byte, each
-// prefixed by its length (docs/internals/formats/command.md).
+// batchVersion is the first byte of a batch, which is the content of one log entry. The commands
+// follow that byte, each prefixed by its length (docs/internals/formats/command.md).
 const batchVersion = 2
 
-// migratedBatchVersion replaces batchVersion in a batch that was migrated from release 0.1, and so may contain OpImport
-// and OpImportProducer. The layout is the same. Release 0.2 does not know these operations, and would skip them. The
-// separate version makes it refuse the batch instead.
+// migratedBatchVersion replaces batchVersion in a batch that was migrated from release 0.1, and so
+// may contain OpImport and OpImportProducer. The layout is the same. Release 0.2 does not know
+// these operations, and would skip them. The separate version makes it refuse the batch instead.
 const migratedBatchVersion = 3
 
 // BeginMigratedBatch is BeginBatch for a batch that may have OpImport and OpImportProducer.
@@ -344,16 +346,16 @@ func BeginBatch(dst []byte) []byte { return append(dst[:0], batchVersion) }
 
 // AppendToBatch adds a command to a batch.
 func AppendToBatch(dst []byte, c *Command) []byte {
-	// The length precedes the body, but is known only after encoding it. Reserving four bytes for it avoids moving the
-	// body afterwards.
+	// The length precedes the body, but is known only after encoding it. Reserving four bytes for
+	// it avoids moving the body afterwards.
 	at := len(dst)
 	dst = AppendCommand(append(dst, 0, 0, 0, 0), c)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
 }
 
-// CommandsIn counts the commands in a batch without decoding them. Use it only to size buffers: it does not validate
-// the batch.
+// CommandsIn counts the commands in a batch without decoding them. Use it only to size buffers: it
+// does not validate the batch.
 func CommandsIn(entry []byte) (n int) {
 	for rest := entry[min(1, len(entry)):]; len(rest) >= 4; n++ {
 		size := uint64(binary.LittleEndian.Uint32(rest)) + 4
@@ -362,8 +364,8 @@ func CommandsIn(entry []byte) (n int) {
 	return n
 }
 
-// EachInBatch decodes a batch and calls fn with each command in order. A command is valid until fn returns. Its strings
-// and data alias entry, which must not be modified while they are in use.
+// EachInBatch decodes a batch and calls fn with each command in order. A command is valid until fn
+// returns. Its strings and data alias entry, which must not be modified while they are in use.
 func EachInBatch(entry []byte, fn func(*Command)) error {
 	if len(entry) == 0 || entry[0] < batchVersion {
 		return fmt.Errorf("batch version: %w", ErrCodec)

@@ -14,11 +14,12 @@ var ErrPrecondition = errors.New("precondition failed")
 // AnyTag in a Condition matches every entity tag.
 const AnyTag = "*"
 
-// Condition holds the If-Match and If-None-Match entity tags (ETags) of a command. An append or a delete compares them
-// with the stream's tag. OpAttributes compares them with the tag of the stream's attributes.
+// Condition holds the If-Match and If-None-Match entity tags (ETags) of a command. An append or a
+// delete compares them with the stream's tag. OpAttributes compares them with the tag of the
+// stream's attributes.
 //
-// The state machine compares tags as text. Replicas that formatted tags differently would reach different results, so
-// the tag formats cannot change without a new feature version.
+// The state machine compares tags as text. Replicas that formatted tags differently would reach
+// different results, so the tag formats cannot change without a new feature version.
 type Condition struct {
 	Match     []string // if not empty, the current tag must be one of these
 	NoneMatch []string // the current tag must be none of these
@@ -39,15 +40,17 @@ func (c *Condition) Check(current string) error {
 	return nil
 }
 
-// Version identifies the content of a stream. It changes with every append, when the stream is closed, and when the
-// stream is replaced by a new one of the same name. It never returns to an earlier value.
+// Version identifies the content of a stream. It changes with every append, when the stream is
+// closed, and when the stream is replaced by a new one of the same name. It never returns to an
+// earlier value.
 type Version struct {
 	Incarnation uint64 // see Info.CurrentIncarnation
 	Tail        uint64
 	Closed      bool
 }
 
-// Tag returns the version's entity tag (ETag). A read that returns the whole stream at this version has the same ETag.
+// Tag returns the version's entity tag (ETag). A read that returns the whole stream at this version
+// has the same ETag.
 func (v Version) Tag() string {
 	tag := strconv.AppendUint(append(make([]byte, 0, 48), '"'), v.Incarnation, 10)
 	tag = strconv.AppendUint(append(tag, ":0:"...), v.Tail, 10)
@@ -60,18 +63,19 @@ func (v Version) Tag() string {
 // Version returns the stream's current version.
 func (i *Info) Version() Version { return Version{i.CurrentIncarnation(), i.Tail, i.Closed} }
 
-// AttributesTag returns the entity tag of a stream's normalized attributes. Pass the stream's current incarnation, from
-// Info.CurrentIncarnation.
+// AttributesTag returns the entity tag of a stream's normalized attributes. Pass the stream's
+// current incarnation, from Info.CurrentIncarnation.
 func AttributesTag(incarnation uint64, attributes string) string {
 	sum := sha256.Sum256([]byte(attributes))
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
-// Version returns the Version that the stream had right after the command that produced r. The command must be a
-// create, an append, a change of attributes, or one whose Condition failed. For these, r.Next is the stream's tail.
+// Version returns the Version that the stream had right after the command that produced r. The
+// command must be a create, an append, a change of attributes, or one whose Condition failed. For
+// these, r.Next is the stream's tail.
 //
-// ok is false if r does not tell the stream's incarnation, because r.Info is nil and r.Next has the offset format of
-// release 0.1. Only a leader of release 0.2 produces such a result.
+// ok is false if r does not tell the stream's incarnation, because r.Info is nil and r.Next has the
+// offset format of release 0.1. Only a leader of release 0.2 produces such a result.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -80,16 +84,18 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned adds the stream's Info to the result of an append, if the node that answers the client needs it to compute
-// the ETag. The ETag includes the stream's current incarnation (see Info.CurrentIncarnation). Result.Version takes that from the
-// Info, or from the offset r.Next if there is no Info.
+// versioned adds the stream's Info to the result of an append, if the node that answers the client
+// needs it to compute the ETag. The ETag includes the stream's current incarnation (see
+// Info.CurrentIncarnation). Result.Version takes that from the Info, or from the offset r.Next if
+// there is no Info.
 //
 // The Info is added in two cases:
-//   - The incarnation in r.Next is not the current one. That happens for a stream migrated from release 0.1, and for a
-//     fork or a restored stream that has not grown yet.
-//   - The append added no bytes (grew is false). For such an append, the answering node sends an ETag only if there is
-//     an Info. The node cannot rely on r.Next, because the result may come from a leader of release 0.2, which omits
-//     the Info even if the incarnation in r.Next is not the current one.
+//   - The incarnation in r.Next is not the current one. That happens for a stream migrated from
+//     release 0.1, and for a fork or a restored stream that has not grown yet.
+//   - The append added no bytes (grew is false). For such an append, the answering node sends an
+//     ETag only if there is an Info. The node cannot rely on r.Next, because the result may come
+//     from a leader of release 0.2, which omits the Info even if the incarnation in r.Next is not
+//     the current one.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.currentIncarnation() {
 		r.Info = s.infoPointer()
@@ -97,8 +103,8 @@ func (s *state) versioned(r Result, grew bool) Result {
 	return r
 }
 
-// checkCondition checks a command's If-Match and If-None-Match tags. For OpAttributes it compares them with the ETag of
-// the stream's attributes, and for other commands with the stream's ETag.
+// checkCondition checks a command's If-Match and If-None-Match tags. For OpAttributes it compares
+// them with the ETag of the stream's attributes, and for other commands with the stream's ETag.
 func (s *state) checkCondition(c *Command) error {
 	switch {
 	case c.If == nil:
@@ -109,8 +115,8 @@ func (s *state) checkCondition(c *Command) error {
 	return c.If.Check(Version{s.currentIncarnation(), s.tail, s.closed}.Tag())
 }
 
-// conditionFailed returns the result of a command that checkCondition has refused. The result's Info has everything
-// that the caller needs to compute the current ETag for the response.
+// conditionFailed returns the result of a command that checkCondition has refused. The result's
+// Info has everything that the caller needs to compute the current ETag for the response.
 func (s *state) conditionFailed(c *Command, err error) Result {
 	r := Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records), Info: s.infoPointer()}
 	if c.Op == OpAttributes {

@@ -11,9 +11,9 @@ import (
 // DefaultContentType is the content type of a stream that is created without one.
 const DefaultContentType = "application/octet-stream"
 
-// create creates a stream, or succeeds if one exists with the same configuration (PROTOCOL.md 5.1). A fork starts as
-// pending. It becomes visible after its source, which may be in another group, has recorded the fork's reference
-// (see fork.go).
+// create creates a stream, or succeeds if one exists with the same configuration (PROTOCOL.md 5.1).
+// A fork starts as pending. It becomes visible after its source, which may be in another group, has
+// recorded the fork's reference (see fork.go).
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
 	if taken && s.expiredAt != 0 {
@@ -90,14 +90,14 @@ func (m *Machine) newState(c *Command) *state {
 	return s
 }
 
-// replaceable reports whether a new stream may replace s under the same name. That is so if s has expired, is not
-// soft-deleted, and has no forks.
+// replaceable reports whether a new stream may replace s under the same name. That is so if s has
+// expired, is not soft-deleted, and has no forks.
 func (s *state) replaceable(now int64) bool {
 	return len(s.refs()) == 0 && !s.deleted && (s.expiredAt != 0 || s.expired(now))
 }
 
-// matchExisting returns the result of an OpCreate for a name that is taken. The command succeeds if the existing stream
-// has the requested configuration.
+// matchExisting returns the result of an OpCreate for a name that is taken. The command succeeds if
+// the existing stream has the requested configuration.
 func matchExisting(s *state, c *Command) Result {
 	switch {
 	case s.pending:
@@ -120,9 +120,10 @@ func sameConfiguration(s *state, c *Command) bool {
 		(s.expiry == c.Expiry || c.Fork != nil && c.Fork.Inherits)
 }
 
-// sameType reports whether an OpCreate asks for the content type that the existing stream s has. A command may omit the
-// content type, which means DefaultContentType. The exception is a command that creates a fork: without a content type
-// it matches any type, because a fork inherits the type of its source.
+// sameType reports whether an OpCreate asks for the content type that the existing stream s has. A
+// command may omit the content type, which means DefaultContentType. The exception is a command
+// that creates a fork: without a content type it matches any type, because a fork inherits the type
+// of its source.
 func sameType(s *state, c *Command) bool {
 	switch {
 	case c.ContentType != "":
@@ -133,8 +134,9 @@ func sameType(s *state, c *Command) bool {
 	return sameMedia(s.media.contentType, DefaultContentType)
 }
 
-// sameFork reports whether the fork that an OpCreate asks for matches the existing stream s. It compares only what the
-// client chose. It ignores the fields that the server filled in, such as SourceID, At and Ref.
+// sameFork reports whether the fork that an OpCreate asks for matches the existing stream s. It
+// compares only what the client chose. It ignores the fields that the server filled in, such as
+// SourceID, At and Ref.
 func sameFork(s *state, asked *Fork) bool {
 	kept := s.fork
 	if kept == nil || asked == nil {
@@ -145,8 +147,9 @@ func sameFork(s *state, asked *Fork) bool {
 		(asked.Requested.Position == CurrentTail || info.Resolve(asked.Requested).Same(info.Resolve(s.requested())))
 }
 
-// requested returns the Stream-Fork-Offset of the request that created the fork s. If that request had none, it asked
-// for the source's tail, and requested returns the offset at which the fork diverges from its source.
+// requested returns the Stream-Fork-Offset of the request that created the fork s. If that request
+// had none, it asked for the source's tail, and requested returns the offset at which the fork
+// diverges from its source.
 func (s *state) requested() Offset {
 	if s.fork.Requested.Position == CurrentTail {
 		return s.at(s.fork.At)
@@ -170,8 +173,9 @@ func (m *Machine) appendData(s *state, data []byte, ends []uint64) []byte {
 	return stored
 }
 
-// createdEvent returns the event for a stream that has become visible to clients. data is the stream's initial content.
-// Pass nil to leave the content out of the event. Live readers must then read it from the stream.
+// createdEvent returns the event for a stream that has become visible to clients. data is the
+// stream's initial content. Pass nil to leave the content out of the event. Live readers must then
+// read it from the stream.
 func createdEvent(s *state, data []byte) Event {
 	return Event{Name: s.name, ID: s.currentIncarnation(), From: s.base(), To: s.tail, Data: data, Closed: s.closed}
 }

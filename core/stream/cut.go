@@ -6,11 +6,12 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Cut is a point-in-time view of a group's state, from which a checkpoint is written to the object store
-// (docs/internals/formats/manifest.md). It is immutable, and may be read while the machine applies commands.
+// Cut is a point-in-time view of a group's state, from which a checkpoint is written to the object
+// store (docs/internals/formats/manifest.md). It is immutable, and may be read while the machine
+// applies commands.
 type Cut struct {
-	// Full is true if Each visits all streams, and false if it visits only those that changed since the previous
-	// checkpoint (see Base).
+	// Full is true if Each visits all streams, and false if it visits only those that changed since
+	// the previous checkpoint (see Base).
 	Full bool
 
 	// Pending is true if some forks are still being created.
@@ -21,28 +22,31 @@ type Cut struct {
 	unflushed bool
 }
 
-// Base identifies the previous checkpoint, so that the next one can be limited to the streams that changed since. With
-// the zero Base, the next checkpoint includes all streams.
+// Base identifies the previous checkpoint, so that the next one can be limited to the streams that
+// changed since. With the zero Base, the next checkpoint includes all streams.
 type Base struct {
 	// Index is a log index. The checkpoint includes all changes up to this index.
 	Index uint64
-	// Committed is true if the group's state and the previous checkpoint are known to agree on where stream bytes are
-	// stored.
+	// Committed is true if the group's state and the previous checkpoint are known to agree on
+	// where stream bytes are stored.
 	//
-	// The two can disagree for a while. A leader that writes a checkpoint also writes unflushed bytes to cold objects.
-	// The checkpoint records the locations of these bytes at once, but the state learns them only from a later OpFlush.
-	// If an earlier leader wrote the checkpoint, the current leader does not know whether that OpFlush was committed.
+	// The two can disagree for a while. A leader that writes a checkpoint also writes unflushed
+	// bytes to cold objects. The checkpoint records the locations of these bytes at once, but the
+	// state learns them only from a later OpFlush. If an earlier leader wrote the checkpoint, the
+	// current leader does not know whether that OpFlush was committed.
 	//
-	// A flush does not normally count as a change of a stream. But if Committed is false, the next checkpoint also
-	// includes the streams that were flushed after Index, because their locations may differ.
+	// A flush does not normally count as a change of a stream. But if Committed is false, the next
+	// checkpoint also includes the streams that were flushed after Index, because their locations
+	// may differ.
 	Committed bool
 }
 
-// Cut returns a view of the current state, from which a checkpoint can be written. It takes constant time. The caller
-// must release the cut.
+// Cut returns a view of the current state, from which a checkpoint can be written. It takes
+// constant time. The caller must release the cut.
 //
-// base identifies the previous checkpoint. Normally Cut.Each visits only the streams that changed since that
-// checkpoint. If the machine cannot tell which streams those are, it sets Cut.Full, and Each visits all streams.
+// base identifies the previous checkpoint. Normally Cut.Each visits only the streams that changed
+// since that checkpoint. If the machine cannot tell which streams those are, it sets Cut.Full, and
+// Each visits all streams.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
 		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.logIndex, Pending: tree(&m.pending).Len() > 0,
@@ -50,24 +54,27 @@ func (m *Machine) Cut(base Base) *Cut {
 	}
 }
 
-// Next returns the Base to pass to Machine.Cut for the following checkpoint. Use it only after both have happened:
+// Next returns the Base to pass to Machine.Cut for the following checkpoint. Use it only after both
+// have happened:
 //   - This checkpoint is stored.
 //   - The locations of the bytes that this checkpoint flushed are committed to the log.
 func (c *Cut) Next() Base { return Base{c.snapshot.logIndex, true} }
 
-// differs reports whether a stream may have changed since the checkpoint that b identifies, so that the next checkpoint
-// must include it. changedAt and flushedAt are the log indexes of the stream's last change and last flush. A stream
-// with unflushed bytes always counts as changed.
+// differs reports whether a stream may have changed since the checkpoint that b identifies, so that
+// the next checkpoint must include it. changedAt and flushedAt are the log indexes of the stream's
+// last change and last flush. A stream with unflushed bytes always counts as changed.
 func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 	return changedAt > b.Index || unflushed || !b.Committed && flushedAt > b.Index
 }
 
-// At sets the log index of the last command that the machine's state includes. Call it after reading a portable Raft
-// snapshot (see Snapshot.WriteTo), which stores no log indexes. At does nothing if the machine already has a log index.
+// At sets the log index of the last command that the machine's state includes. Call it after
+// reading a portable Raft snapshot (see Snapshot.WriteTo), which stores no log indexes. At does
+// nothing if the machine already has a log index.
 //
-// A machine that was read from a portable snapshot does not know at which log index each stream last changed. So if the
-// previous checkpoint is older than the given index, the machine cannot tell which streams have changed since, and the
-// next checkpoint includes all streams (see Cut.Full).
+// A machine that was read from a portable snapshot does not know at which log index each stream
+// last changed. So if the previous checkpoint is older than the given index, the machine cannot
+// tell which streams have changed since, and the next checkpoint includes all streams (see
+// Cut.Full).
 func (m *Machine) At(index uint64) {
 	if m.logIndex == 0 {
 		m.logIndex, m.streams.stampFloor = index, index
@@ -82,16 +89,17 @@ type Changed struct {
 	state *state
 }
 
-// Extent locates a flushed range of a stream in a cold object. Extents come in lists, in stream order, so an extent
-// stores only its end position, To. It starts where the previous extent in the list ends.
+// Extent locates a flushed range of a stream in a cold object. Extents come in lists, in stream
+// order, so an extent stores only its end position, To. It starts where the previous extent in the
+// list ends.
 type Extent struct {
 	To     uint64
 	Object uint64
 	Offset uint64 // offset of the first byte in the object
 }
 
-// Each calls visit for each stream that the checkpoint must include, in name order, until visit returns false. If Each
-// returns an error, some streams were skipped. The error wraps ErrIndex.
+// Each calls visit for each stream that the checkpoint must include, in name order, until visit
+// returns false. If Each returns an error, some streams were skipped. The error wraps ErrIndex.
 func (c *Cut) Each(visit func(Changed) bool) error {
 	t := c.snapshot.streams
 	if c.Full {
@@ -104,7 +112,8 @@ func (c *Cut) Each(visit func(Changed) bool) error {
 	return t.err()
 }
 
-// EachUnflushed is like Each, for the streams that have unflushed bytes. Those are all in memory, so it reads no index.
+// EachUnflushed is like Each, for the streams that have unflushed bytes. Those are all in memory,
+// so it reads no index.
 func (c *Cut) EachUnflushed(visit func(Changed) bool) {
 	tree(&c.snapshot.streams.cache).Scan(func(name Name, s *state) bool {
 		return s.absent || s.unflushed() == 0 || visit(Changed{Name: name, state: s})
@@ -114,14 +123,15 @@ func (c *Cut) EachUnflushed(visit func(Changed) bool) {
 // HasUnflushed reports whether the stream has unflushed bytes.
 func (s *Changed) HasUnflushed() bool { return s.state.unflushed() > 0 }
 
-// Unflushed returns up to limit of the stream's unflushed bytes. They start at position from, or at the first unflushed
-// byte if that is later.
+// Unflushed returns up to limit of the stream's unflushed bytes. They start at position from, or at
+// the first unflushed byte if that is later.
 func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 	return s.state.flushCandidate(max(from, s.state.flushed()), limit)
 }
 
-// Entry encodes the stream entry for the checkpoint, and appends it to dst. The caller must already have written all of
-// the stream's unflushed bytes to cold objects, and passes their locations in extents.
+// Entry encodes the stream entry for the checkpoint, and appends it to dst. The caller must already
+// have written all of the stream's unflushed bytes to cold objects, and passes their locations in
+// extents.
 func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	flushed := *s.state
 	flushed.cold = slices.Clip(flushed.cold)
@@ -131,8 +141,8 @@ func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	return flushed.append(dst)
 }
 
-// Empty reports whether the checkpoint has no streams to write: none has changed since the previous checkpoint, and
-// none has unflushed bytes. It is always false for a full cut.
+// Empty reports whether the checkpoint has no streams to write: none has changed since the previous
+// checkpoint, and none has unflushed bytes. It is always false for a full cut.
 func (c *Cut) Empty() bool {
 	t := c.snapshot.streams
 	return !c.Full && !c.base.differs(t.changed, t.flushStamp, c.unflushed)
@@ -147,11 +157,12 @@ func (c *Cut) Time() int64 { return int64(c.snapshot.counters[4]) }
 // Newest returns the highest incarnation that the group has allocated.
 func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 
-// Garbage returns the numbers of the cold objects that no stream references any more, and that await deletion.
+// Garbage returns the numbers of the cold objects that no stream references any more, and that
+// await deletion.
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
-// Claim returns the slots that the group owns, if the group has been the parent or the child of a split. Otherwise it
-// returns nil, and the group still has its initial slots.
+// Claim returns the slots that the group owns, if the group has been the parent or the child of a
+// split. Otherwise it returns nil, and the group still has its initial slots.
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil
@@ -159,7 +170,8 @@ func (c *Cut) Claim() *slot.Share {
 	return new(c.snapshot.slots.share)
 }
 
-// MovedSlots returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
+// MovedSlots returns the slots that splits have moved to other groups, oldest first. The caller
+// must not modify the result.
 func (c *Cut) MovedSlots() []MovedSlots {
 	if c.snapshot.slots == nil {
 		return nil
@@ -176,9 +188,9 @@ func (c *Cut) Refers(id uint64) bool {
 	return ok
 }
 
-// State returns the group's counters, such as its highest incarnation, and the fork references that it must still
-// release (Machine.outbox). A checkpoint needs these in addition to the streams, cold objects and metadata entries. The
-// result uses the item encoding of a Raft snapshot.
+// State returns the group's counters, such as its highest incarnation, and the fork references that
+// it must still release (Machine.outbox). A checkpoint needs these in addition to the streams, cold
+// objects and metadata entries. The result uses the item encoding of a Raft snapshot.
 func (c *Cut) State() []byte {
 	return items(func(e *itemWriter) {
 		c.snapshot.writeCounters(e)

@@ -5,19 +5,21 @@ import (
 	"slices"
 )
 
-// Dated is the tail of a stream at a point in time. All bytes before Tail were written at or before Time.
+// Dated is the tail of a stream at a point in time. All bytes before Tail were written at or before
+// Time.
 type Dated struct {
 	Time int64 // Unix milliseconds
 	Tail uint64
 }
 
-// maxDates is the most Dated values that a stream keeps. Retention by age uses these values to tell how old the
-// stream's bytes are. At the limit, the oldest Dated is dropped. The bytes that it covered then fall under the next
-// Dated, so they count as younger than they are, and their trim is delayed.
+// maxDates is the most Dated values that a stream keeps. Retention by age uses these values to tell
+// how old the stream's bytes are. At the limit, the oldest Dated is dropped. The bytes that it
+// covered then fall under the next Dated, so they count as younger than they are, and their trim is
+// delayed.
 const maxDates = 32
 
-// date applies OpDate: it records the stream's current tail and the time, for retention by age. It does nothing if the
-// stream has not grown since the last OpDate.
+// date applies OpDate: it records the stream's current tail and the time, for retention by age. It
+// does nothing if the stream has not grown since the last OpDate.
 func (m *Machine) date(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	switch {
@@ -37,7 +39,8 @@ func (m *Machine) date(c *Command) Result {
 	return Result{}
 }
 
-// forgetDates drops the Dated values that describe only trimmed bytes. Retention by age no longer needs them.
+// forgetDates drops the Dated values that describe only trimmed bytes. Retention by age no longer
+// needs them.
 func (r *extraFields) forgetDates() {
 	r.dates = slices.DeleteFunc(slices.Clone(r.dates), func(d Dated) bool { return d.Tail <= r.first.Position })
 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Whatever the moments of two groups, every byte that a group has of a visible stream stays readable at its offset.
+// Whatever the moments of two groups, every byte that a group has of a visible stream stays
+// readable at its offset.
 func TestDetachedForksKeepTheirOwnBytes(t *testing.T) {
 	total := 0
 	for seed := range uint64(500) {

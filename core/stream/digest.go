@@ -10,14 +10,16 @@ import (
 	"sync/atomic"
 )
 
-// Digest is the running SHA-256 of a stream's bytes from position From. A JSON stream is hashed as NDJSON: each message
-// followed by a newline. A Digest's value never changes; an append replaces it with a new one.
+// Digest is the running SHA-256 of a stream's bytes from position From. A JSON stream is hashed as
+// NDJSON: each message followed by a newline. A Digest's value never changes; an append replaces it
+// with a new one.
 //
-// The value may not be computed yet (see Command.Deferred). The first caller that needs it computes it, or waits for the goroutine
-// that does. A Digest is safe for concurrent use.
+// The value may not be computed yet (see Command.Deferred). The first caller that needs it computes
+// it, or waits for the goroutine that does. A Digest is safe for concurrent use.
 type Digest struct {
 	From uint64 // position of the first byte
-	// state is the hash state as crypto/sha256 marshals it, without the magic number; read it with resolved.
+	// state is the hash state as crypto/sha256 marshals it, without the magic number; read it with
+	// resolved.
 	state [digestBytes]byte
 	// pending is nil once state is computed, which releases the bytes and the earlier digest.
 	pending atomic.Pointer[unhashed]
@@ -44,8 +46,8 @@ func (d *Digest) Sum() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// extend returns a new digest that also covers the given bytes. JSON must be in the stored form that FrameJSON
-// produces.
+// extend returns a new digest that also covers the given bytes. JSON must be in the stored form
+// that FrameJSON produces.
 func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 	h.resume(d)
 	if json {
@@ -56,7 +58,8 @@ func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 	return h.digest(d.From)
 }
 
-// extendLater is like extend, but hashes nothing until the value is needed. The bytes must never change.
+// extendLater is like extend, but hashes nothing until the value is needed. The bytes must never
+// change.
 func (d *Digest) extendLater(stored []byte, json bool) *Digest {
 	next := &Digest{From: d.From}
 	next.pending.Store(&unhashed{before: d, stored: stored, json: json})
@@ -79,8 +82,8 @@ func (d *Digest) resolved() []byte {
 	return d.state[:]
 }
 
-// initialState is SHA-256's initial hash value (FIPS 180-4, 5.3.3). The running hash stays at this value until the
-// first 64-byte block of input is complete.
+// initialState is SHA-256's initial hash value (FIPS 180-4, 5.3.3). The running hash stays at this
+// value until the first 64-byte block of input is complete.
 const initialState = "\x6a\x09\xe6\x67\xbb\x67\xae\x85\x3c\x6e\xf3\x72\xa5\x4f\xf5\x3a" +
 	"\x51\x0e\x52\x7f\x9b\x05\x68\x8c\x1f\x83\xd9\xab\x5b\xe0\xcd\x19"
 
@@ -91,7 +94,8 @@ func newDigest(from uint64) *Digest {
 	return d
 }
 
-// hasher is a SHA-256 hash that can resume from any Digest. Reusing one avoids an allocation for each append.
+// hasher is a SHA-256 hash that can resume from any Digest. Reusing one avoids an allocation for
+// each append.
 type hasher struct {
 	hash.Hash
 	buf []byte // a marshaled state

@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// Deferred digests equal plain SHA-256, and are encoded like those of a twin that hashes at once. That holds for any goroutine that resolves
-// them: a concurrent goroutine, a trim, a snapshot or a reader.
+// Deferred digests equal plain SHA-256, and are encoded like those of a twin that hashes at once.
+// That holds for any goroutine that resolves them: a concurrent goroutine, a trim, a snapshot or a
+// reader.
 func TestDeferredDigestsAreThoseOfTheBytes(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -126,7 +127,8 @@ func (x *digestRun) resolve(*digestedStream) {
 	})
 }
 
-// snapshot writes a Raft snapshot, either during further steps, or at once to restore the machine from it.
+// snapshot writes a Raft snapshot, either during further steps, or at once to restore the machine
+// from it.
 func (x *digestRun) snapshot(*digestedStream) {
 	frozen, want := x.machine.Freeze(), snapshotOf(x, x.twin)
 	var got bytes.Buffer

@@ -63,7 +63,8 @@ func TestOnlyLargeAppendsAndTheirSuccessorsAreDeferred(t *testing.T) {
 	expect(add(large[:1]), 3)
 }
 
-// A group of an earlier build counts nothing. Its streams have a digest of what comes after the upgrade, and no records.
+// A group of an earlier build counts nothing. Its streams have a digest of what comes after the
+// upgrade, and no records.
 func TestStreamsOfAnEarlierBuild(t *testing.T) {
 	m := OldestMachine(0)
 	apply := func(c *Command) Result {
@@ -89,7 +90,8 @@ func TestStreamsOfAnEarlierBuild(t *testing.T) {
 	}
 }
 
-// BenchmarkLargeAppend is for how long an append of 32 MiB holds the lock of a group, with and without a deferred digest.
+// BenchmarkLargeAppend is for how long an append of 32 MiB holds the lock of a group, with and
+// without a deferred digest.
 func BenchmarkLargeAppend(b *testing.B) {
 	data := make([]byte, 32<<20)
 	for _, name := range []string{"deferred", "locked"} {

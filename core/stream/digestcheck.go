@@ -5,11 +5,12 @@ import (
 	"fmt"
 )
 
-// MarshalBinary encodes the digest's hash state, which has up to 63 of the stream's last bytes in clear text.
+// MarshalBinary encodes the digest's hash state, which has up to 63 of the stream's last bytes in
+// clear text.
 func (d *Digest) MarshalBinary() ([]byte, error) { return d.append(nil), nil }
 
-// DigestCheck continues a digest with stored bytes that may be cut anywhere, to compare the result with a later digest. It is
-// immutable.
+// DigestCheck continues a digest with stored bytes that may be cut anywhere, to compare the result
+// with a later digest. It is immutable.
 type DigestCheck struct {
 	digest *Digest
 	json   bool
@@ -22,7 +23,8 @@ func NewDigestCheck(from uint64, json bool) DigestCheck {
 	return DigestCheck{digest: newDigest(from), json: json}
 }
 
-// ResumeDigest returns the state of a digest that MarshalBinary has encoded. The error wraps ErrCodec.
+// ResumeDigest returns the state of a digest that MarshalBinary has encoded. The error wraps
+// ErrCodec.
 func ResumeDigest(encoded []byte, json bool) (DigestCheck, error) {
 	d := Decoder{buf: encoded}
 	c := DigestCheck{digest: d.digest(), json: json}

@@ -7,8 +7,8 @@ import (
 	"ursula/core/base/formats"
 )
 
-// Entry is a stream entry that was read from a checkpoint. The stream's data is all in cold objects, not in memory.
-// Its methods may be called concurrently.
+// Entry is a stream entry that was read from a checkpoint. The stream's data is all in cold
+// objects, not in memory. Its methods may be called concurrently.
 type Entry struct{ state *state }
 
 // DecodeEntry decodes the output of Changed.Entry. The error wraps ErrCodec or formats.ErrNewer.
@@ -21,8 +21,9 @@ func DecodeEntry(entry []byte) (Entry, error) {
 	return Entry{s}, nil
 }
 
-// entryError returns err, the error of decoding a checkpoint's entry, unless the entry has a flag of a later release. Such a
-// flag alone does not make the entry unreadable, so that edges can serve a cluster that is upgraded before them.
+// entryError returns err, the error of decoding a checkpoint's entry, unless the entry has a flag
+// of a later release. Such a flag alone does not make the entry unreadable, so that edges can serve
+// a cluster that is upgraded before them.
 func entryError(entry []byte, err error) error {
 	d := Decoder{buf: entry}
 	_, _, _ = d.Bytes(), d.Uvarint(), d.Bytes() // name, incarnation and content type
@@ -32,9 +33,9 @@ func entryError(entry []byte, err error) error {
 	return err
 }
 
-// Stat describes the stream as clients see it at the time now. It returns ErrGone if the stream is soft-deleted, or has
-// expired but still has forks. For any other expired stream, and for a fork that is still being created, the error
-// matches ErrNotFound.
+// Stat describes the stream as clients see it at the time now. It returns ErrGone if the stream is
+// soft-deleted, or has expired but still has forks. For any other expired stream, and for a fork
+// that is still being created, the error matches ErrNotFound.
 func (e Entry) Stat(now int64) (Info, error) {
 	if err := e.state.readable(now); err != nil {
 		return Info{}, err
@@ -42,13 +43,14 @@ func (e Entry) Stat(now int64) (Info, error) {
 	return e.state.info(), nil
 }
 
-// ReadPlan plans a read of up to limit bytes, like Machine.ReadPlan. group is the one whose checkpoint has the entry.
+// ReadPlan plans a read of up to limit bytes, like Machine.ReadPlan. group is the one whose
+// checkpoint has the entry.
 func (e Entry) ReadPlan(group uint32, from uint64, limit int) (Plan, error) {
 	return e.state.clientPlan(group, from, limit)
 }
 
-// InheritedPlan plans a read of the range [from, to), like Machine.InheritedPlan. It returns ErrNotFound unless id is
-// the stream's incarnation. group is as in ReadPlan.
+// InheritedPlan plans a read of the range [from, to), like Machine.InheritedPlan. It returns
+// ErrNotFound unless id is the stream's incarnation. group is as in ReadPlan.
 func (e Entry) InheritedPlan(group uint32, id, from, to uint64) (Plan, error) {
 	if e.state.id != id {
 		return Plan{}, ErrNotFound
@@ -56,7 +58,8 @@ func (e Entry) InheritedPlan(group uint32, id, from, to uint64) (Plan, error) {
 	return e.state.plan(group, from, min(to, e.state.tail), int(to-from))
 }
 
-// Objects returns the numbers of the cold objects that hold the stream's own bytes. A number may repeat.
+// Objects returns the numbers of the cold objects that hold the stream's own bytes. A number may
+// repeat.
 func (e Entry) Objects() []uint64 {
 	objects := make([]uint64, len(e.state.cold))
 	for i, r := range e.state.cold {
@@ -65,7 +68,8 @@ func (e Entry) Objects() []uint64 {
 	return objects
 }
 
-// Retention is the reason why a group still stores bytes of a stream that clients can no longer read.
+// Retention is the reason why a group still stores bytes of a stream that clients can no longer
+// read.
 type Retention int
 
 // The values of Retention.
@@ -99,8 +103,8 @@ func (s *Snapshot) EachFork(visit func(fork, source Name)) {
 	})
 }
 
-// SharedObjects counts this group's cold objects that groups split off from it still reference. An object counts once for each
-// such group.
+// SharedObjects counts this group's cold objects that groups split off from it still reference. An
+// object counts once for each such group.
 func (s *Snapshot) SharedObjects() (n int) {
 	for _, l := range s.shared {
 		n += len(l.objects)

@@ -7,16 +7,18 @@ import (
 	"slices"
 )
 
-// An expired stream is invisible to clients, and its name can be reused. Its state is still kept for a grace period,
-// because the leader's clock may be wrong. If the clock is corrected in that time, the stream becomes visible again.
+// An expired stream is invisible to clients, and its name can be reused. Its state is still kept
+// for a grace period, because the leader's clock may be wrong. If the clock is corrected in that
+// time, the stream becomes visible again.
 
-// clockCorrection is the largest backward step of time between commands that counts as normal, in milliseconds. After a
-// larger step, the machine concludes that a wrong clock was corrected. Small backward steps occur because commands are
-// timestamped before they are ordered in the log, and the clocks of leaders differ.
+// clockCorrection is the largest backward step of time between commands that counts as normal, in
+// milliseconds. After a larger step, the machine concludes that a wrong clock was corrected. Small
+// backward steps occur because commands are timestamped before they are ordered in the log, and the
+// clocks of leaders differ.
 const clockCorrection = 60 * 1000
 
-// expire applies OpExpire: it records whether a stream has expired, and removes it after its grace period. It does
-// nothing if neither step is due at the command's timestamp.
+// expire applies OpExpire: it records whether a stream has expired, and removes it after its grace
+// period. It does nothing if neither step is due at the command's timestamp.
 func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok {
@@ -29,11 +31,12 @@ func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	return Result{}, events
 }
 
-// recordExpiry updates s.expiredAt, which records whether the stream has expired. Use the returned state in place of s,
-// because it may be a copy.
+// recordExpiry updates s.expiredAt, which records whether the stream has expired. Use the returned
+// state in place of s, because it may be a copy.
 //
-// Once the expiry is recorded, later commands treat the stream as expired, even if their timestamps are slightly before
-// the stream's deadline. The expiry is undone only if the clock is set back by more than clockCorrection.
+// Once the expiry is recorded, later commands treat the stream as expired, even if their timestamps
+// are slightly before the stream's deadline. The expiry is undone only if the clock is set back by
+// more than clockCorrection.
 func (m *Machine) recordExpiry(s *state, now int64, events []Event) (*state, []Event) {
 	if !s.expiryOutdated(now) {
 		return s, events
@@ -69,9 +72,10 @@ func (s *state) expiryOutdated(now int64) bool {
 	return s.expiredAt-now > clockCorrection
 }
 
-// grace returns the stream's grace period in milliseconds, which is at most maxGrace. For a stream with a TTL, the
-// period is that TTL. For a stream with a fixed expiry time, it is the time from creation to expiry. An expired stream
-// is thus kept no longer than it was meant to live, so that expired streams take no more space than live ones.
+// grace returns the stream's grace period in milliseconds, which is at most maxGrace. For a stream
+// with a TTL, the period is that TTL. For a stream with a fixed expiry time, it is the time from
+// creation to expiry. An expired stream is thus kept no longer than it was meant to live, so that
+// expired streams take no more space than live ones.
 func (s *state) grace(maxGrace int64) int64 {
 	own := s.expiry.idle()
 	if s.expiry.ExpiresAt != 0 {
@@ -80,8 +84,8 @@ func (s *state) grace(maxGrace int64) int64 {
 	return min(max(own, 0), maxGrace)
 }
 
-// nextCheck returns the next time at which the stream needs an OpExpire, to update its expiry or to remove it. maxGrace
-// caps the grace period.
+// nextCheck returns the next time at which the stream needs an OpExpire, to update its expiry or to
+// remove it. maxGrace caps the grace period.
 func (s *state) nextCheck(now, maxGrace int64) int64 {
 	switch at, _ := s.deadline(); {
 	case s.expiryOutdated(now):
@@ -93,16 +97,17 @@ func (s *state) nextCheck(now, maxGrace int64) int64 {
 	}
 }
 
-// incarnationGap is how many incarnation numbers each group skips after a restore. The original cluster may have
-// created streams after its last checkpoint, and the restored cluster must not reuse their incarnations. So the gap
-// must exceed the number of such streams in any one group.
+// incarnationGap is how many incarnation numbers each group skips after a restore. The original
+// cluster may have created streams after its last checkpoint, and the restored cluster must not
+// reuse their incarnations. So the gap must exceed the number of such streams in any one group.
 const incarnationGap = 1 << 28
 
-// IncarnationFloor returns the number above which a restored cluster allocates incarnations. highestUsed is the highest
-// incarnation that any earlier cluster is known to have allocated.
+// IncarnationFloor returns the number above which a restored cluster allocates incarnations.
+// highestUsed is the highest incarnation that any earlier cluster is known to have allocated.
 //
-// A random amount is added to the floor, because two clusters may be restored from copies of the same data. Both have
-// the same highestUsed, and would otherwise allocate the same incarnations to different streams.
+// A random amount is added to the floor, because two clusters may be restored from copies of the
+// same data. Both have the same highestUsed, and would otherwise allocate the same incarnations to
+// different streams.
 func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	floor := (highestUsed/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
 	if floor > MaxIncarnation-incarnationGap*MaxGroups {
@@ -111,23 +116,25 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	return floor, nil
 }
 
-// AllOffsets is a special position in the map unsureFrom of Machine.Renew. It makes Renew invalidate all existing
-// offsets of the stream that maps to it.
+// AllOffsets is a special position in the map unsureFrom of Machine.Renew. It makes Renew
+// invalidate all existing offsets of the stream that maps to it.
 const AllOffsets = math.MaxUint64
 
-// Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream. New bytes will then
-// take their positions, but must not get their offsets, which clients may still hold.
+// Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream.
+// New bytes will then take their positions, but must not get their offsets, which clients may still
+// hold.
 //
-// An offset consists of a position and an incarnation. So Renew gives each stream a new incarnation, which is used only
-// in the offsets of bytes that are appended from now on. Offsets up to the stream's tail stay valid, except in
-// the streams that unsureFrom lists (see below).
+// An offset consists of a position and an incarnation. So Renew gives each stream a new
+// incarnation, which is used only in the offsets of bytes that are appended from now on. Offsets up
+// to the stream's tail stay valid, except in the streams that unsureFrom lists (see below).
 //
-// The new incarnations, and those of streams that are created later, are above floor. No earlier cluster has used such
-// an incarnation (see IncarnationFloor).
+// The new incarnations, and those of streams that are created later, are above floor. No earlier
+// cluster has used such an incarnation (see IncarnationFloor).
 //
-// A state that is recovered from a node's log can include a last entry that the original cluster never committed.
-// unsureFrom lists the streams that such an entry appended to, with the position at which its bytes start. Those bytes
-// get new offsets too, because clients of the original cluster may have seen other bytes at the same positions.
+// A state that is recovered from a node's log can include a last entry that the original cluster
+// never committed. unsureFrom lists the streams that such an entry appended to, with the position
+// at which its bytes start. Those bytes get new offsets too, because clients of the original
+// cluster may have seen other bytes at the same positions.
 func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.updateAll(func(*state) bool { return true }, func(s *state) {
@@ -144,21 +151,26 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	})
 }
 
-// deadlines is a min-heap of the times at which cached streams expire or reach the end of their grace period.
+// deadlines is a min-heap of the times at which cached streams expire or reach the end of their
+// grace period.
 //
-// A time in the heap may be earlier than the stream's real deadline, because renewing a TTL does not update the heap.
-// That is harmless: Machine.Due checks the stream, and inserts it again with the correct time.
+// A time in the heap may be earlier than the stream's real deadline, because renewing a TTL does
+// not update the heap. That is harmless: Machine.Due checks the stream, and inserts it again with
+// the correct time.
 //
-// A time in the heap must never be later than the real deadline, or the stream's OpExpire would come too late. A real
-// deadline can move to an earlier time if the clock is set back, or if the maximum grace period is reduced.
-// deadlines.rebuildIfStale then rebuilds the heap.
+// A time in the heap must never be later than the real deadline, or the stream's OpExpire would
+// come too late. A real deadline can move to an earlier time if the clock is set back, or if the
+// maximum grace period is reduced. deadlines.rebuildIfStale then rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
-	// late means that a clock correction has changed an expiry: times in the heap may be later than the real deadlines.
+	// late means that a clock correction has changed an expiry: times in the heap may be later than
+	// the real deadlines.
 	late bool
-	// newest is the highest expiredAt of the streams; a time far before it means that the clock was set back.
+	// newest is the highest expiredAt of the streams; a time far before it means that the clock was
+	// set back.
 	newest int64
-	// grace is the highest maximum grace period with which a time in the heap may have been computed.
+	// grace is the highest maximum grace period with which a time in the heap may have been
+	// computed.
 	grace int64
 }
 
@@ -175,8 +187,8 @@ func (d *deadlines) watch(s *state) {
 	}
 }
 
-// rebuildIfStale rebuilds the heap if a time in it may be later than the stream's real deadline, because the stream's OpExpire
-// would then come too late. That can happen for two reasons:
+// rebuildIfStale rebuilds the heap if a time in it may be later than the stream's real deadline,
+// because the stream's OpExpire would then come too late. That can happen for two reasons:
 //   - The clock was set back (see clockCorrection).
 //   - The maximum grace period, which is the argument grace, was reduced.
 func (d *deadlines) rebuildIfStale(m *Machine, now, grace int64) {
@@ -196,8 +208,8 @@ func (d *deadlines) rebuildIfStale(m *Machine, now, grace int64) {
 	heap.Init(d)
 }
 
-// unwatch counts the heap entry of a deleted stream as dead (see lazyQueue). The entry stays in the heap until it is
-// popped, or until all dead entries are swept.
+// unwatch counts the heap entry of a deleted stream as dead (see lazyQueue). The entry stays in the
+// heap until it is popped, or until all dead entries are swept.
 func (d *deadlines) unwatch(m *Machine, s *state) {
 	if _, ok := s.deadline(); !ok {
 		return
@@ -207,8 +219,8 @@ func (d *deadlines) unwatch(m *Machine, s *state) {
 	}
 }
 
-// deadlineStream returns the stream that the heap entry e refers to. It returns nil if the entry is dead, because the
-// stream was deleted or is no longer cached.
+// deadlineStream returns the stream that the heap entry e refers to. It returns nil if the entry is
+// dead, because the stream was deleted or is no longer cached.
 func (m *Machine) deadlineStream(e deadline) *state {
 	if s, ok := m.streams.cached(e.name); ok && s.id == e.id && !s.deleted {
 		return s
@@ -238,9 +250,10 @@ func (d *deadlines) Pop() any {
 	return last
 }
 
-// lazyQueue is a FIFO queue with lazy deletion. A deleted entry is only counted as dead, and stays in place. All dead
-// entries are removed together (swept) once they make up half of the queue. So the length is at most twice the number
-// of live entries plus a constant, and a deletion takes amortized constant time.
+// lazyQueue is a FIFO queue with lazy deletion. A deleted entry is only counted as dead, and stays
+// in place. All dead entries are removed together (swept) once they make up half of the queue. So
+// the length is at most twice the number of live entries plus a constant, and a deletion takes
+// amortized constant time.
 type lazyQueue[T any] struct {
 	entries []T
 	dead    int
@@ -254,8 +267,8 @@ func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
 // shift drops the oldest entry.
 func (q *lazyQueue[T]) shift() { q.entries = q.entries[1:] }
 
-// addDead records that n more entries are dead. Once enough are dead (see lazyQueue and sweepFrom), it removes all
-// entries for which alive returns false. It reports whether it did so.
+// addDead records that n more entries are dead. Once enough are dead (see lazyQueue and sweepFrom),
+// it removes all entries for which alive returns false. It reports whether it did so.
 func (q *lazyQueue[T]) addDead(n int, alive func(T) bool) (swept bool) {
 	q.dead += n
 	if q.dead < sweepFrom || 2*q.dead < len(q.entries) {

@@ -5,26 +5,29 @@ import (
 	"math"
 )
 
-// Fetch loads stream entries from the index into the cache before they are needed. The machine is not blocked
-// meanwhile, so only the requests that need these entries wait for the disk. There are three steps:
+// Fetch loads stream entries from the index into the cache before they are needed. The machine is
+// not blocked meanwhile, so only the requests that need these entries wait for the disk. There are
+// three steps:
 //   - Machine.Fetch prepares the Fetch.
 //   - Fetch.Read does the I/O.
 //   - Machine.Admit puts the entries into the cache.
 //
-// A Fetch is only an optimization. If the machine needs an entry that is not cached, it reads the entry itself, and
-// blocks while it does. A nil Fetch has nothing to read.
+// A Fetch is only an optimization. If the machine needs an entry that is not cached, it reads the
+// entry itself, and blocks while it does. A nil Fetch has nothing to read.
 type Fetch struct {
 	disk  *layers
 	refs  tableRefs
 	names []Name
 	found []*state
 	due   *dueScan
-	// all makes the fetch check the whole index for damage first; an unprepared split reads it, and cannot roll back.
+	// all makes the fetch check the whole index for damage first; an unprepared split reads it, and
+	// cannot roll back.
 	all bool
 }
 
-// Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
-// those of its internal streams (see internalStreams). It returns nil if they are all cached.
+// Fetch prepares to load the stream entries that an operation on the named stream needs: the
+// stream's own entry, and those of its internal streams (see internalStreams). It returns nil if
+// they are all cached.
 func (m *Machine) Fetch(name Name) *Fetch { return m.fetch(nil, name) }
 
 // FetchEntry is like Machine.Fetch, but for all streams that the commands of a log entry need.
@@ -42,8 +45,9 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f.all = true
 		}
 		if c.Op == OpBucket && c.Fence == FenceClosed {
-			// Applying this command searches the index for the bucket's streams. Do that search now, and ignore the
-			// answer. Machine.Err then reports any damage before Apply, while a checkpoint can still repair the index.
+			// Applying this command searches the index for the bucket's streams. Do that search
+			// now, and ignore the answer. Machine.Err then reports any damage before Apply, while a
+			// checkpoint can still repair the index.
 			m.bucketHasStreams(c.Bucket, c.Now)
 		}
 		if c.Flush != nil {
@@ -63,8 +67,9 @@ func (m *Machine) fetchRanges(f *Fetch, flush *Flush) *Fetch {
 	return f
 }
 
-// fetch adds a stream to the entries that f will read, together with the internal streams that belong to it. It skips
-// entries that are already cached. If f is nil and there is something to read, it returns a new Fetch.
+// fetch adds a stream to the entries that f will read, together with the internal streams that
+// belong to it. It skips entries that are already cached. If f is nil and there is something to
+// read, it returns a new Fetch.
 func (m *Machine) fetch(f *Fetch, name Name) *Fetch {
 	if m.streams.disk == nil || name == "" {
 		return f
@@ -87,15 +92,16 @@ func (m *Machine) orNewFetch(f *Fetch) *Fetch {
 	return &Fetch{disk: m.streams.disk, refs: m.streams.disk.retain()}
 }
 
-// Release releases the index tables that f holds. Call it if you will not call Read, which releases them itself.
+// Release releases the index tables that f holds. Call it if you will not call Read, which releases
+// them itself.
 func (f *Fetch) Release() {
 	if f != nil {
 		f.refs.release()
 	}
 }
 
-// internalStreams returns the names of the internal streams that a command on s may also change. They hold the stream
-// snapshot of s, its fold, and the copy of the inherited bytes if s is a fork.
+// internalStreams returns the names of the internal streams that a command on s may also change.
+// They hold the stream snapshot of s, its fold, and the copy of the inherited bytes if s is a fork.
 func (s *state) internalStreams() (names []Name) {
 	if s.extra != nil && s.extra.snapshot != nil {
 		names = append(names, s.name.Snapshot())
@@ -109,8 +115,8 @@ func (s *state) internalStreams() (names []Name) {
 	return names
 }
 
-// Read reads the stream entries from disk, and releases the index tables. It may run concurrently with any method of
-// the machine. The error wraps ErrIndex.
+// Read reads the stream entries from disk, and releases the index tables. It may run concurrently
+// with any method of the machine. The error wraps ErrIndex.
 func (f *Fetch) Read() error {
 	if f == nil {
 		return nil
@@ -136,8 +142,9 @@ func (f *Fetch) Read() error {
 	return nil
 }
 
-// Admit puts the entries that f has read into the cache. It returns false, and does nothing, if the index has changed
-// since f was prepared. Like Apply, it must not run concurrently with any other method.
+// Admit puts the entries that f has read into the cache. It returns false, and does nothing, if the
+// index has changed since f was prepared. Like Apply, it must not run concurrently with any other
+// method.
 func (m *Machine) Admit(f *Fetch) bool {
 	if f == nil || f.disk != m.streams.disk {
 		return false
@@ -153,15 +160,18 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned lets FetchDue continue where its last search ended. FetchDue searches the index keys that sort streams by
-// their expiry times, and scanned holds the key ranges that it has already searched.
+// scanned lets FetchDue continue where its last search ended. FetchDue searches the index keys that
+// sort streams by their expiry times, and scanned holds the key ranges that it has already
+// searched.
 //
-// These ranges need no second search, because their streams were loaded into the cache, where Machine.Due tracks their
-// deadlines. Machine.EndSpill may drop those streams from the cache again, so it makes the search start over.
+// These ranges need no second search, because their streams were loaded into the cache, where
+// Machine.Due tracks their deadlines. Machine.EndSpill may drop those streams from the cache again,
+// so it makes the search start over.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
-	// next is the earliest time at which a stream outside spans needs an OpExpire; 0 if there is none.
+	// next is the earliest time at which a stream outside spans needs an OpExpire; 0 if there is
+	// none.
 	next int64
 }
 
@@ -175,8 +185,8 @@ type dueScan struct {
 	limit      int
 }
 
-// FetchDue returns a Fetch for up to limit streams in the index that need an OpExpire. They must be loaded before
-// Machine.Due is called, because that method sees only cached streams.
+// FetchDue returns a Fetch for up to limit streams in the index that need an OpExpire. They must be
+// loaded before Machine.Due is called, because that method sees only cached streams.
 func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 	disk := m.streams.disk
 	if disk == nil {
@@ -189,10 +199,12 @@ func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 	return &Fetch{disk: disk, refs: disk.retain(), due: scan}
 }
 
-// read searches the index for streams that need an OpExpire at d.now, and adds their names to f, up to d.limit names.
+// read searches the index for streams that need an OpExpire at d.now, and adds their names to f, up
+// to d.limit names.
 //
-// It sets d.next to the time at which the index must be searched again. That is d.now if the limit cut the search
-// short. Otherwise it is the time at which the next stream becomes due, or 0 if there is none.
+// It sets d.next to the time at which the index must be searched again. That is d.now if the limit
+// cut the search short. Otherwise it is the time at which the next stream becomes due, or 0 if
+// there is none.
 func (d *dueScan) read(f *Fetch) error {
 	d.next = 0
 	for i, want := range [...]struct {

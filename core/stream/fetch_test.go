@@ -2,7 +2,8 @@ package stream
 
 import "testing"
 
-// A leader loads the streams of a compaction before it proposes it, because appends wait for the entry.
+// A leader loads the streams of a compaction before it proposes it, because appends wait for the
+// entry.
 func TestAFetchedFlushReadsNoRow(t *testing.T) {
 	const streams = 50
 	m, flush := flushedIdleGroup(t, streams), &Flush{Object: 99, Size: 1000}

@@ -7,19 +7,21 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// flush applies OpFlush: it records that ranges of streams are stored in a cold object. It accepts a range only if the
-// range's stream still exists, and one of these holds:
+// flush applies OpFlush: it records that ranges of streams are stored in a cold object. It accepts
+// a range only if the range's stream still exists, and one of these holds:
 //   - The range starts where the stream's flushed bytes end.
-//   - The range exactly replaces earlier flushed ranges, as after a compaction, which copies them to a new object.
+//   - The range exactly replaces earlier flushed ranges, as after a compaction, which copies them
+//     to a new object.
 //
-// A rejected range remains as unused space in the object. An object without any accepted range becomes garbage
-// immediately.
+// A rejected range remains as unused space in the object. An object without any accepted range
+// becomes garbage immediately.
 //
 // In two cases flush rejects all ranges, because the object may no longer exist:
-//   - An earlier flush had the same or a higher object number, for example because this command is a repeat. The object
-//     may have become garbage and been deleted meanwhile.
-//   - The Raft term in the object's number is earlier than the term of the command's log entry. A leader treats an
-//     object of an earlier term as an orphan if the state does not know it, and so may have deleted this one.
+//   - An earlier flush had the same or a higher object number, for example because this command is
+//     a repeat. The object may have become garbage and been deleted meanwhile.
+//   - The Raft term in the object's number is earlier than the term of the command's log entry. A
+//     leader treats an object of an earlier term as an orphan if the state does not know it, and so
+//     may have deleted this one.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -51,8 +53,9 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	if r.From != s.flushed() {
 		return m.replaceRanges(s, object, r)
 	}
-	// Use unshared instead of mutable, because a flush need not mark s as changed for the next checkpoint. Either the
-	// last checkpoint already has these bytes, or they were appended after it, and that append has marked s.
+	// Use unshared instead of mutable, because a flush need not mark s as changed for the next
+	// checkpoint. Either the last checkpoint already has these bytes, or they were appended after
+	// it, and that append has marked s.
 	s = m.unshared(s)
 	s.flushStamp, m.streams.flushStamp = m.logIndex, m.logIndex
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})
@@ -63,8 +66,9 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	return true
 }
 
-// replaceRanges replaces consecutive flushed ranges of a stream by the single range r, after a compaction. It returns
-// false unless r starts and ends at boundaries of existing ranges. Flushed bytes that are still in memory stay there.
+// replaceRanges replaces consecutive flushed ranges of a stream by the single range r, after a
+// compaction. It returns false unless r starts and ends at boundaries of existing ranges. Flushed
+// bytes that are still in memory stay there.
 func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	first, start := s.coldFrom(r.From)
 	last, _ := s.coldFrom(r.To - 1)
@@ -79,8 +83,8 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	return true
 }
 
-// divideRange divides a flushed range in two. It ignores a position that is not inside a range, and a record count that is
-// not between those of the range's ends.
+// divideRange divides a flushed range in two. It ignores a position that is not inside a range, and
+// a record count that is not between those of the range's ends.
 func (m *Machine) divideRange(d Division) {
 	s, ok := m.incarnation(d.Name, d.ID)
 	if !ok || m.featureVersion < feature.LargeGroups {
@@ -107,8 +111,8 @@ func (m *Machine) divideRange(d Division) {
 	m.updateObject(r.Object, o)
 }
 
-// sweep applies OpSweep: it removes the given cold objects from the garbage list, after they were deleted from the
-// object store.
+// sweep applies OpSweep: it removes the given cold objects from the garbage list, after they were
+// deleted from the object store.
 func (m *Machine) sweep(objects []uint64) Result {
 	left := make([]uint64, 0, len(m.garbage))
 	for _, id := range m.garbage {
@@ -139,7 +143,8 @@ func (s *Snapshot) ObjectSize(id uint64) int64 {
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
 func (s *Snapshot) Objects() []uint64 { return tree(&s.objects).Keys() }
 
-// Needs reports whether the state still needs a stream's bytes from the given position on. That is so if both hold:
+// Needs reports whether the state still needs a stream's bytes from the given position on. That is
+// so if both hold:
 //   - The stream exists with the given incarnation. A soft-deleted stream counts.
 //   - No trim has freed bytes at or after that position.
 //
@@ -149,8 +154,8 @@ func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	return ok && st.id == id && st.readExtra().start.Position <= from
 }
 
-// Live describes the part of one cold object that is still in use: the flushed ranges in it that streams still
-// reference.
+// Live describes the part of one cold object that is still in use: the flushed ranges in it that
+// streams still reference.
 type Live struct {
 	Ranges int
 	Bytes  int64 // total size of the ranges
@@ -173,7 +178,8 @@ func (s *Snapshot) LiveIn(id uint64) Live {
 	return Live{o.ranges, o.bytes, o.names}
 }
 
-// Flushed returns the flushed part of a stream, or nil if there is no such stream. Check Err after a nil result.
+// Flushed returns the flushed part of a stream, or nil if there is no such stream. Check Err after
+// a nil result.
 func (s *Snapshot) Flushed(name Name) *Flushed {
 	st, ok := s.streams.Get(name)
 	if !ok {
@@ -185,18 +191,19 @@ func (s *Snapshot) Flushed(name Name) *Flushed {
 // Streams returns how many streams the group has.
 func (s *Snapshot) Streams() int { return s.streams.Len() }
 
-// EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name order, until visit
-// returns false. It may also visit streams whose ranges are all in other objects, so visit must check the ranges. The
-// argument of visit is valid only during that call.
+// EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name
+// order, until visit returns false. It may also visit streams whose ranges are all in other
+// objects, so visit must check the ranges. The argument of visit is valid only during that call.
 //
-// To save time, it skips an index table if all of the table's rows are older than the oldest of the given objects. A
-// row cannot refer to an object that was flushed after the row was written.
+// To save time, it skips an index table if all of the table's rows are older than the oldest of the
+// given objects. A row cannot refer to an object that was flushed after the row was written.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	var f Flushed
 	s.streams.ascend("", s.oldestOf(objects), func(st *state) bool { return len(st.cold) == 0 || visit(f.describe(st)) })
 }
 
-// oldestOf returns a log index at or after which each stream with a range in the objects was last changed or flushed.
+// oldestOf returns a log index at or after which each stream with a range in the objects was last
+// changed or flushed.
 func (s *Snapshot) oldestOf(objects map[uint64]bool) uint64 {
 	since := s.logIndex
 	for id := range objects {
@@ -206,11 +213,12 @@ func (s *Snapshot) oldestOf(objects map[uint64]bool) uint64 {
 	return since
 }
 
-// FewRanges is the largest number of flushed ranges that a stream can have without counting as fragmented.
+// FewRanges is the largest number of flushed ranges that a stream can have without counting as
+// fragmented.
 const FewRanges = 4
 
-// EachFragmented calls visit for each stream that has more than FewRanges flushed ranges, in no particular order. The
-// argument of visit is valid only during that call.
+// EachFragmented calls visit for each stream that has more than FewRanges flushed ranges, in no
+// particular order. The argument of visit is valid only during that call.
 func (s *Snapshot) EachFragmented(visit func(*Flushed) bool) {
 	var f Flushed
 	s.streams.eachKeyed(keyFragmented, (*state).isFragmented, func(st *state) bool { return visit(f.describe(st)) })
@@ -224,25 +232,28 @@ func (f *Flushed) describe(s *state) *Flushed {
 	return f
 }
 
-// Each group numbers its own cold objects, with the leader's term in the upper bits and a counter in the lower bits.
+// Each group numbers its own cold objects, with the leader's term in the upper bits and a counter
+// in the lower bits.
 //
-// After a split, the child's streams have bytes in objects that other groups created. The child refers to such an
-// object by its original number, with the id of the creating group added in the highest bits. So the same object has
-// different numbers in different groups. To interpret an object number in a state, a read plan or a table, one must
-// know which group produced that state, plan or table.
+// After a split, the child's streams have bytes in objects that other groups created. The child
+// refers to such an object by its original number, with the id of the creating group added in the
+// highest bits. So the same object has different numbers in different groups. To interpret an
+// object number in a state, a read plan or a table, one must know which group produced that state,
+// plan or table.
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32
 
 const (
 	foreign = 1 << 63 // set for an object of another group
-	// ownerShift is the bit position of the creator's id; leaves 19 bits for the term, so splits need terms below 2^19.
+	// ownerShift is the bit position of the creator's id; leaves 19 bits for the term, so splits
+	// need terms below 2^19.
 	ownerShift = 51
 )
 
-// ObjectOwner takes the number by which the given group refers to a cold object. It returns the group that created the
-// object, and the number that the creator uses for it. The two numbers differ if the group got the object through a
-// split.
+// ObjectOwner takes the number by which the given group refers to a cold object. It returns the
+// group that created the object, and the number that the creator uses for it. The two numbers
+// differ if the group got the object through a split.
 func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	if object&foreign == 0 {
 		return group, object
@@ -250,8 +261,8 @@ func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	return uint32(object >> ownerShift % MaxGroups), object % (1 << ownerShift)
 }
 
-// ObjectIn is the inverse of ObjectOwner: it returns the number by which the given group refers to an object that the
-// owner group created.
+// ObjectIn is the inverse of ObjectOwner: it returns the number by which the given group refers to
+// an object that the owner group created.
 func ObjectIn(group, owner uint32, number uint64) uint64 {
 	if group == owner {
 		return number
@@ -259,7 +270,8 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 	return foreign | uint64(owner)<<ownerShift | number
 }
 
-// translate converts fromGroup's number for a cold object to toGroup's number for the same object (see ObjectIn).
+// translate converts fromGroup's number for a cold object to toGroup's number for the same object
+// (see ObjectIn).
 func translate(fromGroup, toGroup uint32, object uint64) uint64 {
 	owner, number := ObjectOwner(fromGroup, object)
 	return ObjectIn(toGroup, owner, number)

@@ -8,33 +8,36 @@ import (
 	"ursula/core/base/feature"
 )
 
-// Fold describes the compaction of a State stream: a subsequence of the messages before a position that gives a new reader
-// the same rows as all of them. It is immutable.
+// Fold describes the compaction of a State stream: a subsequence of the messages before a position
+// that gives a new reader the same rows as all of them. It is immutable.
 //
-// The machine does not make folds (see package fold). It stores their content in an internal stream, like that of a stream
-// snapshot, and keeps automatic trims from passing them.
+// The machine does not make folds (see package fold). It stores their content in an internal
+// stream, like that of a stream snapshot, and keeps automatic trims from passing them.
 type Fold struct {
 	At      uint64 // the position up to which the fold replaces the stream
 	Records uint64 // number of records before At, if the stream counts them
 	Size    uint64 // size of the content, at most At
-	// ID is the incarnation of the internal stream; 0 if there is no content, because the first fold was too large.
+	// ID is the incarnation of the internal stream; 0 if there is no content, because the first
+	// fold was too large.
 	ID uint64
 
-	// TooLarge means that the next fold exceeded the limits; below feature.Recovery there will be no other.
+	// TooLarge means that the next fold exceeded the limits; below feature.Recovery there will be
+	// no other.
 	TooLarge bool
 }
 
 // HasContent reports whether readers can start with the fold. f may be nil.
 func (f *Fold) HasContent() bool { return f != nil && f.ID != 0 }
 
-// Start returns the position that the fold's first byte has for readers. The fold ends where the rest of the stream begins.
+// Start returns the position that the fold's first byte has for readers. The fold ends where the
+// rest of the stream begins.
 func (f *Fold) Start() uint64 { return f.At - f.Size }
 
 // NeedsFold reports whether the stream has rows that only its fold has.
 func (i *Info) NeedsFold() bool { return i.First > 0 && i.Fold.HasContent() }
 
-// Beginning returns an offset from which a reader gets all that the stream has: the earliest retained one, or one that
-// stands for the whole fold.
+// Beginning returns an offset from which a reader gets all that the stream has: the earliest
+// retained one, or one that stands for the whole fold.
 func (i *Info) Beginning() Offset {
 	if i.NeedsFold() {
 		return Offset{Incarnation: i.Fold.ID}
@@ -50,8 +53,8 @@ func (i *Info) InFold(o Offset) bool {
 // ErrStaleFold refuses an OpFold if the stream was trimmed or folded since the proposer read it.
 var ErrStaleFold = errors.New("the fold does not fit the stream any more")
 
-// InheritFold adds the fold of a fork's source to c, the command that creates the fork. f is nil if the fork inherits none.
-// The content is put at the end of c.Data.
+// InheritFold adds the fold of a fork's source to c, the command that creates the fork. f is nil if
+// the fork inherits none. The content is put at the end of c.Data.
 func (c *Command) InheritFold(f *Fold, content []byte) {
 	c.Data, c.Fold = slices.Clip(c.Data[:len(c.Data)-len(c.foldContent())]), nil
 	if f != nil {
@@ -75,7 +78,8 @@ func (c *Command) validFold() bool {
 
 func (f *Fold) validSize() bool { return 0 < f.Size && f.Size <= f.At }
 
-// validInheritedFold reports whether the Fold of an OpCreate is valid. It assumes that the other fields are.
+// validInheritedFold reports whether the Fold of an OpCreate is valid. It assumes that the other
+// fields are.
 func (c *Command) validInheritedFold() bool {
 	f, available := c.Fold, uint64(len(c.Data))
 	if c.Snapshot != nil {
@@ -84,8 +88,8 @@ func (c *Command) validInheritedFold() bool {
 	return f == nil || c.Fork != nil && f.validSize() && f.Size <= available && c.First.Position <= f.At && f.At <= c.Fork.At
 }
 
-// fold applies OpFold. It replaces a stream's fold by c.Fold, marks it as outdated if c.Fold.TooLarge is set, or removes
-// it if c.Fold is nil. It does not renew a sliding TTL.
+// fold applies OpFold. It replaces a stream's fold by c.Fold, marks it as outdated if
+// c.Fold.TooLarge is set, or removes it if c.Fold is nil. It does not renew a sliding TTL.
 func (m *Machine) fold(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -118,12 +122,14 @@ func (m *Machine) fold(c *Command) Result {
 	return Result{Err: err}
 }
 
-// Foldable reports whether the stream may get a newer fold. It may not if only its snapshot has the trimmed rows.
+// Foldable reports whether the stream may get a newer fold. It may not if only its snapshot has the
+// trimmed rows.
 func (i *Info) Foldable() bool {
 	return i.Fold.HasContent() || i.JSON && (i.First == 0 || i.Snapshot == nil)
 }
 
-// setFold makes the fold in c the current one of s. The content counts as stored, but not as written.
+// setFold makes the fold in c the current one of s. The content counts as stored, but not as
+// written.
 func (m *Machine) setFold(s *state, c *Command) {
 	m.dropFold(s)
 	m.lastStream += MaxGroups
@@ -163,8 +169,9 @@ func (m *Machine) dropFoldContent(s *state) {
 	}
 }
 
-// dropUnpairedFolds is dropUnpaired for folds. It calls lost for a stream that has lost rows with its fold. Such a stream keeps the
-// description, so that its remaining messages are never taken for all of its rows.
+// dropUnpairedFolds is dropUnpaired for folds. It calls lost for a stream that has lost rows with
+// its fold. Such a stream keeps the description, so that its remaining messages are never taken for
+// all of its rows.
 func (m *Machine) dropUnpairedFolds(lost func(Name)) {
 	m.update(func(s *state) bool {
 		if s.name.IsFold() {

@@ -10,7 +10,8 @@ import (
 
 const foldedName Name = "v1/state"
 
-// foldCommands leave a stream that is folded up to position 9 and trimmed up to 6, and a fork that has inherited its fold.
+// foldCommands leave a stream that is folded up to position 9 and trimmed up to 6, and a fork that
+// has inherited its fold.
 func foldCommands() []Command {
 	fork := Command{
 		Op: OpCreate, Name: "v1/heir", Expiry: Forever(), ContentType: "application/json", Data: []byte("5,\n"), First: Mark{6, 2},

@@ -5,13 +5,13 @@ import (
 	"unsafe"
 )
 
-// Limiting the number of cached stream entries does not bound memory: attributes and producers can make one entry
-// thousands of times larger than usual. So the machine also tracks the excess: for each entry that is larger than
-// ordinaryBytes, it adds up the bytes above that size.
+// Limiting the number of cached stream entries does not bound memory: attributes and producers can
+// make one entry thousands of times larger than usual. So the machine also tracks the excess: for
+// each entry that is larger than ordinaryBytes, it adds up the bytes above that size.
 
 const (
-	// ordinaryBytes is the most memory that a stream entry may take without counting as large. The entry of a typical
-	// stream with one producer fits in it.
+	// ordinaryBytes is the most memory that a stream entry may take without counting as large. The
+	// entry of a typical stream with one producer fits in it.
 	ordinaryBytes = 768
 	// excessPerEntry and minExcess define ExcessLimit.
 	excessPerEntry = 128
@@ -24,8 +24,9 @@ const (
 // EntryBytes is about the memory of an ordinary stream entry.
 const EntryBytes = 512
 
-// MetadataMemory estimates the memory that a metadata entry of a subscription takes. It includes what the subscription's
-// driver keeps, because any replica may become the leader. Other entries have limits of their own, and count as 0.
+// MetadataMemory estimates the memory that a metadata entry of a subscription takes. It includes
+// what the subscription's driver keeps, because any replica may become the leader. Other entries
+// have limits of their own, and count as 0.
 func MetadataMemory(key string, value []byte) int64 {
 	stored := int64(len(key)+len(value))*9/8 + 96 // allocations are rounded up
 	switch kind, _, _ := strings.Cut(key, "/"); {
@@ -56,22 +57,24 @@ func (l *local) countEntry(key string, value []byte, sign int64) {
 	l.metadata += sign * MetadataMemory(key, value)
 }
 
-// ExcessLimit returns a cache's memory budget for unusually large stream entries, in bytes. Only the part of an entry
-// beyond ordinaryBytes counts against the budget (see Excess). The argument is the number of idle stream entries that
-// the cache may hold.
+// ExcessLimit returns a cache's memory budget for unusually large stream entries, in bytes. Only
+// the part of an entry beyond ordinaryBytes counts against the budget (see Excess). The argument is
+// the number of idle stream entries that the cache may hold.
 func ExcessLimit(entries int) int64 { return max(int64(entries)*excessPerEntry, minExcess) }
 
 // Excess is the total memory, in bytes, that large stream entries take beyond ordinaryBytes each.
 type Excess struct {
 	Idle int64 // excess of idle streams; freed when Spill moves them to the on-disk index
-	// Pinned is the excess of streams with unflushed bytes, and of forks being created; these must stay cached.
+	// Pinned is the excess of streams with unflushed bytes, and of forks being created; these must
+	// stay cached.
 	Pinned int64
 }
 
 // Excess returns the memory that large stream entries in the cache take beyond the ordinary size.
 func (m *Machine) Excess() Excess { return m.streams.excess }
 
-// add adds the memory that a stream entry takes beyond ordinaryBytes, or subtracts it if sign is -1.
+// add adds the memory that a stream entry takes beyond ordinaryBytes, or subtracts it if sign is
+// -1.
 func (e *Excess) add(s *state, sign int64) {
 	switch bytes := int64(s.footprint() - ordinaryBytes); {
 	case bytes <= 0:
@@ -82,7 +85,8 @@ func (e *Excess) add(s *state, sign int64) {
 	}
 }
 
-// footprint estimates the memory of a stream entry in bytes, without the stream's data. It takes constant time.
+// footprint estimates the memory of a stream entry in bytes, without the stream's data. It takes
+// constant time.
 func (s *state) footprint() int {
 	n := treeItemBytes + int(unsafe.Sizeof(*s)) + len(s.name) + len(s.cold)*int(unsafe.Sizeof(coldRange{}))
 	if s.media != nil {
@@ -152,11 +156,12 @@ func (t *streamSet) set(s *state) *state {
 	return old
 }
 
-// beginChange must be called before a command changes a stream entry, because the entry's size may change. It subtracts
-// the entry from the total in t.excess (see Excess). endCommand later adds the entry back, at its new size.
+// beginChange must be called before a command changes a stream entry, because the entry's size may
+// change. It subtracts the entry from the total in t.excess (see Excess). endCommand later adds the
+// entry back, at its new size.
 //
-// Outside of a command, beginChange does nothing, so a change may leave t.excess wrong. The total is recomputed the
-// next time that idle entries are moved from the cache to the index (see Spill).
+// Outside of a command, beginChange does nothing, so a change may leave t.excess wrong. The total
+// is recomputed the next time that idle entries are moved from the cache to the index (see Spill).
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)

@@ -9,23 +9,26 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// A fork and its source may be in different groups, so creating a fork takes three commands. The first one
-// records all the information that is needed to send the other two. Each line shows a command and its effect:
+// A fork and its source may be in different groups, so creating a fork takes three commands. The
+// first one records all the information that is needed to send the other two. Each line shows a
+// command and its effect:
 //
 //	create   (fork's group)    the fork is pending, and invisible to clients
 //	retain   (source's group)  the source records the fork's reference, and so keeps the inherited bytes
 //	activate (fork's group)    the fork is visible
 //
-// Any node may repeat any step at any time. The fork is recorded before its source gets the reference, so a crash
-// between two steps leaves unfinished work, but never a reference that no fork owns. If the source refuses, OpAbandon
-// removes the pending fork. A fork of a stream in another bucket is activated by OpDetach instead (forkcopy.go).
+// Any node may repeat any step at any time. The fork is recorded before its source gets the
+// reference, so a crash between two steps leaves unfinished work, but never a reference that no
+// fork owns. If the source refuses, OpAbandon removes the pending fork. A fork of a stream in
+// another bucket is activated by OpDetach instead (forkcopy.go).
 //
-// Removing a fork puts its reference into the outbox, its group's list of references to release. OpRelease then drops
-// the reference in the source's group, and OpSettle clears the outbox entry.
+// Removing a fork puts its reference into the outbox, its group's list of references to release.
+// OpRelease then drops the reference in the source's group, and OpSettle clears the outbox entry.
 
-// retain applies OpRetain: it records a fork's reference, c.Ref, in the source stream. If the source already has that
-// reference, the command succeeds even if the source was deleted or trimmed since. This is needed because two nodes may
-// complete the same fork, and both must get the same answer.
+// retain applies OpRetain: it records a fork's reference, c.Ref, in the source stream. If the
+// source already has that reference, the command succeeds even if the source was deleted or trimmed
+// since. This is needed because two nodes may complete the same fork, and both must get the same
+// answer.
 func (m *Machine) retain(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if ok && slices.Contains(s.refs(), c.Ref) {
@@ -50,8 +53,9 @@ func (m *Machine) retain(c *Command) Result {
 	return Result{Info: s.infoPointer()}
 }
 
-// release applies OpRelease: it drops a fork's reference. Dropping the last reference of a soft-deleted stream removes
-// the stream. If that stream is itself a fork, its own reference is then released in the same way.
+// release applies OpRelease: it drops a fork's reference. Dropping the last reference of a
+// soft-deleted stream removes the stream. If that stream is itself a fork, its own reference is
+// then released in the same way.
 func (m *Machine) release(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok {
@@ -69,8 +73,8 @@ func (m *Machine) release(c *Command) Result {
 	return Result{}
 }
 
-// activate applies OpActivate, the last step in creating a fork: it makes the pending fork visible to clients. It also
-// succeeds if the fork is already visible.
+// activate applies OpActivate, the last step in creating a fork: it makes the pending fork visible
+// to clients. It also succeeds if the fork is already visible.
 func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.forkWith(c.Name, c.Ref)
 	if !ok {
@@ -86,11 +90,12 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}, events
 }
 
-// abandon applies OpAbandon: it removes a pending fork. The removal puts the fork's reference into the outbox, as for
-// any other fork. That is needed because the source may have the reference: an earlier OpRetain may have succeeded
-// although its answer was lost.
+// abandon applies OpAbandon: it removes a pending fork. The removal puts the fork's reference into
+// the outbox, as for any other fork. That is needed because the source may have the reference: an
+// earlier OpRetain may have succeeded although its answer was lost.
 //
-// Result.Info describes the removed fork. It is nil if the fork was no longer pending, and so may have become visible.
+// Result.Info describes the removed fork. It is nil if the fork was no longer pending, and so may
+// have become visible.
 func (m *Machine) abandon(c *Command) Result {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.pending || s.fork.Ref != c.Ref {
@@ -101,8 +106,8 @@ func (m *Machine) abandon(c *Command) Result {
 	return Result{Info: removed}
 }
 
-// cancelFork handles an OpDelete of a pending fork. It removes the fork, so that the fork cannot become visible later.
-// The result is ErrNotFound, because no client has seen the fork.
+// cancelFork handles an OpDelete of a pending fork. It removes the fork, so that the fork cannot
+// become visible later. The result is ErrNotFound, because no client has seen the fork.
 //
 // In two cases the fork stays, the result is ErrPending, and the client must retry:
 //   - The group is below feature version 3, so some replicas may not support the cancellation.
@@ -126,10 +131,10 @@ func (f *Fork) clone() *Fork {
 	return &c
 }
 
-// DetachForks runs during a restore. It rescues forks whose inherited bytes are missing from the restored state, and
-// which Reconcile would therefore drop. If such a fork has bytes of its own, it becomes an ordinary stream that starts
-// with those bytes, and their offsets stay valid. DetachForks returns the names of the rescued streams, except
-// soft-deleted ones.
+// DetachForks runs during a restore. It rescues forks whose inherited bytes are missing from the
+// restored state, and which Reconcile would therefore drop. If such a fork has bytes of its own, it
+// becomes an ordinary stream that starts with those bytes, and their offsets stay valid.
+// DetachForks returns the names of the rescued streams, except soft-deleted ones.
 //
 // Call it before Reconcile, with the same groups.
 func DetachForks(groups []*Machine, groupOf func(Name) int) []Name {
@@ -148,12 +153,14 @@ type detachment struct {
 	detached []Name
 }
 
-// rescue rescues the named stream if that is needed and possible, and reports whether the stream will survive Reconcile.
-// A fork that has lost its inherited bytes needs rescuing, because Reconcile would drop it. If the fork has bytes of
-// its own, rescue turns it into an ordinary stream. Otherwise rescue returns false.
+// rescue rescues the named stream if that is needed and possible, and reports whether the stream
+// will survive Reconcile. A fork that has lost its inherited bytes needs rescuing, because
+// Reconcile would drop it. If the fork has bytes of its own, rescue turns it into an ordinary
+// stream. Otherwise rescue returns false.
 //
-// rescue recurses into a fork's source first, because the source may itself be a fork that needs rescuing. A rescued
-// source no longer has the bytes that it had inherited, and the named fork may have inherited them in turn.
+// rescue recurses into a fork's source first, because the source may itself be a fork that needs
+// rescuing. A rescued source no longer has the bytes that it had inherited, and the named fork may
+// have inherited them in turn.
 func (d *detachment) rescue(name Name) bool {
 	m := d.groups[d.groupOf(name)]
 	s, ok := m.streams.Get(name)
@@ -176,8 +183,8 @@ func (d *detachment) rescue(name Name) bool {
 	return true
 }
 
-// detach turns a fork whose inherited bytes are lost into an ordinary stream. The stream then behaves as if the
-// inherited bytes had been trimmed.
+// detach turns a fork whose inherited bytes are lost into an ordinary stream. The stream then
+// behaves as if the inherited bytes had been trimmed.
 func (m *Machine) detach(s *state) {
 	own, r := s.begin(), s.editExtra()
 	s.fork, r.start, r.before = nil, own, 0

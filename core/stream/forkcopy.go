@@ -5,33 +5,40 @@ import (
 	"strings"
 )
 
-// A fork must not keep a stream of another bucket alive. So from feature version 2, a fork whose source is in another
-// bucket gets a private copy of its inherited bytes. The copy is an internal stream in the fork's bucket and group,
-// in which each byte has the position that it has in the source. Once the fork has switched to the copy, reads treat
-// the copy like a soft-deleted source. Two commands, OpCopy and OpDetach, do the work:
+// A fork must not keep a stream of another bucket alive. So from feature version 2, a fork whose
+// source is in another bucket gets a private copy of its inherited bytes. The copy is an internal
+// stream in the fork's bucket and group, in which each byte has the position that it has in the
+// source. Once the fork has switched to the copy, reads treat the copy like a soft-deleted source.
+// Two commands, OpCopy and OpDetach, do the work:
 //
 //	OpCopy    appends the next bytes of the source to the copy; proposed until the copy is complete
 //	OpDetach  makes the copy the fork's source, releases the old source, and completes the fork if it is pending
 //
-// Applying either command twice is harmless. Trimming or removing a fork also trims or removes its copy.
+// Applying either command twice is harmless. Trimming or removing a fork also trims or removes its
+// copy.
 
-// originSeparator is used in the Ref of a fork that has switched to its private copy of the inherited bytes (OpDetach).
-// Such a Ref has three parts: the original Ref, this separator, and the name of the fork's former source.
+// originSeparator is used in the Ref of a fork that has switched to its private copy of the
+// inherited bytes (OpDetach). Such a Ref has three parts: the original Ref, this separator, and the
+// name of the fork's former source.
 const originSeparator = "\x00"
 
-// Foreign reports whether the fork's source is in another bucket than the fork. name is the fork's name.
+// Foreign reports whether the fork's source is in another bucket than the fork. name is the fork's
+// name.
 func (f *Fork) Foreign(name Name) bool { return f.Source.Bucket() != name.Bucket() }
 
-// Copied reports whether the fork reads a private copy of its inherited bytes, which count toward its bucket.
+// Copied reports whether the fork reads a private copy of its inherited bytes, which count toward
+// its bucket.
 func (f *Fork) Copied() bool { return f.Source.isForkCopy() }
 
-// token returns the Ref with which the fork was created, without the suffix that OpDetach adds (see originSeparator).
+// token returns the Ref with which the fork was created, without the suffix that OpDetach adds (see
+// originSeparator).
 func (f *Fork) token() string {
 	token, _, _ := strings.Cut(f.Ref, originSeparator)
 	return token
 }
 
-// Origin returns the name of the stream that the client forked, even if the fork now reads from a private copy of it.
+// Origin returns the name of the stream that the client forked, even if the fork now reads from a
+// private copy of it.
 func (f *Fork) Origin() Name {
 	if _, origin, detached := strings.Cut(f.Ref, originSeparator); detached {
 		return Name(origin)
@@ -46,9 +53,9 @@ type Copying struct {
 	Pending  bool // clients cannot see the fork yet
 }
 
-// Copying returns how far the named fork has copied its inherited bytes. ref must be the Fork.Ref with which the fork
-// was created. Copying returns false if there is no such fork, or if the fork needs no copy. It does not modify the
-// machine.
+// Copying returns how far the named fork has copied its inherited bytes. ref must be the Fork.Ref
+// with which the fork was created. Copying returns false if there is no such fork, or if the fork
+// needs no copy. It does not modify the machine.
 func (m *Machine) Copying(name Name, ref string) (Copying, bool) {
 	s, ok := m.forkWith(name, ref)
 	if !ok || !s.fork.Foreign(name) {
@@ -61,15 +68,16 @@ func (m *Machine) Copying(name Name, ref string) (Copying, bool) {
 	return c, true
 }
 
-// forkWith returns the fork with the given name and original Ref, whether or not clients can see it.
+// forkWith returns the fork with the given name and original Ref, whether or not clients can see
+// it.
 func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	s, ok := m.streams.Get(name)
 	return s, ok && s.fork != nil && s.fork.token() == ref
 }
 
-// inheritedStart returns the first inherited byte that the fork s still needs. A trim of s moves that point forward,
-// unless forks of s still read the trimmed bytes. If s needs no inherited bytes at all, the result is their end,
-// s.fork.At.
+// inheritedStart returns the first inherited byte that the fork s still needs. A trim of s moves
+// that point forward, unless forks of s still read the trimmed bytes. If s needs no inherited bytes
+// at all, the result is their end, s.fork.At.
 func (s *state) inheritedStart() Mark {
 	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start
@@ -77,8 +85,8 @@ func (s *state) inheritedStart() Mark {
 	return Mark{s.fork.At, s.inheritedRecords()}
 }
 
-// copyChunk applies OpCopy: it appends a chunk to a fork's private copy of its inherited bytes. It ignores a chunk that
-// does not start at the copy's tail.
+// copyChunk applies OpCopy: it appends a chunk to a fork's private copy of its inherited bytes. It
+// ignores a chunk that does not start at the copy's tail.
 func (m *Machine) copyChunk(c *Command) Result {
 	s, ok := m.forkWith(c.Name, c.Ref)
 	if !ok {
@@ -92,7 +100,8 @@ func (m *Machine) copyChunk(c *Command) Result {
 		return Result{Err: err}
 	}
 	if s.pending {
-		// Renew the TTL: if the fork expired while copying, a retried create would start the copy over.
+		// Renew the TTL: if the fork expired while copying, a retried create would start the copy
+		// over.
 		s = m.mutable(s)
 		m.use(s, c.Now)
 	}
@@ -107,8 +116,9 @@ func (m *Machine) copyChunk(c *Command) Result {
 	return Result{}
 }
 
-// copyOf returns the internal stream that holds a fork's private copy of its inherited bytes, and creates that stream
-// if necessary. s is the fork, whose source is in another bucket. The caller may modify the result.
+// copyOf returns the internal stream that holds a fork's private copy of its inherited bytes, and
+// creates that stream if necessary. s is the fork, whose source is in another bucket. The caller
+// may modify the result.
 func (m *Machine) copyOf(s *state) (*state, error) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		return m.mutable(dst), nil
@@ -140,7 +150,8 @@ func (m *Machine) copyOf(s *state) (*state, error) {
 
 func (f *Fork) detachedRef() string { return f.Ref + originSeparator + string(f.Source) }
 
-// detachFork applies OpDetach. It returns ErrPending until the fork has copied all its inherited bytes.
+// detachFork applies OpDetach. It returns ErrPending until the fork has copied all its inherited
+// bytes.
 func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.forkWith(c.Name, c.Ref)
 	if ok && s.fork.Foreign(s.name) {
@@ -156,8 +167,9 @@ func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 	return m.activate(c, events)
 }
 
-// adoptCopy makes the fork s read its inherited bytes from dst, its private copy of them. The copy must be complete.
-// The fork's reference to its former source is queued in m.outbox, for a later OpRelease.
+// adoptCopy makes the fork s read its inherited bytes from dst, its private copy of them. The copy
+// must be complete. The fork's reference to its former source is queued in m.outbox, for a later
+// OpRelease.
 func (m *Machine) adoptCopy(s, dst *state) {
 	m.queueRelease(s.fork)
 	f := *s.fork
@@ -166,12 +178,12 @@ func (m *Machine) adoptCopy(s, dst *state) {
 	m.trimCopy(s)
 }
 
-// adoptCopies finds the forks that still read from a source in another bucket, although their private copy of the
-// inherited bytes is complete. It switches each of them over to its copy.
+// adoptCopies finds the forks that still read from a source in another bucket, although their
+// private copy of the inherited bytes is complete. It switches each of them over to its copy.
 //
-// Call it on a state that was rebuilt from checkpoints. Groups write their checkpoints at different times, so such a
-// fork's source may be missing: the fork's group may have written its checkpoint before the fork switched to its copy,
-// and the source's group after the source was removed.
+// Call it on a state that was rebuilt from checkpoints. Groups write their checkpoints at different
+// times, so such a fork's source may be missing: the fork's group may have written its checkpoint
+// before the fork switched to its copy, and the source's group after the source was removed.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
@@ -181,8 +193,8 @@ func (m *Machine) adoptCopies() {
 	})
 }
 
-// trimCopy applies a fork's trim to its private copy of the inherited bytes, so that the trimmed bytes are freed there
-// too. It does nothing unless the fork reads from such a copy.
+// trimCopy applies a fork's trim to its private copy of the inherited bytes, so that the trimmed
+// bytes are freed there too. It does nothing unless the fork reads from such a copy.
 func (m *Machine) trimCopy(s *state) {
 	if s.fork == nil || !s.fork.Source.isForkCopy() {
 		return
@@ -196,9 +208,9 @@ func (m *Machine) trimCopy(s *state) {
 	}
 }
 
-// leaveSource frees the inherited bytes of a fork that is being removed. It removes the fork's private copy of those
-// bytes, if any. If the fork still refers to its original source, leaveSource queues that reference in m.outbox, for a
-// later OpRelease.
+// leaveSource frees the inherited bytes of a fork that is being removed. It removes the fork's
+// private copy of those bytes, if any. If the fork still refers to its original source, leaveSource
+// queues that reference in m.outbox, for a later OpRelease.
 func (m *Machine) leaveSource(s *state) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		m.pinCopy(s, dst)
@@ -214,8 +226,8 @@ func (m *Machine) queueRelease(f *Fork) {
 	tree(&m.outbox).Set(m.lastOutbox, f)
 }
 
-// Chunk builds the next OpCopy for a fork that is copying its inherited bytes. The command's data ends at a record
-// boundary, so that the copy has the same records as the source.
+// Chunk builds the next OpCopy for a fork that is copying its inherited bytes. The command's data
+// ends at a record boundary, so that the copy has the same records as the source.
 type Chunk struct {
 	Copying
 	data []byte
@@ -225,8 +237,9 @@ type Chunk struct {
 // End returns the position after the bytes added so far.
 func (c *Chunk) End() uint64 { return c.From + uint64(len(c.data)) }
 
-// Add adds the next bytes of the source to the chunk. ends lists the record ends within these bytes, as stream
-// positions. For JSON, Add ignores ends, and finds the message boundaries in the bytes.
+// Add adds the next bytes of the source to the chunk. ends lists the record ends within these
+// bytes, as stream positions. For JSON, Add ignores ends, and finds the message boundaries in the
+// bytes.
 func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 	for _, part := range parts {
 		if c.JSON {
@@ -248,7 +261,8 @@ func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 //   - The chunk has at least size bytes, and contains the end of a record.
 func (c *Chunk) Full(size int) bool { return c.End() == c.To || len(c.ends) > 0 && len(c.data) >= size }
 
-// Command returns an OpCopy with the chunk's bytes up to the last record boundary. Call it only if Full returns true.
+// Command returns an OpCopy with the chunk's bytes up to the last record boundary. Call it only if
+// Full returns true.
 func (c *Chunk) Command(name Name, ref string) *Command {
 	ends := slices.Compact(c.ends)
 	last := len(ends) - 1
@@ -261,13 +275,14 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 	return command
 }
 
-// Leftovers and ForeignForks help to clean up after a bucket is deleted. Leftovers finds the bucket's remaining
-// streams, and ForeignForks finds the forks that still read them. Both may read millions of entries, so they are
-// methods of a Snapshot. They call more before each entry, and stop early if it returns false. Check Err afterwards.
+// Leftovers and ForeignForks help to clean up after a bucket is deleted. Leftovers finds the
+// bucket's remaining streams, and ForeignForks finds the forks that still read them. Both may read
+// millions of entries, so they are methods of a Snapshot. They call more before each entry, and
+// stop early if it returns false. Check Err afterwards.
 
-// Leftovers returns at most limit streams of a bucket that still exist, but that clients can no longer see. These are
-// expired streams and soft-deleted streams. The result has at most one soft-deleted stream, which is enough to tell
-// the caller that forks still read from the bucket.
+// Leftovers returns at most limit streams of a bucket that still exist, but that clients can no
+// longer see. These are expired streams and soft-deleted streams. The result has at most one
+// soft-deleted stream, which is enough to tell the caller that forks still read from the bucket.
 func (s *Snapshot) Leftovers(bucket string, now int64, limit int, more func() bool) (found []Info) {
 	pinned := false
 	s.streams.ascend(Name(bucket+"/"), 0, func(st *state) bool {
@@ -283,9 +298,9 @@ func (s *Snapshot) Leftovers(bucket string, now int64, limit int, more func() bo
 	return found
 }
 
-// ForeignForks returns at most limit forks that have their source in the given bucket, but are themselves in another
-// bucket. It includes forks that clients cannot see. It reads all forks of the group, their sources, and the expired
-// streams.
+// ForeignForks returns at most limit forks that have their source in the given bucket, but are
+// themselves in another bucket. It includes forks that clients cannot see. It reads all forks of
+// the group, their sources, and the expired streams.
 func (s *Snapshot) ForeignForks(bucket string, limit int, more func() bool) (found []Info) {
 	s.streams.eachRetained(func(st *state) bool {
 		if !more() {

@@ -53,7 +53,8 @@ func TestOnlyTheNextChunkContinuesACopy(t *testing.T) {
 	}
 }
 
-// A restore may combine the checkpoint of a fork that is not detached yet with a later one that lacks its source.
+// A restore may combine the checkpoint of a fork that is not detached yet with a later one that
+// lacks its source.
 func TestARestoreUsesACompleteCopy(t *testing.T) {
 	place := func(name Name) int { return map[string]int{"aaaa": 0, "v1": 1}[name.Bucket()] }
 	_, fork, _ := copyingFork(t, 10)

@@ -9,7 +9,8 @@ import (
 	"ursula/core/base/feature"
 )
 
-// identityCommands leave a stream with a given identity, and one that stores an identity because of its predecessor.
+// identityCommands leave a stream with a given identity, and one that stores an identity because of
+// its predecessor.
 func identityCommands() []Command {
 	create := Command{Op: OpCreate, Name: "v1/again", Now: 1000, Expiry: Forever()}
 	return []Command{

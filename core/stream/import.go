@@ -1,11 +1,11 @@
 package stream
 
-// The commands OpImport and OpImportProducer come only from core/node/migrate. That package puts them into the log when
-// it translates the log entries of release 0.1.
+// The commands OpImport and OpImportProducer come only from core/node/migrate. That package puts
+// them into the log when it translates the log entries of release 0.1.
 
-// nextIncarnation returns the incarnation for the stream that c creates. Normally it allocates a new one. But a stream
-// that is imported from release 0.1 keeps its old id as its incarnation, because cold objects, forks and subscriptions
-// refer to that id.
+// nextIncarnation returns the incarnation for the stream that c creates. Normally it allocates a
+// new one. But a stream that is imported from release 0.1 keeps its old id as its incarnation,
+// because cold objects, forks and subscriptions refer to that id.
 func (m *Machine) nextIncarnation(c *Command) uint64 {
 	if c.Op == OpImport {
 		m.lastStream = max(m.lastStream, MigratedFloor+uint64(m.Group()))
@@ -15,12 +15,13 @@ func (m *Machine) nextIncarnation(c *Command) uint64 {
 	return m.lastStream
 }
 
-// importProducer applies OpImportProducer, which carries over a producer's state from release 0.1. It stores the epoch
-// and sequence number in c.Producer without checking them. It takes the stream's current tail as the end of that
-// producer's last append.
+// importProducer applies OpImportProducer, which carries over a producer's state from release 0.1.
+// It stores the epoch and sequence number in c.Producer without checking them. It takes the
+// stream's current tail as the end of that producer's last append.
 //
-// In this command, c.Close does not mean that the stream is closed. It means that release 0.1 evicted the producer to
-// make space for another one. importProducer then removes the producer instead of storing it.
+// In this command, c.Close does not mean that the stream is closed. It means that release 0.1
+// evicted the producer to make space for another one. importProducer then removes the producer
+// instead of storing it.
 func (m *Machine) importProducer(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok || c.Producer.ID == "" {
@@ -29,8 +30,8 @@ func (m *Machine) importProducer(c *Command) Result {
 	s = m.mutable(s)
 	s.ensureWriters(c)
 	known := s.producers.find(c.Producer.ID)
-	// Remove the old state if the producer was evicted. Also remove it if c.Now is before the producer's last use,
-	// because accept cannot move that time back.
+	// Remove the old state if the producer was evicted. Also remove it if c.Now is before the
+	// producer's last use, because accept cannot move that time back.
 	if known != nil && (c.Close || c.Now < known.used) {
 		s.producers, known = s.producers.without(known.id), nil
 	}

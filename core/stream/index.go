@@ -13,12 +13,13 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a stack of immutable
-// tables. A Raft snapshot can therefore share the tables without copying them, and so can the parent and the child of a
-// split.
+// The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a
+// stack of immutable tables. A Raft snapshot can therefore share the tables without copying them,
+// and so can the parent and the child of a split.
 //
-// Each replica has its own index, and decides for itself when to move entries there from memory (to "spill"). That is
-// safe because a command has the same result whether a stream's entry is in the index or in memory.
+// Each replica has its own index, and decides for itself when to move entries there from memory (to
+// "spill"). That is safe because a command has the same result whether a stream's entry is in the
+// index or in memory.
 
 // ErrIndex says that a table of the index is damaged or cannot be read.
 var ErrIndex = errors.New("the stream index cannot be read")
@@ -26,22 +27,22 @@ var ErrIndex = errors.New("the stream index cannot be read")
 // Index configures where machines store the entries of idle streams.
 type Index struct {
 	Tables Tables
-	// Batch limits memory use while a machine is being loaded from a snapshot or rebuilt. The machine spills whenever
-	// it has collected about this many entries of idle streams. It spills sooner if the entries are unusually large
-	// (see ExcessLimit).
+	// Batch limits memory use while a machine is being loaded from a snapshot or rebuilt. The
+	// machine spills whenever it has collected about this many entries of idle streams. It spills
+	// sooner if the entries are unusually large (see ExcessLimit).
 	Batch int
 	// Progress, if not nil, is called after each batch with the number of streams read so far.
 	Progress func(group uint32, streams int)
-	// Fits, if not nil, is called while a snapshot is read, with its unflushed bytes so far, and the memory of its stream
-	// entries and subscriptions. Its error ends the reading.
+	// Fits, if not nil, is called while a snapshot is read, with its unflushed bytes so far, and
+	// the memory of its stream entries and subscriptions. Its error ends the reading.
 	Fits func(unflushed, state int64) error
 }
 
-// Tables stores index tables. Both methods give the caller a counted reference to the table, and may be called
-// concurrently.
+// Tables stores index tables. Both methods give the caller a counted reference to the table, and
+// may be called concurrently.
 type Tables interface {
-	// Write creates a durable table. It calls fill, which must add the key-value pairs in ascending key order. The rows
-	// argument is an upper bound on their number.
+	// Write creates a durable table. It calls fill, which must add the key-value pairs in ascending
+	// key order. The rows argument is an upper bound on their number.
 	Write(rows int, fill func(add func(key, value []byte) error) error) (Table, error)
 	// Open opens a table that Write has created. If that fails, the table's Err returns the reason.
 	Open(id uint64, size int64) Table
@@ -49,12 +50,14 @@ type Tables interface {
 
 // Table is an immutable sorted map. Its methods may be called concurrently.
 //
-// A table is reference-counted, and is deleted when its last reference is released. But some holders, such as the Child
-// of a split, never call Release. So a table may also be deleted once Go's garbage collector has freed the Table value.
+// A table is reference-counted, and is deleted when its last reference is released. But some
+// holders, such as the Child of a split, never call Release. So a table may also be deleted once
+// Go's garbage collector has freed the Table value.
 type Table interface {
 	// Retain adds a reference. The caller must already hold one.
 	Retain()
-	// Release drops a reference. It does not wait for disk I/O, even if that was the last reference.
+	// Release drops a reference. It does not wait for disk I/O, even if that was the last
+	// reference.
 	Release()
 	ID() uint64
 	Size() int64
@@ -66,13 +69,15 @@ type Table interface {
 	Scan(from, to []byte) Cursor
 	// Err returns the first error of any read, or nil. After an error all reads fail.
 	Err() error
-	// Fail marks the table as damaged because the caller found an invalid row. It returns the result of Err.
+	// Fail marks the table as damaged because the caller found an invalid row. It returns the
+	// result of Err.
 	Fail(error) error
 }
 
 // Cursor reads rows in ascending order.
 type Cursor interface {
-	// Next returns the next row, which is valid until the next call. ok is false at the end, and after an error.
+	// Next returns the next row, which is valid until the next call. ok is false at the end, and
+	// after an error.
 	Next() (key, value []byte, ok bool)
 	// Close returns the error, if there was one.
 	Close() error
@@ -82,11 +87,13 @@ type Cursor interface {
 //
 // A key of kind keyEntry continues with the stream's name. Its value is the stream entry.
 //
-// All other keys are secondary keys, which list the streams that have a certain property. Such a key continues with a
-// time, and then the stream's name. The time is 0 for keyFragmented and keyRetained. The value is the byte 1 if the
-// stream has the property. An empty value is a tombstone, which cancels the same key in older tables.
+// All other keys are secondary keys, which list the streams that have a certain property. Such a
+// key continues with a time, and then the stream's name. The time is 0 for keyFragmented and
+// keyRetained. The value is the byte 1 if the stream has the property. An empty value is a
+// tombstone, which cancels the same key in older tables.
 const (
-	// keyDeadline indexes the streams that expire, by expiry time; once expired, by latest removal time (see state.grace).
+	// keyDeadline indexes the streams that expire, by expiry time; once expired, by latest removal
+	// time (see state.grace).
 	keyDeadline   = 'd'
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
 	keyExpired    = 'l' // expired streams, by the time at which they were found expired
@@ -94,8 +101,8 @@ const (
 	keyRetained   = 'r' // streams that are forks, have forks, or are hidden from clients
 )
 
-// secondaryPrefix is the number of bytes before the stream's name in a secondary key. One byte gives the key's kind,
-// and eight give the time by which keys of that kind are sorted.
+// secondaryPrefix is the number of bytes before the stream's name in a secondary key. One byte
+// gives the key's kind, and eight give the time by which keys of that kind are sorted.
 const secondaryPrefix = 9
 
 func entryKey(name Name) []byte {
@@ -141,8 +148,8 @@ func (s *state) isFragmented() bool { return len(s.cold) > FewRanges }
 
 func (s *state) isRetained() bool { return s.fork != nil || len(s.refs()) > 0 || !s.isLive() }
 
-// appendRow encodes the value that the index stores for a stream: the log indexes of its last change and last flush,
-// followed by its state. A tombstone has no state.
+// appendRow encodes the value that the index stores for a stream: the log indexes of its last
+// change and last flush, followed by its state. A tombstone has no state.
 func (s *state) appendRow(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.changed), s.flushStamp)
 	if s.absent {
@@ -165,18 +172,20 @@ func (d *Decoder) row(name Name, types *mediaTypes) *state {
 	return s
 }
 
-// stampOf reads the start of an index row's value, as appendRow encoded it. stamp is the log index of the stream's last
-// change or last flush, whichever is later. absent is true if the row is a tombstone.
+// stampOf reads the start of an index row's value, as appendRow encoded it. stamp is the log index
+// of the stream's last change or last flush, whichever is later. absent is true if the row is a
+// tombstone.
 func stampOf(value []byte) (stamp uint64, absent bool) {
 	d := Decoder{buf: value}
 	stamp = max(d.Uvarint(), d.Uvarint())
 	return stamp, len(d.buf) == 0
 }
 
-// checksum returns a hash of the stream's entry, or 0 for a tombstone. The stream must have no unflushed bytes.
+// checksum returns a hash of the stream's entry, or 0 for a tombstone. The stream must have no
+// unflushed bytes.
 //
-// streamSet.sum adds up these hashes. After a damaged index is rebuilt, an unchanged sum shows that the new index has
-// the same entries as the original.
+// streamSet.sum adds up these hashes. After a damaged index is rebuilt, an unchanged sum shows that
+// the new index has the same entries as the original.
 func (s *state) checksum() uint64 {
 	if s.absent {
 		return 0
@@ -188,7 +197,8 @@ func (s *state) checksum() uint64 {
 // layers is an immutable version of a group's index. A nil *layers is an empty index.
 type layers struct {
 	group uint32
-	// share holds the group's slots; in tables from before a split, rows of other slots are ignored.
+	// share holds the group's slots; in tables from before a split, rows of other slots are
+	// ignored.
 	share slot.Share
 	stack []layer // newest first; a row overrides rows with the same key in older layers
 }
@@ -196,7 +206,8 @@ type layers struct {
 // layer is one table of a group's index, with the information that the group needs to read it.
 type layer struct {
 	Table
-	// group is the group that wrote the table; its entries use that group's numbers for cold objects.
+	// group is the group that wrote the table; its entries use that group's numbers for cold
+	// objects.
 	group  uint32
 	shared bool   // the table was written before a split, so it also has rows of other groups
 	rows   int    // approximate number of rows
@@ -222,9 +233,10 @@ func (l *layers) err() error {
 
 func indexError(cause error) error { return fmt.Errorf("%w: %w", ErrIndex, cause) }
 
-// narrow returns the index that the given group has after a split, in which it is the parent or the child. l is the
-// parent's index before the split, and share is the set of slots that the group owns afterwards. The result has the
-// same tables as l, but ignores the rows of streams in other slots.
+// narrow returns the index that the given group has after a split, in which it is the parent or the
+// child. l is the parent's index before the split, and share is the set of slots that the group
+// owns afterwards. The result has the same tables as l, but ignores the rows of streams in other
+// slots.
 func (l *layers) narrow(group uint32, share slot.Share) *layers {
 	if l == nil || share.Empty() {
 		return nil
@@ -236,7 +248,8 @@ func (l *layers) narrow(group uint32, share slot.Share) *layers {
 	return &layers{group, share, stack}
 }
 
-// hides reports whether a layer's row for a stream must be ignored, because a split has moved the stream to another group.
+// hides reports whether a layer's row for a stream must be ignored, because a split has moved the
+// stream to another group.
 func (l *layers) hides(in *layer, name Name) bool {
 	return in.shared && !l.share.HasKey(name.Affinity())
 }
@@ -260,8 +273,9 @@ func (l *layers) get(name Name) (*state, error) {
 	return &state{name: nameOf(key), absent: true}, nil
 }
 
-// decode decodes a stream's state from the value of its row in the layer "in". It leaves the state's copy-on-write
-// generation at 0, which marks the state as an unmodified copy of its row (see state).
+// decode decodes a stream's state from the value of its row in the layer "in". It leaves the
+// state's copy-on-write generation at 0, which marks the state as an unmodified copy of its row
+// (see state).
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)
@@ -290,8 +304,8 @@ type head struct {
 
 func (h *head) next() { h.key, h.value, h.ok = h.Next() }
 
-// merge iterates over the keys in [from, to) of the given layers, in order. It calls visit with the newest row of each
-// key, even if that is a tombstone, until visit returns false.
+// merge iterates over the keys in [from, to) of the given layers, in order. It calls visit with the
+// newest row of each key, even if that is a tombstone, until visit returns false.
 func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []byte, in *layer) bool) (err error) {
 	heads := make([]head, len(stack))
 	for i := range stack {

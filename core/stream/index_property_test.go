@@ -231,7 +231,8 @@ func checkTotals(t *rapid.T, m *Machine) {
 	}
 }
 
-// idleGroup returns a machine whose n streams are in the index, and a checkpoint of it. Stream i expires at 1000*(i+1).
+// idleGroup returns a machine whose n streams are in the index, and a checkpoint of it. Stream i
+// expires at 1000*(i+1).
 func idleGroup(t *testing.T, n int) (*Machine, *Cut) {
 	m := NewMachine(0)
 	m.UseIndex(newIndex(n))

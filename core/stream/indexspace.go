@@ -1,7 +1,7 @@
 package stream
 
-// IndexBytes returns the size of the index's tables. After a split, the size includes the rows of streams that now
-// belong to the other group.
+// IndexBytes returns the size of the index's tables. After a split, the size includes the rows of
+// streams that now belong to the other group.
 func (m *Machine) IndexBytes() int64 { return m.streams.disk.size() }
 
 func (l *layers) size() (bytes int64) {
@@ -11,9 +11,9 @@ func (l *layers) size() (bytes int64) {
 	return bytes
 }
 
-// IndexSpace estimates the effect of rewriting all index tables without their outdated rows and tombstones (see
-// SpillOptions.Rewrite). It returns how many bytes of the tables would be kept, and how many would be freed. It reads
-// all rows twice. The error wraps ErrIndex.
+// IndexSpace estimates the effect of rewriting all index tables without their outdated rows and
+// tombstones (see SpillOptions.Rewrite). It returns how many bytes of the tables would be kept, and
+// how many would be freed. It reads all rows twice. The error wraps ErrIndex.
 func (s *Snapshot) IndexSpace() (kept, freed int64, err error) {
 	t := s.streams
 	var all, live int

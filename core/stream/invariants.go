@@ -2,15 +2,17 @@ package stream
 
 import "ursula/core/base/invariants"
 
-// In builds with the tag "invariants", Apply checks each command by comparing the machine's state before and after it.
-// The checks do not allocate and never read the index, so they do not change what a test observes.
+// In builds with the tag "invariants", Apply checks each command by comparing the machine's state
+// before and after it. The checks do not allocate and never read the index, so they do not change
+// what a test observes.
 
-// maxRecounted limits the cost of the checks. They recompute a machine's counters after each command only if the
-// machine is small: it may have at most this many cached streams, this many cold objects and this many buckets.
+// maxRecounted limits the cost of the checks. They recompute a machine's counters after each
+// command only if the machine is small: it may have at most this many cached streams, this many
+// cold objects and this many buckets.
 const maxRecounted = 256
 
-// observation holds some values of a machine at one moment. checkCommand compares the observations from before and
-// after a command.
+// observation holds some values of a machine at one moment. checkCommand compares the observations
+// from before and after a command.
 type observation struct {
 	rising [6]uint64 // counters that never decrease
 	stream progress  // progress of the stream that the command names
@@ -23,17 +25,19 @@ type observation struct {
 	rest    remainder
 }
 
-// progress holds those values of a stream that must never decrease. All are zero if the stream is not cached.
+// progress holds those values of a stream that must never decrease. All are zero if the stream is
+// not cached.
 type progress struct {
 	id, tail, records, first, flushed uint64
 	closed, deleted                   bool
 }
 
-// remainder holds the totals of the streams that are only in the index, and not in the cache. It is computed without
-// reading the index, as the group's totals minus those of the cached streams.
+// remainder holds the totals of the streams that are only in the index, and not in the cache. It is
+// computed without reading the index, as the group's totals minus those of the cached streams.
 //
-// It serves to check the group's totals. A command changes only cached streams, so the remainder must be the same
-// before and after the command, unless the command has loaded a stream into the cache.
+// It serves to check the group's totals. A command changes only cached streams, so the remainder
+// must be the same before and after the command, unless the command has loaded a stream into the
+// cache.
 type remainder struct {
 	streams, expired, internal int
 	visible, bytes             int64 // visible streams and stored bytes, summed over all buckets
@@ -55,8 +59,8 @@ func (m *Machine) observe(c *Command) (o observation) {
 	return o
 }
 
-// add increases r by the totals of the streams that m has only in its index. To avoid reading the index, it adds the
-// totals of all streams, and then subtracts each cached stream.
+// add increases r by the totals of the streams that m has only in its index. To avoid reading the
+// index, it adds the totals of all streams, and then subtracts each cached stream.
 func (r *remainder) add(m *Machine) {
 	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
 	tree(&m.accounts).Scan(func(_ string, a *account) bool {
@@ -110,8 +114,8 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 	}
 }
 
-// checkNext checks that a command has moved none of a stream's values backwards. p holds the values before the command,
-// and next those after it. next may describe a new stream of the same name.
+// checkNext checks that a command has moved none of a stream's values backwards. p holds the values
+// before the command, and next those after it. next may describe a new stream of the same name.
 func (p progress) checkNext(next progress) {
 	if p.id != next.id {
 		invariants.Check(next.id > p.id, "a new stream has a greater incarnation than the one that it replaces")
@@ -134,8 +138,8 @@ func (m *Machine) checkStream(s *state) {
 	invariants.Check(listed == s.pending, "the list of pending forks has exactly the pending forks")
 }
 
-// checkCache checks all cached streams, and the group's totals of memory and unflushed bytes. Streams that are only in
-// the index add nothing to these two totals.
+// checkCache checks all cached streams, and the group's totals of memory and unflushed bytes.
+// Streams that are only in the index add nothing to these two totals.
 func (m *Machine) checkCache() {
 	m.checkSubscriptionMemory()
 	var memory, unflushed int64

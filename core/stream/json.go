@@ -15,20 +15,24 @@ var (
 	ErrEmptyArray = errors.New("body is an empty JSON array")
 )
 
-// messageEnd follows every stored message. FrameJSON removes all other newlines, so message boundaries can be found by
-// searching for a newline. The comma makes it cheap to turn a page of messages into a JSON array.
+// messageEnd follows every stored message. FrameJSON removes all other newlines, so message
+// boundaries can be found by searching for a newline. The comma makes it cheap to turn a page of
+// messages into a JSON array.
 const messageEnd = ",\n"
 
-// MaxJSONDepth limits how deeply arrays and objects may nest, because the parsers of some clients reject deeper
-// nesting. A page of messages is sent as a JSON array, and that array counts as one level.
+// MaxJSONDepth limits how deeply arrays and objects may nest, because the parsers of some clients
+// reject deeper nesting. A page of messages is sent as a JSON array, and that array counts as one
+// level.
 const MaxJSONDepth = 512
 
-// FrameJSON appends the stored form of a JSON body to dst: each message followed by ",\n". If the body is an array,
-// each element is one message, even an element that is itself an array (PROTOCOL.md 9.1.2). White space between tokens
-// is removed. Everything else is preserved, including the spelling of numbers, the order of keys and duplicate keys.
+// FrameJSON appends the stored form of a JSON body to dst: each message followed by ",\n". If the
+// body is an array, each element is one message, even an element that is itself an array
+// (PROTOCOL.md 9.1.2). White space between tokens is removed. Everything else is preserved,
+// including the spelling of numbers, the order of keys and duplicate keys.
 //
-// An empty array returns ErrEmptyArray unless allowEmpty is set, in which case nothing is appended. Invalid JSON returns
-// an error that wraps ErrJSON and gives the position. body is not modified, and must not overlap dst.
+// An empty array returns ErrEmptyArray unless allowEmpty is set, in which case nothing is appended.
+// Invalid JSON returns an error that wraps ErrJSON and gives the position. body is not modified,
+// and must not overlap dst.
 func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	c := compactor{src: body, dst: dst}
 	if !c.body() {
@@ -40,12 +44,12 @@ func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	return c.dst, nil
 }
 
-// CutJSON takes JSON in stored form, and returns its length up to the end of the last complete message. The result is 0
-// if no message ends in it.
+// CutJSON takes JSON in stored form, and returns its length up to the end of the last complete
+// message. The result is 0 if no message ends in it.
 func CutJSON(stored []byte) int { return bytes.LastIndexByte(stored, '\n') + 1 }
 
-// AppendMessageEnds appends to dst the stream position at which each message in the given bytes ends. The argument at
-// is the stream position of the first byte.
+// AppendMessageEnds appends to dst the stream position at which each message in the given bytes
+// ends. The argument at is the stream position of the first byte.
 func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
 		at += uint64(i) + 1
@@ -55,8 +59,8 @@ func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	return dst
 }
 
-// AppendLines converts stored messages to NDJSON by dropping the mark and the comma after each, and appends them to
-// dst. The input may begin and end inside a message, but not inside a separator.
+// AppendLines converts stored messages to NDJSON by dropping the mark and the comma after each, and
+// appends them to dst. The input may begin and end inside a message, but not inside a separator.
 func AppendLines(dst, stored []byte) []byte {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
 		dst = append(append(dst, trimSeparator(stored[:i])...), '\n')
@@ -65,8 +69,8 @@ func AppendLines(dst, stored []byte) []byte {
 	return append(dst, stored...)
 }
 
-// SkipJSON returns the length of the first n messages in the given bytes, and the number of messages found, which may
-// be less than n.
+// SkipJSON returns the length of the first n messages in the given bytes, and the number of
+// messages found, which may be less than n.
 func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 	for found < n {
 		i := bytes.IndexByte(stored[length:], '\n')
@@ -79,8 +83,9 @@ func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 	return length, found
 }
 
-// compactor validates a JSON text (RFC 8259) and copies its messages without the white space between tokens, in one
-// pass. Its parsing methods return false at the first invalid byte, and leave c.at pointing to that byte.
+// compactor validates a JSON text (RFC 8259) and copies its messages without the white space
+// between tokens, in one pass. Its parsing methods return false at the first invalid byte, and
+// leave c.at pointing to that byte.
 type compactor struct {
 	src    []byte
 	at     int // next byte to read
@@ -125,7 +130,8 @@ func (c *compactor) message() bool {
 	return true
 }
 
-// next returns the next byte without consuming it. At the end it returns 0, which is not valid anywhere in JSON.
+// next returns the next byte without consuming it. At the end it returns 0, which is not valid
+// anywhere in JSON.
 func (c *compactor) next() byte {
 	if c.at < len(c.src) {
 		return c.src[c.at]
@@ -176,8 +182,8 @@ func (c *compactor) problem() error {
 	return fmt.Errorf("%w: unexpected %q %s", ErrJSON, string(c.src[c.at:c.at+size]), place)
 }
 
-// value reads a JSON value. depth is the number of arrays and objects that enclose the value. It is 1 for a whole
-// message, because a page of messages is sent as an array.
+// value reads a JSON value. depth is the number of arrays and objects that enclose the value. It is
+// 1 for a whole message, because a page of messages is sent as an array.
 func (c *compactor) value(depth int) bool {
 	switch c.next() {
 	case '{':
@@ -259,7 +265,8 @@ func (c *compactor) text() bool {
 	}
 }
 
-// plain returns the length of the prefix of text that is ASCII without quotes, backslashes or control characters.
+// plain returns the length of the prefix of text that is ASCII without quotes, backslashes or
+// control characters.
 func plain(text []byte) int {
 	for i, b := range text {
 		if b < ' ' || b == '"' || b == '\\' || b >= utf8.RuneSelf {
@@ -351,12 +358,14 @@ func MediaType(contentType string) string {
 // IsJSON reports whether streams of this content type hold JSON messages.
 func IsJSON(contentType string) bool { return MediaType(contentType) == "application/json" }
 
-// sameMedia reports whether two content types have the same type and subtype. It ignores parameters such as a charset.
+// sameMedia reports whether two content types have the same type and subtype. It ignores parameters
+// such as a charset.
 func sameMedia(a, b string) bool {
 	return a == b || MediaType(a) == MediaType(b)
 }
 
-// ContentTypeMismatch returns ErrContentType with the content types of the request and of the stream.
+// ContentTypeMismatch returns ErrContentType with the content types of the request and of the
+// stream.
 func ContentTypeMismatch(request, stream string) error {
 	return fmt.Errorf("%w: %s", ErrContentType, bothTypes(request, stream))
 }

@@ -2,9 +2,9 @@ package stream
 
 import "strings"
 
-// local holds a replica's totals, work queues and caches. It is not replicated, and may differ between replicas. It is
-// recomputed from the replicated state when a machine is loaded. Raft snapshots do not contain it, except that
-// Snapshot.WriteLocal stores a few totals (see totals).
+// local holds a replica's totals, work queues and caches. It is not replicated, and may differ
+// between replicas. It is recomputed from the replicated state when a machine is loaded. Raft
+// snapshots do not contain it, except that Snapshot.WriteLocal stores a few totals (see totals).
 type local struct {
 	memory    int64 // memory allocated for stream data
 	unflushed int64 // bytes that are not yet in a cold object
@@ -12,7 +12,8 @@ type local struct {
 	cached    lazyQueue[cachedRange]
 	deadlines deadlines
 	expired   int // expired streams in their grace period
-	// internal counts the internal streams, which hold stream snapshots and forks' copies of inherited bytes.
+	// internal counts the internal streams, which hold stream snapshots and forks' copies of
+	// inherited bytes.
 	internal   int
 	overheads  overheads
 	metadata   int64 // sum of MetadataMemory
@@ -20,20 +21,23 @@ type local struct {
 	media      mediaTypes
 	lastTicket uint64
 	scanned    scanned
-	// unspilled is the number of entries left in the cache when spillBatch last moved idle ones to disk.
+	// unspilled is the number of entries left in the cache when spillBatch last moved idle ones to
+	// disk.
 	unspilled   int
 	dropFlushed bool // evict bytes from memory as soon as they are flushed
 	hasher      *hasher
 }
 
-// dirtyStream is an entry of the flush queue: a stream with unflushed bytes. ticket is the entry's serial number, which
-// the stream also stores, in state.ticket. Once the two tickets differ, the entry is dead (see lazyQueue).
+// dirtyStream is an entry of the flush queue: a stream with unflushed bytes. ticket is the entry's
+// serial number, which the stream also stores, in state.ticket. Once the two tickets differ, the
+// entry is dead (see lazyQueue).
 type dirtyStream struct {
 	name   Name
 	ticket uint64
 }
 
-// cachedRange is an entry of the eviction queue: a stream's flushed bytes up to a position, which are still in memory.
+// cachedRange is an entry of the eviction queue: a stream's flushed bytes up to a position, which
+// are still in memory.
 type cachedRange struct {
 	name Name
 	id   uint64
@@ -52,7 +56,8 @@ const maxMedia = 256
 // mediaTypes interns content types, so that streams of the same type share one value.
 type mediaTypes struct{ known map[string]*media }
 
-// of returns the interned media for a content type. If t is nil, it returns a new media without interning it.
+// of returns the interned media for a content type. If t is nil, it returns a new media without
+// interning it.
 func (t *mediaTypes) of(contentType string) *media {
 	if t == nil {
 		return &media{strings.Clone(contentType), IsJSON(contentType)}
@@ -70,8 +75,9 @@ func (t *mediaTypes) of(contentType string) *media {
 	return kept
 }
 
-// grew updates the totals after an append to s. dataBytes is the size of the data, and memoryBytes is the memory that
-// was newly allocated for it. grew also queues the stream for a flush, unless it is queued already.
+// grew updates the totals after an append to s. dataBytes is the size of the data, and memoryBytes
+// is the memory that was newly allocated for it. grew also queues the stream for a flush, unless it
+// is queued already.
 func (l *local) grew(s *state, dataBytes, memoryBytes int) {
 	l.memory += int64(memoryBytes)
 	l.unflushed += int64(dataBytes)
@@ -113,14 +119,16 @@ func (l *local) forget(m *Machine, s *state) {
 	}
 }
 
-// countExpired adds one to the count of expired streams. at is the time at which the stream was found expired. The
-// deadline queue keeps the latest such time, to notice when the clock is set back (see deadlines.rebuildIfStale).
+// countExpired adds one to the count of expired streams. at is the time at which the stream was
+// found expired. The deadline queue keeps the latest such time, to notice when the clock is set
+// back (see deadlines.rebuildIfStale).
 func (l *local) countExpired(at int64) {
 	l.expired++
 	l.deadlines.newest = max(l.deadlines.newest, at)
 }
 
-// uncountExpired subtracts a stream from the count of expired streams, if it is recorded as expired.
+// uncountExpired subtracts a stream from the count of expired streams, if it is recorded as
+// expired.
 func (l *local) uncountExpired(s *state) {
 	if s.expiredAt != 0 {
 		l.expired--
@@ -141,8 +149,8 @@ func (m *Machine) isCached(c cachedRange) bool {
 	return s.cold[i].to == c.to // false if a compaction has replaced the range
 }
 
-// cachedRanges returns the number of flushed ranges of s that are still at least partly in memory. Each of these ranges
-// has an entry in the eviction queue (local.cached).
+// cachedRanges returns the number of flushed ranges of s that are still at least partly in memory.
+// Each of these ranges has an entry in the eviction queue (local.cached).
 func (s *state) cachedRanges() (n int) {
 	for i := len(s.cold) - 1; i >= 0 && s.cold[i].to > s.hot.Start(); i-- {
 		n++
@@ -150,18 +158,20 @@ func (s *state) cachedRanges() (n int) {
 	return n
 }
 
-// rebuild discards the totals and queues in l, and recomputes them from the machine's replicated state.
+// rebuild discards the totals and queues in l, and recomputes them from the machine's replicated
+// state.
 func (l *local) rebuild(m *Machine) { l.rebuildVisiting(m, func(*state) {}) }
 
-// rebuildVisiting is like rebuild, and saves the caller a pass over the index by calling visit with each stream.
+// rebuildVisiting is like rebuild, and saves the caller a pass over the index by calling visit with
+// each stream.
 func (l *local) rebuildVisiting(m *Machine, visit func(*state)) {
 	*l = local{media: l.media}
 	m.recount(visit)
 	l.queue(m)
 }
 
-// queue goes through the cached streams. It adds them to the totals of memory and unflushed bytes, and puts them into
-// the flush queue and the deadline queue as needed.
+// queue goes through the cached streams. It adds them to the totals of memory and unflushed bytes,
+// and puts them into the flush queue and the deadline queue as needed.
 func (l *local) queue(m *Machine) {
 	m.streams.excess = m.streams.countExcess()
 	m.streams.eachCached(func(s *state) {
@@ -176,8 +186,9 @@ func (l *local) queue(m *Machine) {
 	})
 }
 
-// recount recomputes the totals over all streams and metadata entries. The totals in m.local must be zero beforehand.
-// It calls visit with each stream before it counts the bytes of the cold objects.
+// recount recomputes the totals over all streams and metadata entries. The totals in m.local must
+// be zero beforehand. It calls visit with each stream before it counts the bytes of the cold
+// objects.
 func (m *Machine) recount(visit func(*state)) {
 	m.now = m.time
 	for _, bucket := range tree(&m.accounts).Keys() {

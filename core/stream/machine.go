@@ -12,20 +12,24 @@ import (
 
 // Machine is the state of one group. See the package comment for its rules.
 type Machine struct {
-	// generation is the copy-on-write counter. It increases whenever the machine shares its stream entries, for example
-	// with a Raft snapshot. An entry whose generation is below this one must be copied before it is changed.
+	// generation is the copy-on-write counter. It increases whenever the machine shares its stream
+	// entries, for example with a Raft snapshot. An entry whose generation is below this one must
+	// be copied before it is changed.
 	generation uint32
 
 	share slot.Share // the slots whose streams and metadata entries the group has
-	// movedSlots lists the slots that splits have moved away; append only, because Raft snapshots share the slice.
+	// movedSlots lists the slots that splits have moved away; append only, because Raft snapshots
+	// share the slice.
 	movedSlots []MovedSlots
-	// child is the initial state of the latest split's child; kept until the child has stored it on disk.
+	// child is the initial state of the latest split's child; kept until the child has stored it on
+	// disk.
 	child *Child
 
 	streams    streamSet
 	pending    sortedMap[Name, struct{}] // names of the pending forks: those still being created
 	lastStream uint64                    // the newest incarnation (stream ID)
-	// removed is the latest creation time of a removed stream (see retireIdentity); 0 below feature.Identity.
+	// removed is the latest creation time of a removed stream (see retireIdentity); 0 below
+	// feature.Identity.
 	removed int64
 
 	// outbox holds the references of removed forks, to be released in their sources' groups.
@@ -33,10 +37,12 @@ type Machine struct {
 	lastOutbox uint64
 
 	objects sortedMap[uint64, object]
-	// garbage lists unreferenced objects until OpSweep removes them. It is not changed in place, because Raft snapshots share it.
+	// garbage lists unreferenced objects until OpSweep removes them. It is not changed in place,
+	// because Raft snapshots share it.
 	garbage    []uint64
 	lastObject uint64
-	// shared lists the cold objects that child groups still reference; Raft snapshots share the slice.
+	// shared lists the cold objects that child groups still reference; Raft snapshots share the
+	// slice.
 	shared []sharedObjects
 	parent uint32 // the parent group, or this group if no split created it
 
@@ -47,7 +53,8 @@ type Machine struct {
 
 	time int64 // time of the last successful command, in Unix milliseconds
 	now  int64 // time of the current command; not in Raft snapshots
-	// logIndex is the log index of the current or last command, recorded in the streams that it changes; not replicated.
+	// logIndex is the log index of the current or last command, recorded in the streams that it
+	// changes; not replicated.
 	logIndex       uint64
 	featureVersion uint64 // the group's feature version
 
@@ -60,15 +67,17 @@ type object struct {
 	sharers int // number of child groups that also reference it
 	size    int64
 
-	// The following fields can be recomputed from the streams. Compaction of cold objects uses them.
+	// The following fields can be recomputed from the streams. Compaction of cold objects uses
+	// them.
 	bytes int64 // total size of the referenced ranges
 	names int64 // total length of the stream names of those ranges, one name per range
-	// since is a log index; each stream with a range in the object was last changed or flushed at or after it.
+	// since is a log index; each stream with a range in the object was last changed or flushed at
+	// or after it.
 	since uint64
 }
 
-// count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the range's stream, and
-// bytes is the range's length.
+// count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the
+// range's stream, and bytes is the range's length.
 func (o *object) count(name Name, bytes uint64, sign int64) {
 	o.ranges += int(sign)
 	o.bytes += sign * int64(bytes)
@@ -80,34 +89,37 @@ type metadataEntry struct {
 	value   []byte
 }
 
-// MaxGroups is the maximum number of groups in a cluster. It is also the step of each group's incarnation counter (see
-// NewMachine).
+// MaxGroups is the maximum number of groups in a cluster. It is also the step of each group's
+// incarnation counter (see NewMachine).
 const MaxGroups = 4096
 
-// NewMachine returns the empty state of a group, at the newest feature version. The machine owns all slots until Own is
-// called.
+// NewMachine returns the empty state of a group, at the newest feature version. The machine owns
+// all slots until Own is called.
 //
-// The machine's incarnation counter (lastStream) starts at the group's number, and grows in steps of MaxGroups. So no
-// two groups allocate the same incarnation.
+// The machine's incarnation counter (lastStream) starts at the group's number, and grows in steps
+// of MaxGroups. So no two groups allocate the same incarnation.
 func NewMachine(group uint32) *Machine {
 	group %= MaxGroups
 	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), featureVersion: feature.Newest}
 }
 
-// SkipIncarnations advances the incarnation counter past the values that an earlier process may have used. It is for a
-// group that is kept only in memory, and so loses its counter when the process restarts.
+// SkipIncarnations advances the incarnation counter past the values that an earlier process may
+// have used. It is for a group that is kept only in memory, and so loses its counter when the
+// process restarts.
 //
-// The argument is the start time of this process, in Unix milliseconds. The counter is set as if the group had
-// allocated one incarnation every 100 ms since 1970. So no incarnation is reused, unless the earlier process allocated
-// more than ten a second on average.
+// The argument is the start time of this process, in Unix milliseconds. The counter is set as if
+// the group had allocated one incarnation every 100 ms since 1970. So no incarnation is reused,
+// unless the earlier process allocated more than ten a second on average.
 func (m *Machine) SkipIncarnations(time int64) {
 	m.lastStream = max(m.lastStream, uint64(time/100)*MaxGroups+m.lastStream%MaxGroups)
 }
 
-// Apply applies one command, and returns its result. It also appends to events the changes that live readers must see,
-// and returns that slice. Apply is the only way to change the replicated state.
+// Apply applies one command, and returns its result. It also appends to events the changes that
+// live readers must see, and returns that slice. Apply is the only way to change the replicated
+// state.
 //
-// If the result's error wraps ErrIndex, the command may be partly applied, and the machine must be replaced.
+// If the result's error wraps ErrIndex, the command may be partly applied, and the machine must be
+// replaced.
 func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
 	if !invariants.Enabled {
 		return m.applyUnchecked(c, events)
@@ -120,7 +132,8 @@ func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
 	return r, events
 }
 
-// applyUnchecked does the work of Apply. It leaves out the checks that Apply adds in builds with the tag "invariants".
+// applyUnchecked does the work of Apply. It leaves out the checks that Apply adds in builds with
+// the tag "invariants".
 func (m *Machine) applyUnchecked(c *Command, events []Event) (Result, []Event) {
 	m.logIndex++
 	if c.Index != 0 {
@@ -132,8 +145,9 @@ func (m *Machine) applyUnchecked(c *Command, events []Event) (Result, []Event) {
 	return m.validateAndApply(c, events)
 }
 
-// applyIndexed applies a command on a machine that has index tables. If a read of a table fails, the command is
-// aborted. applyIndexed then returns that error for this command and for all later ones.
+// applyIndexed applies a command on a machine that has index tables. If a read of a table fails,
+// the command is aborted. applyIndexed then returns that error for this command and for all later
+// ones.
 func (m *Machine) applyIndexed(c *Command, events []Event) (r Result, extended []Event) {
 	if err := m.streams.broken; err != nil {
 		return Result{Err: err}, events
@@ -172,11 +186,12 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired handles a command c that was refused with the result r. It gives c a second try if c's stream was
-// wrongly recorded as expired.
+// retryIfUnexpired handles a command c that was refused with the result r. It gives c a second try
+// if c's stream was wrongly recorded as expired.
 //
-// It first records whether the stream is expired at c.Now. If the clock has been set back, that can undo an earlier
-// expiry. Only in that case does retryIfUnexpired apply c again and return the new result. Otherwise it returns r.
+// It first records whether the stream is expired at c.Now. If the clock has been set back, that can
+// undo an earlier expiry. Only in that case does retryIfUnexpired apply c again and return the new
+// result. Otherwise it returns r.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {
@@ -254,17 +269,18 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	return Result{Err: fmt.Errorf("operation %d %w", c.Op, errNoRule)}, events
 }
 
-// mutable returns a version of s that may be modified, and marks it as changed by the current command. Use the result
-// in place of s. The result is a copy if s is shared with a Raft snapshot, or if s is an unmodified entry that was read
-// from the index.
+// mutable returns a version of s that may be modified, and marks it as changed by the current
+// command. Use the result in place of s. The result is a copy if s is shared with a Raft snapshot,
+// or if s is an unmodified entry that was read from the index.
 func (m *Machine) mutable(s *state) *state {
 	s = m.unshared(s)
 	s.changed, m.streams.changed = m.logIndex, m.logIndex
 	return s
 }
 
-// unshared is like mutable, but does not mark s as changed. Use it for a change that does not require the next
-// checkpoint to write the stream again, such as dropping flushed bytes from memory.
+// unshared is like mutable, but does not mark s as changed. Use it for a change that does not
+// require the next checkpoint to write the stream again, such as dropping flushed bytes from
+// memory.
 func (m *Machine) unshared(s *state) *state {
 	if s.generation != m.generation {
 		shared := s
@@ -287,8 +303,8 @@ func (m *Machine) writable(name Name, now int64) (*state, error) {
 	return m.mutable(s), nil
 }
 
-// incarnation returns the stream with the given name and incarnation. It also finds a stream that is soft-deleted,
-// expired, or a pending fork.
+// incarnation returns the stream with the given name and incarnation. It also finds a stream that
+// is soft-deleted, expired, or a pending fork.
 func (m *Machine) incarnation(name Name, id uint64) (*state, bool) {
 	s, ok := m.streams.Get(name)
 	if !ok || s.id != id {
@@ -340,8 +356,8 @@ func (m *Machine) unlink(s *state, first, last int) {
 	}
 }
 
-// updateObject stores the updated counters of a cold object, or moves the object to the garbage list if nothing
-// references it.
+// updateObject stores the updated counters of a cold object, or moves the object to the garbage
+// list if nothing references it.
 func (m *Machine) updateObject(id uint64, o object) {
 	if o.ranges > 0 || o.sharers > 0 {
 		tree(&m.objects).Set(id, o)
@@ -356,8 +372,8 @@ func checkFeatureVersion(featureVersion uint64) error {
 	return formats.Check("the group's feature set", featureVersion, feature.Newest)
 }
 
-// OldestMachine returns the state of a group before the first entry of its Raft log is applied. That is an empty
-// machine at feature version 0.
+// OldestMachine returns the state of a group before the first entry of its Raft log is applied.
+// That is an empty machine at feature version 0.
 func OldestMachine(group uint32) *Machine {
 	m := NewMachine(group)
 	m.featureVersion = feature.Initial

@@ -355,7 +355,8 @@ func (x *experiment) publish(t *rapid.T) {
 	agree(t, r.Err, x.model.publish(c))
 }
 
-// boundary returns the last end of a message up to a position of a JSON stream, and positions of others unchanged.
+// boundary returns the last end of a message up to a position of a JSON stream, and positions of
+// others unchanged.
 func (x *experiment) boundary(s *modelStream, at uint64) uint64 {
 	if !IsJSON(x.contentType) || at > uint64(len(s.data)) {
 		return at

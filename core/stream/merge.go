@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Merge combines index tables that are too large for a Spill to merge quickly. Machine.BeginMerge prepares it, Write does the I/O,
-// and Machine.EndMerge installs the result. Meanwhile the machine applies commands, and spills on top of the tables.
+// Merge combines index tables that are too large for a Spill to merge quickly. Machine.BeginMerge
+// prepares it, Write does the I/O, and Machine.EndMerge installs the result. Meanwhile the machine
+// applies commands, and spills on top of the tables.
 //
 // A merge changes no stream, and touches no cached entry.
 type Merge struct {
@@ -18,9 +19,10 @@ type Merge struct {
 	written bool
 }
 
-// BeginMerge prepares a Merge, or returns nil if none is due. With o.Rewrite it merges all tables, and otherwise those that spills
-// would have merged but for their size. No spill may be in progress. Until EndMerge, spills must have the merge's Newest in
-// SpillOptions.Leave, or it will be discarded.
+// BeginMerge prepares a Merge, or returns nil if none is due. With o.Rewrite it merges all tables,
+// and otherwise those that spills would have merged but for their size. No spill may be in
+// progress. Until EndMerge, spills must have the merge's Newest in SpillOptions.Leave, or it will
+// be discarded.
 func (m *Machine) BeginMerge(o SpillOptions) *Merge {
 	t := &m.streams
 	n := len(t.disk.all())
@@ -33,8 +35,9 @@ func (m *Machine) BeginMerge(o SpillOptions) *Merge {
 	return &Merge{tableWriter: m.newTableWriter(o), owner: m, refs: t.disk.retain(), n: n}
 }
 
-// dueForMerge returns how many of the newest tables must be merged, because one of them has at most mergeRatio times the rows of the
-// next newer one. It does not count tables beyond maxBytes, unless that is 0.
+// dueForMerge returns how many of the newest tables must be merged, because one of them has at most
+// mergeRatio times the rows of the next newer one. It does not count tables beyond maxBytes, unless
+// that is 0.
 func dueForMerge(stack []layer, maxBytes int64) (n int) {
 	var rows int
 	var size int64
@@ -67,9 +70,10 @@ func (p *Merge) Write(ctx context.Context) (err error) {
 	return err
 }
 
-// EndMerge completes a merge, and reports whether it has installed the new table. It does not if Merge.Write has failed, or if the
-// state was replaced, split or repaired. A spill that is in progress is then discarded instead. Like Apply, EndMerge must not run
-// concurrently with any other method.
+// EndMerge completes a merge, and reports whether it has installed the new table. It does not if
+// Merge.Write has failed, or if the state was replaced, split or repaired. A spill that is in
+// progress is then discarded instead. Like Apply, EndMerge must not run concurrently with any other
+// method.
 func (m *Machine) EndMerge(p *Merge) bool {
 	defer p.refs.release()
 	if !p.written {

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Metadata entries are small versioned values that other parts of the server keep in the group's replicated state:
-// subscriptions, their cursors, signing keys. The machine provides atomic compare-and-set, and does not interpret the
-// values. Each key has a "home", a string that is hashed to a slot (see HomeOf). The entry is stored in the group that
-// owns this slot.
+// Metadata entries are small versioned values that other parts of the server keep in the group's
+// replicated state: subscriptions, their cursors, signing keys. The machine provides atomic
+// compare-and-set, and does not interpret the values. Each key has a "home", a string that is
+// hashed to a slot (see HomeOf). The entry is stored in the group that owns this slot.
 
-// HomeOf returns the home of a metadata key: the string that is hashed to select its slot. Entries with the same home
-// are always in the same group. The home is "" for entries about the group itself or the cluster, which a split does
-// not move. This mapping is part of the data format.
+// HomeOf returns the home of a metadata key: the string that is hashed to select its slot. Entries
+// with the same home are always in the same group. The home is "" for entries about the group
+// itself or the cluster, which a split does not move. This mapping is part of the data format.
 func HomeOf(key string) string {
 	kind, rest, _ := strings.Cut(key, "/")
 	switch kind {
@@ -27,10 +27,10 @@ func HomeOf(key string) string {
 	return ""
 }
 
-// SubscriptionID returns the id under which a bucket's subscription is known in the whole cluster, and in metadata
-// keys. local is the id that clients use. A valid one has no space, so a space can separate it from the bucket's name,
-// which is left out for the built-in bucket. An invalid one never yields the id of another bucket's subscription. This
-// mapping is part of the data format.
+// SubscriptionID returns the id under which a bucket's subscription is known in the whole cluster,
+// and in metadata keys. local is the id that clients use. A valid one has no space, so a space can
+// separate it from the bucket's name, which is left out for the built-in bucket. An invalid one
+// never yields the id of another bucket's subscription. This mapping is part of the data format.
 func SubscriptionID(bucket, local string) string {
 	if bucket == DefaultBucket && !strings.Contains(local, " ") {
 		return local
@@ -46,15 +46,15 @@ func CutSubscriptionID(id string) (bucket, local string) {
 	return DefaultBucket, id
 }
 
-// inEachGroup reports whether the key is one for which every group keeps an entry of its own: the record of a named
-// backup (cold.BackupNote), or whether it may create streams in a bucket (FenceState). A split copies such entries to the
-// child, and also leaves them in the parent.
+// inEachGroup reports whether the key is one for which every group keeps an entry of its own: the
+// record of a named backup (cold.BackupNote), or whether it may create streams in a bucket
+// (FenceState). A split copies such entries to the child, and also leaves them in the parent.
 func inEachGroup(key string) bool {
 	return strings.HasPrefix(key, "backup/") || strings.HasPrefix(key, FencePrefix)
 }
 
-// setMetadata applies OpMetadata, an atomic compare-and-set. If every entry in b.Checks has the expected version, it
-// makes all changes in b.Sets. Otherwise it makes none.
+// setMetadata applies OpMetadata, an atomic compare-and-set. If every entry in b.Checks has the
+// expected version, it makes all changes in b.Sets. Otherwise it makes none.
 func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	for _, check := range b.Checks {
 		if r, _ := tree(&m.metadata).Get(check.Key); r.version != check.Version {
@@ -77,9 +77,9 @@ func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	return Result{}
 }
 
-// Metadata returns the value and the version of a metadata entry. The caller must not modify the value. The version is
-// 0 if this group has no such entry. The entry may still exist in another group; CheckHome reports whether the key
-// belongs elsewhere.
+// Metadata returns the value and the version of a metadata entry. The caller must not modify the
+// value. The version is 0 if this group has no such entry. The entry may still exist in another
+// group; CheckHome reports whether the key belongs elsewhere.
 func (m *Machine) Metadata(key string) (value []byte, version uint64) {
 	r, _ := tree(&m.metadata).Get(key)
 	return r.value, r.version

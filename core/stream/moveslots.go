@@ -8,23 +8,25 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// slotMove moves slots, with their streams and metadata entries, from the parent of a split to the child. The parent's
-// requests have to wait until the move is done, so it must be quick. slotMove therefore visits only the cached
-// streams, and takes the totals of the others from a SplitPreparation.
+// slotMove moves slots, with their streams and metadata entries, from the parent of a split to the
+// child. The parent's requests have to wait until the move is done, so it must be quick. slotMove
+// therefore visits only the cached streams, and takes the totals of the others from a
+// SplitPreparation.
 type slotMove struct {
 	from, to *Machine
 	totals   movingTotals
 	tickets  ticketSet // tickets of the moved streams that have unflushed bytes
 
-	// dirty, cached and watched count the live entries of the moved streams in the flush, eviction and deadline queues.
+	// dirty, cached and watched count the live entries of the moved streams in the flush, eviction
+	// and deadline queues.
 	dirty, cached, watched int
 }
 
-// ticketSet is a set of tickets, stored as a bitmap. A ticket is the serial number of an entry in the flush queue
-// (local.dirty). Bit i stands for the ticket first+i.
+// ticketSet is a set of tickets, stored as a bitmap. A ticket is the serial number of an entry in
+// the flush queue (local.dirty). Bit i stands for the ticket first+i.
 //
-// A split collects the tickets of the moving streams in such a set. It can then divide the flush queue between parent
-// and child without hashing each stream's name again.
+// A split collects the tickets of the moving streams in such a set. It can then divide the flush
+// queue between parent and child without hashing each stream's name again.
 type ticketSet struct {
 	first uint64
 	bits  []uint64 // nil if the tickets are too sparse for a bitmap
@@ -32,10 +34,11 @@ type ticketSet struct {
 
 // newTicketSet returns an empty set with space for all tickets in the flush queue.
 //
-// The set is a bitmap over the range from the oldest ticket to the newest. That range can be huge: a stream that always
-// has unflushed bytes keeps its old ticket, while other streams get a new one after each flush. The bitmap could then
-// take gigabytes. So newTicketSet allocates no bitmap if it would need more than one word per entry of the queue.
-// Without a bitmap, movesDirty hashes the streams' names instead.
+// The set is a bitmap over the range from the oldest ticket to the newest. That range can be huge:
+// a stream that always has unflushed bytes keeps its old ticket, while other streams get a new one
+// after each flush. The bitmap could then take gigabytes. So newTicketSet allocates no bitmap if it
+// would need more than one word per entry of the queue. Without a bitmap, movesDirty hashes the
+// streams' names instead.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -56,9 +59,9 @@ func (t *ticketSet) has(ticket uint64) bool {
 	return t.bits[(ticket-t.first)/64]&(1<<((ticket-t.first)%64)) != 0
 }
 
-// moveSlots carries out a split. It moves the streams and metadata entries in the slots of child.share from m to the
-// child. It also moves their part of the usage totals, and the streams' entries in the flush, eviction and deadline
-// queues.
+// moveSlots carries out a split. It moves the streams and metadata entries in the slots of
+// child.share from m to the child. It also moves their part of the usage totals, and the streams'
+// entries in the flush, eviction and deadline queues.
 func (m *Machine) moveSlots(child *Machine) {
 	from, l := &m.local, &child.local
 	totals := m.streams.takeIdleTotals(m.Group(), child.Group(), child.share)
@@ -83,8 +86,8 @@ func (m *Machine) moveSlots(child *Machine) {
 
 // streams moves to the child the streams that are in the child's slots.
 //
-// Only the entries in the cache are handed over. The index is not rewritten: both groups keep all index tables, and
-// each ignores the other's streams in them.
+// Only the entries in the cache are handed over. The index is not rewritten: both groups keep all
+// index tables, and each ignores the other's streams in them.
 func (p *slotMove) streams() {
 	from, to := &p.from.streams, &p.to.streams
 	from.keepCached(func(s *state) bool {
@@ -116,10 +119,11 @@ func (p *slotMove) movesDirty(d dirtyStream) bool {
 	return p.tickets.has(d.ticket)
 }
 
-// queued is called for each cached stream that moves to the child group. It transfers the stream's memory use and its
-// number of unflushed bytes from the parent's totals to the child's.
+// queued is called for each cached stream that moves to the child group. It transfers the stream's
+// memory use and its number of unflushed bytes from the parent's totals to the child's.
 //
-// It also counts the stream's live entries in the flush, eviction and deadline queues, from which sweep derives the dead ones.
+// It also counts the stream's live entries in the flush, eviction and deadline queues, from which
+// sweep derives the dead ones.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -143,7 +147,8 @@ func (p *slotMove) usage() {
 	p.to.addTotals(t, 1)
 }
 
-// addTotals adds the numbers of streams and the buckets' usage in t to the machine's, or subtracts them if sign is -1.
+// addTotals adds the numbers of streams and the buckets' usage in t to the machine's, or subtracts
+// them if sign is -1.
 func (m *Machine) addTotals(t *movingTotals, sign int64) {
 	m.streams.count += int(sign) * t.streams
 	m.local.internal += int(sign) * t.internal
@@ -163,7 +168,8 @@ func (p *slotMove) moveCold(s *state) *state {
 	switch s.generation {
 	case p.to.generation:
 	case 0:
-		// s matches its index row. The copy will too, since the child translates object numbers as it reads rows.
+		// s matches its index row. The copy will too, since the child translates object numbers as
+		// it reads rows.
 		s = s.clone(0)
 	default:
 		s = s.clone(p.to.generation)
@@ -201,14 +207,16 @@ func (p *slotMove) metadata() {
 	p.from.metadata = kept
 }
 
-// queues divides the eviction queue and the deadline queue between parent and child, preserving their order.
+// queues divides the eviction queue and the deadline queue between parent and child, preserving
+// their order.
 func (p *slotMove) queues() {
 	from, to := &p.from.local, &p.to.local
 	from.cached.divide(&to.cached, func(c cachedRange) bool { return p.moves(c.name) })
 	from.deadlines.divide(&to.deadlines.lazyQueue, func(d deadline) bool { return p.moves(d.name) })
 }
 
-// divide moves each entry for which moves returns true from q to the queue "to". That queue must be empty beforehand.
+// divide moves each entry for which moves returns true from q to the queue "to". That queue must be
+// empty beforehand.
 func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	about := len(q.entries)/2 + len(q.entries)/16
 	kept, moved := make([]T, 0, about), make([]T, 0, about)
@@ -222,7 +230,8 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	q.entries, to.entries = kept, moved
 }
 
-// sweep recounts the dead entries (see lazyQueue) in the divided queues of parent and child, and removes them if they are the majority.
+// sweep recounts the dead entries (see lazyQueue) in the divided queues of parent and child, and
+// removes them if they are the majority.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)
@@ -236,8 +245,8 @@ func (p *slotMove) sweep() {
 	}
 }
 
-// divideDead recomputes the number of dead entries in q and in dst. Call it after the divide method has moved entries
-// from q to dst. liveInDst is the number of entries in dst that are not dead.
+// divideDead recomputes the number of dead entries in q and in dst. Call it after the divide method
+// has moved entries from q to dst. liveInDst is the number of entries in dst that are not dead.
 func (q *lazyQueue[T]) divideDead(dst *lazyQueue[T], liveInDst int) {
 	dst.dead = len(dst.entries) - liveInDst
 	q.dead -= dst.dead

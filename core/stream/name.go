@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// DefaultBucket is the built-in bucket, which serves /v1/stream/. Its name is shorter than the minimum for the
-// buckets that clients create, so it cannot collide with theirs.
+// DefaultBucket is the built-in bucket, which serves /v1/stream/. Its name is shorter than the
+// minimum for the buckets that clients create, so it cannot collide with theirs.
 const DefaultBucket = "v1"
 
 // MaxNameBytes bounds a stream's name, bucket included.
@@ -21,8 +21,8 @@ var ErrName = errors.New("invalid stream path")
 // have several segments; percent-encoding is already undone.
 type Name string
 
-// MakeName joins a bucket and a path, and validates the path. It must be UTF-8 without control characters, and no
-// segment may be empty, "." or "..". The error wraps ErrName.
+// MakeName joins a bucket and a path, and validates the path. It must be UTF-8 without control
+// characters, and no segment may be empty, "." or "..". The error wraps ErrName.
 func MakeName(bucket, path string) (Name, error) {
 	if len(bucket)+1+len(path) > MaxNameBytes {
 		return "", fmt.Errorf("%w: longer than %d bytes", ErrName, MaxNameBytes)
@@ -50,8 +50,8 @@ func (n Name) Path() string {
 	return path
 }
 
-// snapshotSuffix ends the name of the internal stream that holds a stream snapshot. It contains a control character, so
-// clients cannot use such a name.
+// snapshotSuffix ends the name of the internal stream that holds a stream snapshot. It contains a
+// control character, so clients cannot use such a name.
 const snapshotSuffix = "\x00snapshot"
 
 // foldSuffix ends the name of the internal stream that holds the fold of a State stream.
@@ -60,7 +60,8 @@ const foldSuffix = "\x00fold"
 // MaxStoredNameBytes bounds the names of all streams, including internal ones.
 const MaxStoredNameBytes = MaxNameBytes + max(len(snapshotSuffix), len(foldSuffix), len(forkCopySuffix))
 
-// Snapshot returns the name of the internal stream that holds the content of this stream's snapshot.
+// Snapshot returns the name of the internal stream that holds the content of this stream's
+// snapshot.
 func (n Name) Snapshot() Name { return n + snapshotSuffix }
 
 // IsSnapshot reports whether n names an internal stream that holds a stream snapshot.
@@ -72,37 +73,41 @@ func (n Name) Fold() Name { return n + foldSuffix }
 // IsFold reports whether n names an internal stream that holds a fold.
 func (n Name) IsFold() bool { return strings.HasSuffix(string(n), foldSuffix) }
 
-// forkCopySuffix is appended to a fork's name, to name the internal stream that holds the fork's copy of its inherited
-// bytes.
+// forkCopySuffix is appended to a fork's name, to name the internal stream that holds the fork's
+// copy of its inherited bytes.
 //
-// The leading slash is for edge servers of release 0.2. The copy must have the same slot as its fork, but those edges
-// compute the slot without stripping the suffix. Outside the built-in bucket, a slot depends only on the bucket and the
-// first path segment. The slash keeps the suffix out of that segment, so those edges still get the right slot.
+// The leading slash is for edge servers of release 0.2. The copy must have the same slot as its
+// fork, but those edges compute the slot without stripping the suffix. Outside the built-in bucket,
+// a slot depends only on the bucket and the first path segment. The slash keeps the suffix out of
+// that segment, so those edges still get the right slot.
 const forkCopySuffix = "/\x00copy"
 
 func (n Name) forkCopy() Name { return n + forkCopySuffix }
 
 func (n Name) isForkCopy() bool { return strings.HasSuffix(string(n), forkCopySuffix) }
 
-// isInternal reports whether n names an internal stream. Such a stream holds a stream snapshot, a fold, or a fork's copy
-// of its inherited bytes. Internal streams do not count toward the number of streams in a bucket or group.
+// isInternal reports whether n names an internal stream. Such a stream holds a stream snapshot, a
+// fold, or a fork's copy of its inherited bytes. Internal streams do not count toward the number of
+// streams in a bucket or group.
 func (n Name) isInternal() bool { return n.IsSnapshot() || n.IsFold() || n.isForkCopy() }
 
-// owner returns the name of the stream that an internal stream belongs to. For any other stream it returns n.
+// owner returns the name of the stream that an internal stream belongs to. For any other stream it
+// returns n.
 func (n Name) owner() Name {
 	name := strings.TrimSuffix(strings.TrimSuffix(string(n), snapshotSuffix), foldSuffix)
 	return Name(strings.TrimSuffix(name, forkCopySuffix))
 }
 
-// IsDeep reports whether n is outside the built-in bucket and has a path of more than two segments. Such names need
-// feature.Applications, because earlier releases compute another slot for them.
+// IsDeep reports whether n is outside the built-in bucket and has a path of more than two segments.
+// Such names need feature.Applications, because earlier releases compute another slot for them.
 func (n Name) IsDeep() bool {
 	return n.Bucket() != DefaultBucket && strings.Count(string(n.owner()), "/") > 2
 }
 
-// Affinity returns the part of the name that is hashed to select its slot. For a path of one or two segments outside
-// the built-in bucket, that is the bucket and the first segment (the affinity key), so streams that share this segment
-// are always in one group. For all others it is the whole name. An internal stream has the affinity of its owner.
+// Affinity returns the part of the name that is hashed to select its slot. For a path of one or two
+// segments outside the built-in bucket, that is the bucket and the first segment (the affinity
+// key), so streams that share this segment are always in one group. For all others it is the whole
+// name. An internal stream has the affinity of its owner.
 func (n Name) Affinity() string {
 	n = n.owner()
 	bucket, path, _ := strings.Cut(string(n), "/")

@@ -5,16 +5,18 @@ import (
 	"fmt"
 )
 
-// Offset is a byte position in a stream, together with the incarnation in which the position is valid. Clients see it
-// as a token, for example "0000000000000042_0000000000040960": sixteen digits of position, an underscore, and sixteen
-// digits that are ten times the incarnation.
+// Offset is a byte position in a stream, together with the incarnation in which the position is
+// valid. Clients see it as a token, for example "0000000000000042_0000000000040960": sixteen digits
+// of position, an underscore, and sixteen digits that are ten times the incarnation.
 //
-// The factor of ten leaves the last digit spare. The server writes it as zero, and ignores it in tokens from clients.
-// This is for clients such as the Yjs server, which add 1 to the second number to ask for the data after an offset.
-// Without the spare digit, the resulting token would name another incarnation.
+// The factor of ten leaves the last digit spare. The server writes it as zero, and ignores it in
+// tokens from clients. This is for clients such as the Yjs server, which add 1 to the second number
+// to ask for the data after an offset. Without the spare digit, the resulting token would name
+// another incarnation.
 //
-// All tokens have the same length, so sorting them as text sorts them by position (PROTOCOL.md section 8). Streams that
-// were migrated from release 0.1 use another format: see LegacyIncarnation.
+// All tokens have the same length, so sorting them as text sorts them by position (PROTOCOL.md
+// section 8). Streams that were migrated from release 0.1 use another format: see
+// LegacyIncarnation.
 type Offset struct {
 	Position    uint64
 	Incarnation uint64
@@ -28,9 +30,9 @@ const (
 // MaxOffset is the largest position that an offset token can carry; a stream never grows beyond it.
 const MaxOffset = 9_999_999_999_999_999
 
-// MaxIncarnation is the upper limit for incarnations. The second number in an offset token is ten times the
-// incarnation. Some clients, such as the Yjs server, store that number as a JavaScript number. The limit keeps it below
-// 2^53, so that it is not rounded.
+// MaxIncarnation is the upper limit for incarnations. The second number in an offset token is ten
+// times the incarnation. Some clients, such as the Yjs server, store that number as a JavaScript
+// number. The limit keeps it below 2^53, so that it is not rounded.
 const MaxIncarnation = 900_000_000_000_000
 
 // Errors for offset tokens.
@@ -40,8 +42,8 @@ var (
 		"this one begins at offset -1")
 )
 
-// Same reports whether two offsets are equivalent. They are if they are equal, or if both are at position 0. No bytes
-// come before position 0, so the incarnation does not matter there.
+// Same reports whether two offsets are equivalent. They are if they are equal, or if both are at
+// position 0. No bytes come before position 0, so the incarnation does not matter there.
 func (o Offset) Same(other Offset) bool {
 	return o == other || o.Position == 0 && other.Position == 0
 }
@@ -69,8 +71,9 @@ func putDigits(digits []byte, value uint64) {
 	}
 }
 
-// ParseOffset parses an offset token, or returns an error that wraps ErrOffset. Use Info.Resolve to interpret the
-// result for a stream, and Info.Check to validate it. It does not accept the special values "-1" and "now".
+// ParseOffset parses an offset token, or returns an error that wraps ErrOffset. Use Info.Resolve to
+// interpret the result for a stream, and Info.Check to validate it. It does not accept the special
+// values "-1" and "now".
 func ParseOffset(token string) (Offset, error) {
 	if len(token) == tokenLength && token[offsetDigits] == '_' {
 		position, ok := digits(token[:offsetDigits])
@@ -96,35 +99,40 @@ func digits(text string) (value uint64, ok bool) {
 	return value, true
 }
 
-// An offset token is the text form of an offset. Release 0.1 wrote tokens as "0000000000000000_<position>". Streams
-// that were migrated from that release, and their forks, keep this legacy format.
+// An offset token is the text form of an offset. Release 0.1 wrote tokens as
+// "0000000000000000_<position>". Streams that were migrated from that release, and their forks,
+// keep this legacy format.
 //
-// The current format puts the position first, so a legacy token also reads as a current token for position 0. Which
-// reading is right depends on the stream: see Info.Resolve.
+// The current format puts the position first, so a legacy token also reads as a current token for
+// position 0. Which reading is right depends on the stream: see Info.Resolve.
 
-// LegacyIncarnation, as the incarnation in an Offset or an OffsetHistory, selects the offset format of release 0.1. It
-// is never the ID of a stream.
+// LegacyIncarnation, as the incarnation in an Offset or an OffsetHistory, selects the offset format
+// of release 0.1. It is never the ID of a stream.
 const LegacyIncarnation = 1 << 62
 
-// MigratedFloor is the lowest incarnation that a new stream can get in a group that has streams migrated from release
-// 0.1.
+// MigratedFloor is the lowest incarnation that a new stream can get in a group that has streams
+// migrated from release 0.1.
 //
-// This minimum lets the server tell the two offset formats apart by the number after a token's underscore. In a legacy
-// token, that number is a position. In a current token, it is ten times the incarnation, and so at least
-// 10*MigratedFloor in such a group. In practice, no stream is long enough to have so high a position.
+// This minimum lets the server tell the two offset formats apart by the number after a token's
+// underscore. In a legacy token, that number is a position. In a current token, it is ten times the
+// incarnation, and so at least 10*MigratedFloor in such a group. In practice, no stream is long
+// enough to have so high a position.
 const MigratedFloor = 1 << 48
 
-// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last digit of an offset
-// token.
+// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last
+// digit of an offset token.
 //
-// Normally that digit is ignored. But a token whose first half is zero may be a legacy offset. Its second half is then
-// a position, and every digit of it matters. So ParseOffset saves the digit for such tokens only.
+// Normally that digit is ignored. But a token whose first half is zero may be a legacy offset. Its
+// second half is then a position, and every digit of it matters. So ParseOffset saves the digit for
+// such tokens only.
 //
-// A node of an earlier release may receive an Offset with a saved digit. That is harmless, because the digit is saved
-// only if Offset.Position is 0. Such a node then does not use Offset.Incarnation, except to forward it unchanged.
+// A node of an earlier release may receive an Offset with a saved digit. That is harmless, because
+// the digit is saved only if Offset.Position is 0. Such a node then does not use
+// Offset.Incarnation, except to forward it unchanged.
 const lastDigitShift = 56
 
-// LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release 0.1.
+// LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release
+// 0.1.
 func LegacyHistory() *OffsetHistory {
 	return &OffsetHistory{To: MaxOffset, Incarnation: LegacyIncarnation}
 }
@@ -132,8 +140,9 @@ func LegacyHistory() *OffsetHistory {
 // Legacy reports whether the offset is written in the format of release 0.1.
 func (o Offset) Legacy() bool { return o.Incarnation == LegacyIncarnation }
 
-// AsLegacy takes an offset that ParseOffset has returned, and returns what the same token means in the format of
-// release 0.1. ok is false if the token cannot have that format, because the number before its underscore is not zero.
+// AsLegacy takes an offset that ParseOffset has returned, and returns what the same token means in
+// the format of release 0.1. ok is false if the token cannot have that format, because the number
+// before its underscore is not zero.
 func (o Offset) AsLegacy() (legacy Offset, ok bool) {
 	if o.Legacy() || o.Position != 0 {
 		return o, o.Legacy()
@@ -141,30 +150,34 @@ func (o Offset) AsLegacy() (legacy Offset, ok bool) {
 	return Offset{Position: o.secondHalf(), Incarnation: LegacyIncarnation}, true
 }
 
-// secondHalf returns the number after the underscore in the offset's token, for an offset in the current format.
+// secondHalf returns the number after the underscore in the offset's token, for an offset in the
+// current format.
 func (o Offset) secondHalf() uint64 {
 	return o.Incarnation&(1<<lastDigitShift-1)*10 + o.Incarnation>>lastDigitShift
 }
 
-// Migrated reports whether o, a result of ParseOffset, looks like a legacy offset. It decides without knowing the
-// stream, by the size of the number after the token's underscore (see MigratedFloor).
+// Migrated reports whether o, a result of ParseOffset, looks like a legacy offset. It decides
+// without knowing the stream, by the size of the number after the token's underscore (see
+// MigratedFloor).
 //
-// The answer is reliable only in a cluster that was migrated from release 0.1. In other clusters, a token for position
-// 0 in the current format can look like a legacy offset.
+// The answer is reliable only in a cluster that was migrated from release 0.1. In other clusters, a
+// token for position 0 in the current format can look like a legacy offset.
 func (o Offset) Migrated() bool {
 	legacy, ok := o.AsLegacy()
 	return ok && legacy.Position < 10*MigratedFloor
 }
 
-// Resolve decides which format a client's offset has, and returns the offset as read in that format. Call it before
-// using the position of a result of ParseOffset.
+// Resolve decides which format a client's offset has, and returns the offset as read in that
+// format. Call it before using the position of a result of ParseOffset.
 //
-// A token whose first half is zero is ambiguous. In the current format it means position 0. In the legacy format of
-// release 0.1, its second half is the position. Resolve chooses the legacy format in two cases:
+// A token whose first half is zero is ambiguous. In the current format it means position 0. In the
+// legacy format of release 0.1, its second half is the position. Resolve chooses the legacy format
+// in two cases:
 //   - This stream uses legacy offsets.
-//   - This stream uses the current format, but the token seems to come from an earlier, migrated stream of the same
-//     name. Such a token must be refused, and Check does that if it is read in the legacy format. If it were read in
-//     the current format, the client would silently read the wrong stream from position 0.
+//   - This stream uses the current format, but the token seems to come from an earlier, migrated
+//     stream of the same name. Such a token must be refused, and Check does that if it is read in
+//     the legacy format. If it were read in the current format, the client would silently read the
+//     wrong stream from position 0.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {
@@ -177,15 +190,17 @@ func (i *Info) Resolve(o Offset) Offset {
 	return o
 }
 
-// Legacy reports whether newly appended bytes get offsets in the format of release 0.1. That holds for a stream that
-// was migrated from that release, and for its forks, until a restore. Bytes that are appended after a restore get
-// offsets in the current format.
+// Legacy reports whether newly appended bytes get offsets in the format of release 0.1. That holds
+// for a stream that was migrated from that release, and for its forks, until a restore. Bytes that
+// are appended after a restore get offsets in the current format.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
-// currentIncarnation returns the incarnation that the offsets of newly appended bytes carry. id is the stream's ID.
+// currentIncarnation returns the incarnation that the offsets of newly appended bytes carry. id is
+// the stream's ID.
 //
-// If the stream uses legacy offsets, it returns id instead of LegacyIncarnation. Callers use the result to tell
-// streams of the same name apart, and LegacyIncarnation is the same for all migrated streams.
+// If the stream uses legacy offsets, it returns id instead of LegacyIncarnation. Callers use the
+// result to tell streams of the same name apart, and LegacyIncarnation is the same for all migrated
+// streams.
 func (p *OffsetHistory) currentIncarnation(id uint64) uint64 {
 	if incarnation := p.incarnation(id, MaxOffset); incarnation != LegacyIncarnation {
 		return incarnation

@@ -3,16 +3,19 @@ package stream
 // oldKeys finds the secondary keys that the index has for the entries that a spill replaces.
 type oldKeys struct {
 	disk *layers
-	// ahead has the keys of the cached streams with names in [from, to], so that those need no lookup.
+	// ahead has the keys of the cached streams with names in [from, to], so that those need no
+	// lookup.
 	ahead    map[Name][][]byte
 	from, to Name
 }
 
-// aheadPerEntry limits the rows that readAhead reads for each changed entry. A lookup costs more than that many.
+// aheadPerEntry limits the rows that readAhead reads for each changed entry. A lookup costs more
+// than that many.
 const aheadPerEntry = 4
 
-// readAhead scans the index from the first changed entry of t on. Bulk work changes streams in the order of their names, often all
-// of them. A lookup for each would ask every table, and so would get slower as the group grows.
+// readAhead scans the index from the first changed entry of t on. Bulk work changes streams in the
+// order of their names, often all of them. A lookup for each would ask every table, and so would
+// get slower as the group grows.
 func (o *oldKeys) readAhead(t *streamSet) (err error) {
 	var last Name
 	left := 0

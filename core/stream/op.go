@@ -46,12 +46,14 @@ const (
 
 	// OpImport creates a stream that is migrated from release 0.1, with the incarnation in ID.
 	OpImport Op = 30
-	// OpImportProducer sets the state of a migrated stream's producer; with Close, it removes the producer.
+	// OpImportProducer sets the state of a migrated stream's producer; with Close, it removes the
+	// producer.
 	OpImportProducer Op = 31
 )
 
-// operations has a row for each Op. All code that treats operations by class reads this table. The rows are unkeyed
-// struct literals, so the compiler rejects one that omits a property. Apply refuses an operation without a row.
+// operations has a row for each Op. All code that treats operations by class reads this table. The
+// rows are unkeyed struct literals, so the compiler rejects one that omits a property. Apply
+// refuses an operation without a row.
 var operations = [...]properties{
 	OpCreate:         {feature.Initial, byClient, reservesDisk, streamQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCreate},
 	OpAppend:         {feature.Initial, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).validEnds},
@@ -96,8 +98,9 @@ type properties struct {
 	valid func(*Command) bool
 }
 
-// Each of these types is a column of the operations table, and has its own constants below. The constants start at 1.
-// So zero is never a valid value, and occurs only for an operation that has no row in the table.
+// Each of these types is a column of the operations table, and has its own constants below. The
+// constants start at 1. So zero is never a valid value, and occurs only for an operation that has
+// no row in the table.
 type (
 	proposerRule    uint8
 	diskRule        uint8
@@ -108,18 +111,21 @@ type (
 )
 
 const (
-	// byClient means that clients request the operation; edge servers may propose it as well as nodes.
+	// byClient means that clients request the operation; edge servers may propose it as well as
+	// nodes.
 	byClient  proposerRule = iota + 1
 	byNode                 // only nodes may propose it
 	forClient              // like byNode, but a client's read or fork causes it
 )
 
 const (
-	// Operations of the class reservesDisk are refused while the disk is full. Clients can cause any number of them, so
-	// they could use up the remaining space. That includes OpTouch, which clients cause by reading.
+	// Operations of the class reservesDisk are refused while the disk is full. Clients can cause
+	// any number of them, so they could use up the remaining space. That includes OpTouch, which
+	// clients cause by reading.
 	reservesDisk diskRule = iota + 1
-	// Operations of the class skipsDiskCheck are accepted while the disk is full. They may use the space that the
-	// write-ahead log keeps in reserve for that case. Each of them does one of the following:
+	// Operations of the class skipsDiskCheck are accepted while the disk is full. They may use the
+	// space that the write-ahead log keeps in reserve for that case. Each of them does one of the
+	// following:
 	//   - It frees space, like OpDelete.
 	//   - It prepares for a later operation that frees space (OpDate, OpBucket, OpUpgrade).
 	//   - It completes work that was accepted earlier, such as the creation of a fork.
@@ -128,7 +134,8 @@ const (
 )
 
 const (
-	// noQuota means no check of bucket limits (those on subscriptions are checked before OpMetadata).
+	// noQuota means no check of bucket limits (those on subscriptions are checked before
+	// OpMetadata).
 	noQuota     quotaRule = iota + 1
 	byteQuota             // may add bytes to a bucket
 	streamQuota           // may add a stream, and bytes
@@ -142,20 +149,23 @@ const (
 )
 
 const (
-	// sendOnce means that the command is resent after an unknown outcome only if it has a producer, which reveals duplicates.
+	// sendOnce means that the command is resent after an unknown outcome only if it has a producer,
+	// which reveals duplicates.
 	sendOnce   resendRule = iota + 1
 	resendable            // applying it twice is harmless
 )
 
 const (
 	noIncarnation incarnationRule = iota + 1
-	// newIncarnation means that the operation may allocate an incarnation, for a stream or an internal stream.
+	// newIncarnation means that the operation may allocate an incarnation, for a stream or an
+	// internal stream.
 	newIncarnation
 )
 
-// properties returns the operation's row of the operations table. Another node may send an operation that this build
-// does not know. The result is then the zero value, for which the methods below give the restrictive answer. For
-// example, FromClient is false, so edges may not propose the operation, and HasQuota is true.
+// properties returns the operation's row of the operations table. Another node may send an
+// operation that this build does not know. The result is then the zero value, for which the methods
+// below give the restrictive answer. For example, FromClient is false, so edges may not propose the
+// operation, and HasQuota is true.
 func (op Op) properties() properties {
 	if int(op) >= len(operations) {
 		return properties{}
@@ -168,7 +178,8 @@ func (op Op) known() bool { return op.properties().proposer != 0 }
 // FromClient reports whether clients request the operation. Edges may propose only these.
 func (op Op) FromClient() bool { return op.properties().proposer == byClient }
 
-// HasPriority reports whether the operation is the cluster's own work, which the commands of clients must not crowd out.
+// HasPriority reports whether the operation is the cluster's own work, which the commands of
+// clients must not crowd out.
 func (op Op) HasPriority() bool { return op.properties().proposer == byNode }
 
 // ReservesDisk reports whether the operation must be refused while the disk is full.
@@ -180,8 +191,9 @@ func (op Op) HasQuota() bool { return op.properties().quota != noQuota }
 // AddsStream reports whether the operation counts against limits on the number of streams.
 func (op Op) AddsStream() bool { return op.properties().quota == streamQuota }
 
-// NeedsCheckpoint reports whether the operation makes the group's latest checkpoint out of date. It is false for
-// internal bookkeeping, such as OpFlush. If a restore loses such a change, clients see no difference.
+// NeedsCheckpoint reports whether the operation makes the group's latest checkpoint out of date. It
+// is false for internal bookkeeping, such as OpFlush. If a restore loses such a change, clients see
+// no difference.
 func (op Op) NeedsCheckpoint() bool { return op.properties().checkpoint != bookkeeping }
 
 // allocatesIncarnation reports whether applying the operation may allocate an incarnation.

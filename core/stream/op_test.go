@@ -15,7 +15,8 @@ import (
 	"ursula/core/base/feature"
 )
 
-// declaredOps returns the package's Op constants by name. It reads the source, so that no list needs maintenance.
+// declaredOps returns the package's Op constants by name. It reads the source, so that no list
+// needs maintenance.
 func declaredOps(t *testing.T) map[string]Op {
 	paths, err := filepath.Glob("*.go")
 	if err != nil {

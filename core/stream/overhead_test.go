@@ -86,7 +86,8 @@ func TestASplitDividesTheBuiltInBucketsUsage(t *testing.T) {
 	}
 }
 
-// A replica that applied the whole log and one that loaded a snapshot of feature version 1 must agree at feature version 2.
+// A replica that applied the whole log and one that loaded a snapshot of feature version 1 must
+// agree at feature version 2.
 func TestTotalsOfTheBuiltInBucketStartAtLevel2(t *testing.T) {
 	applied := NewMachine(0)
 	applied.featureVersion = 1

@@ -31,7 +31,8 @@ func TestADeletedStreamIsReadToItsEnd(t *testing.T) {
 	}
 }
 
-// A reader on another node pins a stream for a minute. Streams that are read and then deleted must not fill the memory meanwhile.
+// A reader on another node pins a stream for a minute. Streams that are read and then deleted must
+// not fill the memory meanwhile.
 func TestEvictDropsDeletedStreamsLast(t *testing.T) {
 	m := NewMachine(0)
 	create := func(name Name) uint64 {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// heldStream returns a machine with a held stream of one-byte messages, and a function that trims it.
+// heldStream returns a machine with a held stream of one-byte messages, and a function that trims
+// it.
 func heldStream(t *testing.T, messages int) (m *Machine, id uint64, trim func(at uint64)) {
 	m = NewMachine(0)
 	created, _ := m.Apply(&Command{Op: OpCreate, Name: "v1/s", ContentType: DefaultContentType, Expiry: Forever()}, nil)

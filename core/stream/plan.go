@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream/ring"
 )
 
-// Span is a part of a read plan. Exactly one of three fields says where its bytes are: Hot (in memory), Cold (in a cold
-// object) or Inherited (in a fork's source).
+// Span is a part of a read plan. Exactly one of three fields says where its bytes are: Hot (in
+// memory), Cold (in a cold object) or Inherited (in a fork's source).
 type Span struct {
 	From uint64
 	To   uint64
@@ -21,15 +21,16 @@ type Span struct {
 	Inherited *Fork // read [From, To) of Inherited.Source, incarnation SourceID
 }
 
-// Cold is the location of a span in a cold object. It is complete, so it stays valid when the stream moves to another group.
+// Cold is the location of a span in a cold object. It is complete, so it stays valid when the
+// stream moves to another group.
 type Cold struct {
 	Group  uint32 // group that made the plan; object numbers are specific to a group
 	Object uint64 // object number in Group (see ObjectOwner)
 	Offset uint64 // offset of the span's first byte in the object
 }
 
-// Plan lists the locations of the bytes [From, To) of a stream, in order and without gaps. Building a plan copies no
-// bytes and never waits.
+// Plan lists the locations of the bytes [From, To) of a stream, in order and without gaps. Building
+// a plan copies no bytes and never waits.
 type Plan struct {
 	Info  Info
 	From  uint64
@@ -41,8 +42,8 @@ type Plan struct {
 // AtTail reports whether the plan reaches the tail.
 func (p *Plan) AtTail() bool { return p.To == p.Info.Tail }
 
-// planVersion is the version of the encoding in which a plan is sent to a node without a replica of the group
-// (docs/internals/formats/forward.md).
+// planVersion is the version of the encoding in which a plan is sent to a node without a replica of
+// the group (docs/internals/formats/forward.md).
 const planVersion = 1
 
 // foldedPlanVersion replaces planVersion if the stream has a fold, which then follows the Info.
@@ -55,8 +56,8 @@ const (
 	spanInherited
 )
 
-// AppendPlan appends the encoding of a plan to dst, including the content of its hot spans. It omits the group, which the
-// receiver has named in its query.
+// AppendPlan appends the encoding of a plan to dst, including the content of its hot spans. It
+// omits the group, which the receiver has named in its query.
 func AppendPlan(dst []byte, p *Plan) []byte {
 	if f := p.Info.Fold; f != nil {
 		dst = appendFold(appendInfo(append(dst, foldedPlanVersion), &p.Info), f)
@@ -89,9 +90,9 @@ func appendSpan(dst []byte, s *Span) []byte {
 	return dst
 }
 
-// DecodePlan decodes buf, which must hold exactly one plan of a group. The spans alias buf, which must not be modified
-// afterwards. The Info is copied, because live readers hold it for a long time, and an alias would keep all of buf in
-// memory.
+// DecodePlan decodes buf, which must hold exactly one plan of a group. The spans alias buf, which
+// must not be modified afterwards. The Info is copied, because live readers hold it for a long
+// time, and an alias would keep all of buf in memory.
 func DecodePlan(group uint32, buf []byte) (p Plan, err error) {
 	d := Decoder{buf: buf}
 	version := d.byte()

@@ -12,8 +12,9 @@ import (
 	"ursula/core/base/feature"
 )
 
-// TestProducersBehaveLikeTheirModel compares the tables with a plain map under the rule that counts both kinds together, on
-// both sides of the number from which one is a tree. Clones that were left behind must not change.
+// TestProducersBehaveLikeTheirModel compares the tables with a plain map under the rule that counts
+// both kinds together, on both sides of the number from which one is a tree. Clones that were left
+// behind must not change.
 func TestProducersBehaveLikeTheirModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x := &producersExperiment{model: map[string]producer{}, limit: rapid.IntRange(1, 3*fewProducers).Draw(t, "limit")}

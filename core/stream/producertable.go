@@ -50,7 +50,8 @@ func (t *producerTable) each(fn func(*producer)) {
 	}
 }
 
-// accept records an append as the latest one of its producer. It returns the recorded id, epoch and sequence number.
+// accept records an append as the latest one of its producer. It returns the recorded id, epoch and
+// sequence number.
 //   - known is the producer's current state as find returns it, or nil for a new producer.
 //   - last holds the id, epoch and sequence number of the append.
 //   - next is the stream's tail after the append.
@@ -100,7 +101,8 @@ func (t *producerTable) oldest() (oldest *producer) {
 	return oldest
 }
 
-// lastUse returns the time of the most recent append by any producer in the table, in Unix milliseconds.
+// lastUse returns the time of the most recent append by any producer in the table, in Unix
+// milliseconds.
 func (t *producerTable) lastUse() (used int64) {
 	if t.many != nil {
 		if newest, ok := ordered(t.many).Max(); ok {
@@ -132,8 +134,9 @@ func (t *producerTable) clone() producerTable {
 	return c
 }
 
-// producerTree holds the producers of a producerTable that has many of them. Its operations stay fast however many
-// there are: finding or updating a producer, removing the oldest one, and cloning the tree.
+// producerTree holds the producers of a producerTable that has many of them. Its operations stay
+// fast however many there are: finding or updating a producer, removing the oldest one, and cloning
+// the tree.
 //
 // An update replaces a producer's entry and never modifies it, so clones can share the entries.
 type producerTree struct {
@@ -175,9 +178,9 @@ func (c *producerTree) put(p *producer) {
 	byUse(c).Set(p)
 }
 
-// ordered returns the tree of the producers sorted by last use. The first call builds that tree, and so modifies c.
-// Call ordered only while a command is being applied. The machine's read-only methods must not call it, because they
-// run concurrently with each other.
+// ordered returns the tree of the producers sorted by last use. The first call builds that tree,
+// and so modifies c. Call ordered only while a command is being applied. The machine's read-only
+// methods must not call it, because they run concurrently with each other.
 func ordered(c *producerTree) *btree.BTreeG[*producer] {
 	if c.byUse == nil {
 		c.byUse = (*producersByUse)(btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true}))

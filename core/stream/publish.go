@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Published describes a stream snapshot: an application's state after it has processed all bytes before a position. It
-// is immutable.
+// Published describes a stream snapshot: an application's state after it has processed all bytes
+// before a position. It is immutable.
 //
-// The snapshot's content is stored in an internal stream, which is in the same group as its stream and is removed with
-// it. So the content is flushed, moved and restored like any other stream data.
+// The snapshot's content is stored in an internal stream, which is in the same group as its stream
+// and is removed with it. So the content is flushed, moved and restored like any other stream data.
 type Published struct {
 	At          uint64 // the position up to which the snapshot covers the stream
 	Records     uint64 // number of records before At, if the stream counts them
@@ -34,8 +34,9 @@ func (p *Published) clone() *Published {
 	return &c
 }
 
-// Inherited returns the stream snapshot that a new fork of this stream must copy, or nil. That is a snapshot whose
-// content is not in the retained bytes: one of a trimmed stream, or one at position 0.
+// Inherited returns the stream snapshot that a new fork of this stream must copy, or nil. That is a
+// snapshot whose content is not in the retained bytes: one of a trimmed stream, or one at
+// position 0.
 func (i *Info) Inherited() *Published {
 	if i.Snapshot == nil || i.First == 0 && i.Snapshot.At > 0 {
 		return nil
@@ -43,8 +44,9 @@ func (i *Info) Inherited() *Published {
 	return i.Snapshot
 }
 
-// Inherit adds the stream snapshot of a fork's source to c, the command that creates the fork. p describes the
-// snapshot, and is nil if the fork inherits none. The snapshot's content is put at the start of c.Data.
+// Inherit adds the stream snapshot of a fork's source to c, the command that creates the fork. p
+// describes the snapshot, and is nil if the fork inherits none. The snapshot's content is put at
+// the start of c.Data.
 func (c *Command) Inherit(p *Published, content []byte) {
 	if c.Snapshot != nil { // remove the content that an earlier call of Inherit put there
 		c.Data = c.Data[c.Snapshot.Size:]
@@ -55,8 +57,9 @@ func (c *Command) Inherit(p *Published, content []byte) {
 	}
 }
 
-// publish applies OpPublish: it replaces a stream's snapshot. The new snapshot must be at a later position than the
-// current one. As an exception, publishing the current snapshot again succeeds and changes nothing.
+// publish applies OpPublish: it replaces a stream's snapshot. The new snapshot must be at a later
+// position than the current one. As an exception, publishing the current snapshot again succeeds
+// and changes nothing.
 func (m *Machine) publish(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -84,8 +87,8 @@ func (m *Machine) publish(c *Command) Result {
 	return Result{Err: err, Next: s.at(next), Closed: s.closed}
 }
 
-// setSnapshot makes the stream snapshot in c the current snapshot of s. It stores the content in a new internal
-// stream, and removes the content of the previous snapshot.
+// setSnapshot makes the stream snapshot in c the current snapshot of s. It stores the content in a
+// new internal stream, and removes the content of the previous snapshot.
 func (m *Machine) setSnapshot(s *state, c *Command) {
 	m.dropSnapshot(s)
 	m.lastStream += MaxGroups

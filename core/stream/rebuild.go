@@ -8,13 +8,13 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Rebuild reconstructs a group's state from a checkpoint. Create it with NewRebuild, call AddAll, or Add with the entry of
-// each stream, and then call Machine to get the result.
+// Rebuild reconstructs a group's state from a checkpoint. Create it with NewRebuild, call AddAll,
+// or Add with the entry of each stream, and then call Machine to get the result.
 type Rebuild struct{ in restorer }
 
-// NewRebuild starts to rebuild a group's state from a checkpoint. state and metadata are the outputs of Cut.State and
-// Cut.Metadata. The result has no streams yet; call Add for each. index may be nil. The error wraps ErrCodec
-// or formats.ErrNewer.
+// NewRebuild starts to rebuild a group's state from a checkpoint. state and metadata are the
+// outputs of Cut.State and Cut.Metadata. The result has no streams yet; call Add for each. index
+// may be nil. The error wraps ErrCodec or formats.ErrNewer.
 func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 	// 0 is a placeholder: decoding state below sets the group number.
 	r := &Rebuild{restorer{m: NewMachine(0)}}
@@ -36,8 +36,9 @@ func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 	return r, nil
 }
 
-// Add adds a stream to the state, given the stream's encoded entry from the checkpoint. It fails with an error that
-// wraps ErrCodec or formats.ErrNewer if it cannot decode the entry. It also fails if the index cannot be written.
+// Add adds a stream to the state, given the stream's encoded entry from the checkpoint. It fails
+// with an error that wraps ErrCodec or formats.ErrNewer if it cannot decode the entry. It also
+// fails if the index cannot be written.
 func (r *Rebuild) Add(entry []byte) error {
 	if err := r.in.read(itemStream, entry); err != nil {
 		return entryError(entry, err)
@@ -59,21 +60,24 @@ func (r *Rebuild) AddAll(streams int, each func(add func(entry []byte) error) er
 	})
 }
 
-// Settle is like Machine.Settle, without its passes over all streams. The caller must add only streams of the share.
+// Settle is like Machine.Settle, without its passes over all streams. The caller must add only
+// streams of the share.
 func (r *Rebuild) Settle(share slot.Share, moved []MovedSlots) { r.in.m.settleSlots(share, moved) }
 
-// Machine returns the rebuilt state. Call it after adding all streams. sizeOf must return the size of a cold object.
+// Machine returns the rebuilt state. Call it after adding all streams. sizeOf must return the size
+// of a cold object.
 //
-// The state lists only the cold objects that its own streams reference. After a split, a group must also keep the
-// objects that its child groups still reference. Reconcile adds those later.
+// The state lists only the cold objects that its own streams reference. After a split, a group must
+// also keep the objects that its child groups still reference. Reconcile adds those later.
 func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 	m := r.in.m
 	m.countObjects(sizeOf)
 	return m
 }
 
-// countObjects rebuilds the list of referenced cold objects from the streams' flushed ranges. It then recomputes the
-// totals and work queues that the machine derives from its replicated state (see the type local).
+// countObjects rebuilds the list of referenced cold objects from the streams' flushed ranges. It
+// then recomputes the totals and work queues that the machine derives from its replicated state
+// (see the type local).
 func (m *Machine) countObjects(size func(object uint64) int64) {
 	tree(&m.objects).Clear()
 	m.local.rebuildVisiting(m, func(s *state) {
@@ -91,16 +95,18 @@ func (m *Machine) countObjects(size func(object uint64) int64) {
 	})
 }
 
-// EmptyGroup returns an empty state, which a restore uses for a group that has no checkpoint. parent is the number of
-// the group from which this group was split. For an initial group, which has no parent, pass the group's own number.
+// EmptyGroup returns an empty state, which a restore uses for a group that has no checkpoint.
+// parent is the number of the group from which this group was split. For an initial group, which
+// has no parent, pass the group's own number.
 func EmptyGroup(group, parent uint32) *Machine {
 	m := NewMachine(group)
 	m.parent = parent
 	return m
 }
 
-// Settle sets the slots of a group that is being restored. share is the set of slots that the group owns. moved lists
-// the slots that the group's splits have moved to other groups. Settle also drops from the state:
+// Settle sets the slots of a group that is being restored. share is the set of slots that the group
+// owns. moved lists the slots that the group's splits have moved to other groups. Settle also drops
+// from the state:
 //   - the streams and metadata entries whose slots are not in share;
 //   - the list of cold objects that await deletion;
 //   - the initial state of a child group, if a split was unfinished;
@@ -129,9 +135,10 @@ func (m *Machine) settleSlots(share slot.Share, moved []MovedSlots) {
 	m.child, m.shared, m.garbage = nil, nil, nil
 }
 
-// Salvage is used during a restore from a replica. It rescues flushed bytes that the replica still has in memory, if
-// their cold object is lost according to the lost function. It marks these bytes, and all later bytes of their stream,
-// as unflushed, so that they will be flushed again. Call Settle afterwards.
+// Salvage is used during a restore from a replica. It rescues flushed bytes that the replica still
+// has in memory, if their cold object is lost according to the lost function. It marks these bytes,
+// and all later bytes of their stream, as unflushed, so that they will be flushed again. Call
+// Settle afterwards.
 //
 // This method is unrelated to the type Salvage, which deals with a damaged index.
 func (m *Machine) Salvage(lost func(object uint64) bool) {

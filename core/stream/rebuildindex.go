@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// ErrOtherEntries means that a checkpoint cannot repair a damaged index. The checkpoint shows the streams at another
-// point in the log than the damaged tables did, so its entries cannot replace the lost ones.
+// ErrOtherEntries means that a checkpoint cannot repair a damaged index. The checkpoint shows the
+// streams at another point in the log than the damaged tables did, so its entries cannot replace
+// the lost ones.
 var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as the damaged tables")
 
 // RebuiltIndex is an index that was rebuilt from a checkpoint.
@@ -16,14 +17,16 @@ type RebuiltIndex struct {
 	refs       tableRefs // references to the tables of the new index
 }
 
-// RebuildIndex rebuilds a damaged index with the help of a checkpoint. eachEntry must call add for every stream entry
-// of the checkpoint.
+// RebuildIndex rebuilds a damaged index with the help of a checkpoint. eachEntry must call add for
+// every stream entry of the checkpoint.
 //
-// The new index starts with the checkpoint's entries. RebuildIndex then adds the entries of the intact tables that were
-// written after all damaged ones. These replace the checkpoint's entries of the same streams.
+// The new index starts with the checkpoint's entries. RebuildIndex then adds the entries of the
+// intact tables that were written after all damaged ones. These replace the checkpoint's entries of
+// the same streams.
 //
-// The checkpoint may be too old or too new to stand in for the damaged tables. So RebuildIndex compares the checksum of
-// the result with that of the original index, and fails with ErrOtherEntries if they differ.
+// The checkpoint may be too old or too new to stand in for the damaged tables. So RebuildIndex
+// compares the checksum of the result with that of the original index, and fails with
+// ErrOtherEntries if they differ.
 func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
@@ -69,11 +72,11 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns an index with the tables of l that are newer than every damaged table. If no table is known to be
-// damaged, the result has no tables.
+// intact returns an index with the tables of l that are newer than every damaged table. If no table
+// is known to be damaged, the result has no tables.
 //
-// Damage is detected only when a table is read. So intact reads all stream entries of the tables that it is about to
-// return. If it finds more damage, it tries again with fewer tables.
+// Damage is detected only when a table is read. So intact reads all stream entries of the tables
+// that it is about to return. If it finds more damage, it tries again with fewer tables.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
@@ -86,11 +89,12 @@ func (l *layers) intact() *layers {
 	}
 }
 
-// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. It refuses if the machine no
-// longer has the tables from which r was rebuilt, or if the damage has already aborted a command.
+// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. It refuses
+// if the machine no longer has the tables from which r was rebuilt, or if the damage has already
+// aborted a command.
 //
-// r must have been rebuilt from a Snapshot of this machine. The machine must not have applied a command or written to
-// its index (see Spill) since that Snapshot was taken.
+// r must have been rebuilt from a Snapshot of this machine. The machine must not have applied a
+// command or written to its index (see Spill) since that Snapshot was taken.
 func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {
@@ -98,8 +102,8 @@ func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	}
 	m.streams.setDisk(r.disk)
 	m.streams.stampFloor, m.local.scanned = m.logIndex, scanned{}
-	// Entries from a checkpoint do not have the log indexes of their last change and flush. object.since is a lower
-	// bound on those indexes, so it must become 0.
+	// Entries from a checkpoint do not have the log indexes of their last change and flush.
+	// object.since is a lower bound on those indexes, so it must become 0.
 	for _, id := range tree(&m.objects).Keys() {
 		o, _ := tree(&m.objects).Get(id)
 		o.since = 0

@@ -13,15 +13,17 @@ type Lost struct {
 	Forks []Name // forks whose source is missing, or lacks bytes that they inherit
 }
 
-// Reconcile makes groups consistent with each other after they were rebuilt from checkpoints of different times. It
-// drops forks that were still being created (pending), and forks whose source is missing. It rebuilds the references of
-// forks to their sources, and those of child groups to shared cold objects. The groups slice is indexed by group
-// number, and groupOf returns the group of a stream.
+// Reconcile makes groups consistent with each other after they were rebuilt from checkpoints of
+// different times. It drops forks that were still being created (pending), and forks whose source
+// is missing. It rebuilds the references of forks to their sources, and those of child groups to
+// shared cold objects. The groups slice is indexed by group number, and groupOf returns the group
+// of a stream.
 //
-// Reconcile also renews every sliding TTL, as if the stream had been used at time now. So the time during which the
-// cluster was down does not count against the TTL.
+// Reconcile also renews every sliding TTL, as if the stream had been used at time now. So the time
+// during which the cluster was down does not count against the TTL.
 //
-// While Reconcile runs, a group with an Index keeps only about Index.Batch stream entries in memory.
+// While Reconcile runs, a group with an Index keeps only about Index.Batch stream entries in
+// memory.
 //
 // Afterwards, call Renew and check Err on each group, before the group accepts appends.
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
@@ -46,7 +48,8 @@ func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost)
 	return lost
 }
 
-// InParallel calls do for each of the groups of a restore, on all cores. A call may use only its own machine.
+// InParallel calls do for each of the groups of a restore, on all cores. A call may use only its
+// own machine.
 func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 	var all sync.WaitGroup
 	cores := make(chan struct{}, runtime.GOMAXPROCS(0))
@@ -60,10 +63,13 @@ func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 	all.Wait()
 }
 
-// SeverForks cuts a fork off from a source that may have other bytes at the inherited positions. DetachForks and Reconcile
-// then treat the source as missing, so call it before them. That can happen only to a fork in another group than its source:
-//   - The source has these bytes from a log entry that may have been replaced. unsureFrom is as for Machine.Renew.
-//   - Only one of the two groups has been through a restore, and the source was written again after it.
+// SeverForks cuts a fork off from a source that may have other bytes at the inherited positions.
+// DetachForks and Reconcile then treat the source as missing, so call it before them. That can
+// happen only to a fork in another group than its source:
+//   - The source has these bytes from a log entry that may have been replaced. unsureFrom is as for
+//     Machine.Renew.
+//   - Only one of the two groups has been through a restore, and the source was written again after
+//     it.
 func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]uint64) {
 	r := &reconciliation{groups: groups, groupOf: groupOf}
 	for _, m := range groups {
@@ -75,7 +81,8 @@ func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]u
 			if from, unsure := unsureFrom[f.Source]; unsure && from < f.At {
 				return true
 			}
-			// Offsets alone prove nothing: a recovery may have given the source new ones for the same bytes.
+			// Offsets alone prove nothing: a recovery may have given the source new ones for the
+			// same bytes.
 			source := r.source(s)
 			return source != nil && source.at(f.At) != s.at(f.At) && onlyOneRestored(m, groups[groupOf(f.Source)])
 		}, func(s *state) {
@@ -85,7 +92,8 @@ func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]u
 	}
 }
 
-// onlyOneRestored reports whether one group has skipped the incarnations that a restore skips, and the other has not.
+// onlyOneRestored reports whether one group has skipped the incarnations that a restore skips, and
+// the other has not.
 func onlyOneRestored(a, b *Machine) bool {
 	return max(a.lastStream, b.lastStream)-min(a.lastStream, b.lastStream) > incarnationGap/2*MaxGroups
 }
@@ -95,7 +103,8 @@ type reconciliation struct {
 	groupOf func(Name) int
 }
 
-// source returns a fork's source, or nil if the source is missing or lacks bytes that the fork inherits.
+// source returns a fork's source, or nil if the source is missing or lacks bytes that the fork
+// inherits.
 func (r *reconciliation) source(fork *state) *state {
 	return r.sourceFrom(fork.fork, fork.readExtra().first.Position)
 }
@@ -106,14 +115,16 @@ func (r *reconciliation) sourceFrom(f *Fork, first uint64) *state {
 	if !ok || s.tail < f.At || s.readExtra().start.Position > first {
 		return nil
 	}
-	// If the source is a trimmed fork, its own check does not cover the bytes that it only passes on.
+	// If the source is a trimmed fork, its own check does not cover the bytes that it only passes
+	// on.
 	if first < min(f.At, s.base(), s.readExtra().first.Position) && r.sourceFrom(s.fork, first) == nil {
 		return nil
 	}
 	return s
 }
 
-// dropForks removes each fork whose source is missing or lacks the inherited bytes. It reports whether it removed any.
+// dropForks removes each fork whose source is missing or lacks the inherited bytes. It reports
+// whether it removed any.
 func (r *reconciliation) dropForks(lost *Lost) bool {
 	before := len(lost.Forks)
 	for _, m := range r.groups {
@@ -125,8 +136,8 @@ func (r *reconciliation) dropForks(lost *Lost) bool {
 	return len(lost.Forks) > before
 }
 
-// referenceBatch is how many fork references addReferences collects in memory before it adds them to the source
-// streams.
+// referenceBatch is how many fork references addReferences collects in memory before it adds them
+// to the source streams.
 const referenceBatch = 1 << 12
 
 // addReferences records the reference of every fork in the fork's source.
@@ -157,16 +168,17 @@ func (r *reconciliation) addReferences() {
 			}
 			return true
 		})
-		// Copy a read error from frozen to m. spillBatch may have replaced m's damaged index table, hiding the error.
+		// Copy a read error from frozen to m. spillBatch may have replaced m's damaged index table,
+		// hiding the error.
 		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err())
 		frozen.Release()
 	}
 	flush()
 }
 
-// dropHidden removes the soft-deleted streams that no fork reads any more. A removed stream may itself be a fork, and
-// may have been the last reader of a soft-deleted source. dropHidden then removes that source too, and so on along the
-// chain.
+// dropHidden removes the soft-deleted streams that no fork reads any more. A removed stream may
+// itself be a fork, and may have been the last reader of a soft-deleted source. dropHidden then
+// removes that source too, and so on along the chain.
 func (r *reconciliation) dropHidden() {
 	unread := func(s *state) bool { return s.deleted && len(s.refs()) == 0 }
 	for _, m := range r.groups {
@@ -180,11 +192,13 @@ func (r *reconciliation) dropHidden() {
 	}
 }
 
-// release is called after a stream was removed. If that stream was a fork, f describes its source, and release deletes
-// the fork's reference from the source. It returns the machine of the source's group, and the source.
+// release is called after a stream was removed. If that stream was a fork, f describes its source,
+// and release deletes the fork's reference from the source. It returns the machine of the source's
+// group, and the source.
 //
-// Both results are nil if f is nil, or if the source no longer exists. The latter is normal if the source was the
-// fork's private copy of its inherited bytes, because that copy is removed together with the fork.
+// Both results are nil if f is nil, or if the source no longer exists. The latter is normal if the
+// source was the fork's private copy of its inherited bytes, because that copy is removed together
+// with the fork.
 func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 	if f == nil {
 		return nil, nil
@@ -203,22 +217,22 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 
 func (s *state) isFork() bool { return s.fork != nil }
 
-// drop removes a stream while Reconcile runs, and then empties m.outbox. Removing a fork queues its reference to its
-// source there, for a later OpRelease. That reference need not be released here, because Reconcile rebuilds all
-// references from the remaining forks.
+// drop removes a stream while Reconcile runs, and then empties m.outbox. Removing a fork queues its
+// reference to its source there, for a later OpRelease. That reference need not be released here,
+// because Reconcile rebuilds all references from the remaining forks.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
 	tree(&m.outbox).Clear()
 }
 
-// updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, are
-// soft-deleted, or are recorded as expired.
+// updateRetained is like Machine.update, but only for "retained" streams: those that are forks,
+// have forks, are soft-deleted, or are recorded as expired.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	m.updateAmong((*streamSet).scanRetained, selects, change)
 }
 
-// resumeAll renews every sliding TTL. It also frees the trimmed bytes that were kept for forks which the restored
-// state lacks, because no OpRelease will do that.
+// resumeAll renews every sliding TTL. It also frees the trimmed bytes that were kept for forks
+// which the restored state lacks, because no OpRelease will do that.
 func (m *Machine) resumeAll(now int64) {
 	discardable := true
 	if now > 0 { // otherwise there is nothing to renew, and so no reason to write a new index
@@ -233,14 +247,15 @@ func (m *Machine) resumeAll(now int64) {
 	}
 }
 
-// Tombstone marks a stream as deleted during a restore, and reports whether it did. It is for a stream that was deleted
-// after the restored checkpoint was written. The restore learns of such deletions from manifest.Heartbeat, a status
-// document in the object store.
+// Tombstone marks a stream as deleted during a restore, and reports whether it did. It is for a
+// stream that was deleted after the restored checkpoint was written. The restore learns of such
+// deletions from manifest.Heartbeat, a status document in the object store.
 //
-// The stream's data stays, because forks may still read it. Reconcile later removes the stream if no fork reads it.
+// The stream's data stays, because forks may still read it. Reconcile later removes the stream if
+// no fork reads it.
 //
-// The incarnation argument says which stream of this name was deleted. If the machine's stream has a higher
-// incarnation, it was created after the deletion, and Tombstone leaves it alone.
+// The incarnation argument says which stream of this name was deleted. If the machine's stream has
+// a higher incarnation, it was created after the deletion, and Tombstone leaves it alone.
 func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	s, ok := m.streams.Get(name)
 	if !ok || s.deleted || s.currentIncarnation() > incarnation {

@@ -272,7 +272,8 @@ func (p *pair) trimAt(name Name, position uint64) {
 	}
 }
 
-// A stream keeps its trimmed bytes until its last fork releases it. A fork that the restored state lacks never does.
+// A stream keeps its trimmed bytes until its last fork releases it. A fork that the restored state
+// lacks never does.
 func TestReconcileFreesTrimmedBytesThatNoForkReads(t *testing.T) {
 	for _, forked := range []bool{false, true} {
 		p := &pair{t: t, groups: []*Machine{NewMachine(0), NewMachine(1)}, random: rand.New(rand.NewPCG(1, 1))}

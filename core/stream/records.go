@@ -8,12 +8,13 @@ import (
 	"ursula/core/base/feature"
 )
 
-// Only JSON streams count their records, so in this file a record is always a JSON message. A JSON stream does not
-// count records if it was created at feature version 0, or is a fork of such a stream.
+// Only JSON streams count their records, so in this file a record is always a JSON message. A JSON
+// stream does not count records if it was created at feature version 0, or is a fork of such a
+// stream.
 //
-// Records are numbered from 0 in stream order. The state stores the record count only at a few positions (see Mark). To
-// find a record between two such positions, a reader scans the bytes or looks it up in the index of records that is
-// stored in the cold object.
+// Records are numbered from 0 in stream order. The state stores the record count only at a few
+// positions (see Mark). To find a record between two such positions, a reader scans the bytes or
+// looks it up in the index of records that is stored in the cold object.
 
 // Records is the range [From, To) of record numbers.
 type Records struct {
@@ -21,12 +22,12 @@ type Records struct {
 	Counted  bool // whether the stream counts records; if not, From and To are 0
 }
 
-// UnknownRecords returns a Records value that means "unknown": its From is greater than its To. A duplicate append gets
-// it if the record range of the original append is no longer stored.
+// UnknownRecords returns a Records value that means "unknown": its From is greater than its To. A
+// duplicate append gets it if the record range of the original append is no longer stored.
 func UnknownRecords() Records { return Records{From: 1, Counted: true} }
 
-// Known reports whether r holds a real range. It is false if the stream does not count records, and for the value that
-// UnknownRecords returns.
+// Known reports whether r holds a real range. It is false if the stream does not count records, and
+// for the value that UnknownRecords returns.
 func (r Records) Known() bool { return r.Counted && r.From <= r.To }
 
 // recordsSince returns the range of records from the given record number to the tail.
@@ -40,9 +41,9 @@ func (s *state) recordsSince(first uint64) Records {
 // CountRecords returns the number of records in the given bytes of a JSON stream.
 func CountRecords(stored []byte) uint64 { return uint64(bytes.Count(stored, []byte{'\n'})) }
 
-// startCountAndDigest sets up the digest of the new stream s, which c creates. For a JSON stream it also sets up the
-// record count. A fork's count starts at the number of records that it inherits, which is c.Before. If c.Before is nil,
-// the fork does not count records.
+// startCountAndDigest sets up the digest of the new stream s, which c creates. For a JSON stream it
+// also sets up the record count. A fork's count starts at the number of records that it inherits,
+// which is c.Before. If c.Before is nil, the fork does not count records.
 func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	if m.featureVersion < feature.Extensions {
 		return
@@ -55,12 +56,13 @@ func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	}
 }
 
-// minDeferredBytes is the size from which an append's digest is deferred. For less, the additional allocations and the
-// switch to another goroutine are not worth the time that Apply saves.
+// minDeferredBytes is the size from which an append's digest is deferred. For less, the additional
+// allocations and the switch to another goroutine are not worth the time that Apply saves.
 const minDeferredBytes = 4 << 10
 
-// extendCountAndDigest updates the record count and the digest of s after an append. stored is the copy of the data in
-// s.hot, which never changes, unlike the command's. For deferred, see Command.Deferred.
+// extendCountAndDigest updates the record count and the digest of s after an append. stored is the
+// copy of the data in s.hot, which never changes, unlike the command's. For deferred, see
+// Command.Deferred.
 func (m *Machine) extendCountAndDigest(s *state, stored []byte, deferred *[]*Digest) {
 	if m.featureVersion < feature.Extensions {
 		return
@@ -95,9 +97,10 @@ func (s *state) inheritedRecords() uint64 {
 	return s.extra.before
 }
 
-// recordsTo returns the number of the stream's records that end at or before the given position. The position must not
-// be before the end of the flushed bytes. The stream stores its record count at that end, and at its tail. recordsTo
-// starts at the nearer of these two points, and counts the records between it and the position.
+// recordsTo returns the number of the stream's records that end at or before the given position.
+// The position must not be before the end of the flushed bytes. The stream stores its record count
+// at that end, and at its tail. recordsTo starts at the nearer of these two points, and counts the
+// records between it and the position.
 func (s *state) recordsTo(to uint64) uint64 {
 	if !s.counted {
 		return 0
@@ -116,7 +119,8 @@ func (s *state) countHot(from, to uint64) (n uint64) {
 	return n
 }
 
-// Mark is a position in a stream, together with the number of records that end at or before that position.
+// Mark is a position in a stream, together with the number of records that end at or before that
+// position.
 type Mark struct{ Position, Records uint64 }
 
 // flushedMark returns the position and the record count at the end of the flushed bytes.
@@ -127,8 +131,8 @@ func (s *state) flushedMark() Mark {
 	return s.begin()
 }
 
-// begin returns the position of the first byte that the stream itself still stores, and the number of records before
-// that position. The bytes before it are inherited, or were trimmed and freed.
+// begin returns the position of the first byte that the stream itself still stores, and the number
+// of records before that position. The bytes before it are inherited, or were trimmed and freed.
 func (s *state) begin() Mark {
 	if extra := s.readExtra(); extra.start.Position > s.base() {
 		return extra.start
@@ -136,15 +140,15 @@ func (s *state) begin() Mark {
 	return Mark{s.base(), s.inheritedRecords()}
 }
 
-// Seek is a query that converts a record number to the position at which the record begins. If ByPosition is set, it
-// converts a position to the number of records before it.
+// Seek is a query that converts a record number to the position at which the record begins. If
+// ByPosition is set, it converts a position to the number of records before it.
 type Seek struct {
 	Number     uint64 // the record number, or the position if ByPosition is set
 	ByPosition bool
 }
 
-// Key returns the field of m to compare with s.Number during a search. That is the position if ByPosition is set, and
-// otherwise the record count.
+// Key returns the field of m to compare with s.Number during a search. That is the position if
+// ByPosition is set, and otherwise the record count.
 func (s Seek) Key(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Position
@@ -152,8 +156,8 @@ func (s Seek) Key(m Mark) uint64 {
 	return m.Records
 }
 
-// Answer returns the field of m that the query asks for: the record count if ByPosition is set, and otherwise the
-// position.
+// Answer returns the field of m that the query asks for: the record count if ByPosition is set, and
+// otherwise the position.
 func (s Seek) Answer(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Records
@@ -161,9 +165,10 @@ func (s Seek) Answer(m Mark) uint64 {
 	return m.Position
 }
 
-// Found is the result of Machine.Seek. From and To are two points of the stream whose record counts are known. There
-// are three cases:
-//   - Source is set: the answer is in a fork's inherited bytes, and the caller must search the source instead.
+// Found is the result of Machine.Seek. From and To are two points of the stream whose record counts
+// are known. There are three cases:
+//   - Source is set: the answer is in a fork's inherited bytes, and the caller must search the
+//     source instead.
 //   - From equals To: that point is the answer.
 //   - Otherwise the answer is after From, and at or before To. The caller must search that range.
 type Found struct {
@@ -171,12 +176,12 @@ type Found struct {
 	Source   *Fork
 }
 
-// Seek helps to convert a record number to a position, or the reverse, in the stream with the given name and
-// incarnation. The state has record counts only at a few positions. So Seek may not know the exact answer, and returns
-// the nearest known points before and after it (see Found).
+// Seek helps to convert a record number to a position, or the reverse, in the stream with the given
+// name and incarnation. The state has record counts only at a few positions. So Seek may not know
+// the exact answer, and returns the nearest known points before and after it (see Found).
 //
-// Seek also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or
-// position yet, and ErrUncounted if the stream does not count records.
+// Seek also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does
+// not have the record or position yet, and ErrUncounted if the stream does not count records.
 func (m *Machine) Seek(name Name, id uint64, at Seek) (Found, error) {
 	s, err := m.findForRead(name, id, 0)
 	if err != nil {
@@ -212,11 +217,13 @@ func (s *state) seek(at Seek) (Found, error) {
 	return f, nil
 }
 
-// mark returns the position at which the flushed range s.cold[i] ends, and the number of records up to that position.
+// mark returns the position at which the flushed range s.cold[i] ends, and the number of records up
+// to that position.
 func (s *state) mark(i int) Mark { return Mark{s.cold[i].to, s.cold[i].records} }
 
-// ascends reports whether the stream's record counts never decrease from one flushed range to the next, and on to the
-// tail. The argument is the record count at the start of the first flushed range.
+// ascends reports whether the stream's record counts never decrease from one flushed range to the
+// next, and on to the tail. The argument is the record count at the start of the first flushed
+// range.
 func (s *state) ascends(count uint64) bool {
 	for _, r := range s.cold {
 		if r.records < count {

@@ -8,7 +8,8 @@ import (
 
 // What the experiment of machine_property_test.go checks of records and digests.
 
-// checkRecords compares the records of an answer to an append. A repeated one gets those that it had at first.
+// checkRecords compares the records of an answer to an append. A repeated one gets those that it
+// had at first.
 func (x *experiment) checkRecords(t *rapid.T, c *Command, r Result) {
 	s := x.model.streams[c.Name]
 	if r.Err != nil || s == nil {
@@ -38,7 +39,8 @@ func (x *experiment) checkHistory(t *rapid.T, info *Info, s *modelStream) {
 	}
 }
 
-// checkSeek looks for a record and for a position. The marks around each must be right, also those of sources.
+// checkSeek looks for a record and for a position. The marks around each must be right, also those
+// of sources.
 func (x *experiment) checkSeek(t *rapid.T, side side, name Name, s *modelStream) {
 	if !IsJSON(x.contentType) {
 		return

@@ -2,16 +2,18 @@ package stream
 
 import "slices"
 
-// Relocation says that a restore has stored a part of one flushed range in another object of the stream's group.
+// Relocation says that a restore has stored a part of one flushed range in another object of the
+// stream's group.
 type Relocation struct {
 	FlushedRange
 	Object uint64
-	// Records counts the records that end in the part. If the stream counts records, the part must begin or end with the range.
+	// Records counts the records that end in the part. If the stream counts records, the part must
+	// begin or end with the range.
 	Records uint64
 }
 
-// Relocate records the new locations of bytes in the reconciled groups of a restore. moves is indexed by group, and size
-// returns that of a new object. Check Err of each group afterwards.
+// Relocate records the new locations of bytes in the reconciled groups of a restore. moves is
+// indexed by group, and size returns that of a new object. Check Err of each group afterwards.
 func Relocate(groups []*Machine, moves [][]Relocation, size func(group int, object uint64) int64) {
 	InParallel(groups, func(g int, m *Machine) {
 		for _, r := range moves[g] {

@@ -8,11 +8,12 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Salvager is an optional interface of Tables, for an implementation that can read the intact parts of a damaged table.
+// Salvager is an optional interface of Tables, for an implementation that can read the intact parts
+// of a damaged table.
 type Salvager interface {
-	// Salvage returns the rows in the intact blocks of the table with the given id. If correct is true, it also tries
-	// to repair each damaged block, on the assumption that a single bit is wrong. The rows of repaired blocks are
-	// included in the result, but may be wrong.
+	// Salvage returns the rows in the intact blocks of the table with the given id. If correct is
+	// true, it also tries to repair each damaged block, on the assumption that a single bit is
+	// wrong. The rows of repaired blocks are included in the result, but may be wrong.
 	Salvage(id uint64, correct bool) (*Remains, error)
 }
 
@@ -22,13 +23,13 @@ type Remains struct {
 	Table     Table // the readable rows
 	Gaps      []Gap // key ranges in which rows may be lost
 	Corrected bool  // some rows come from a block that was repaired by flipping a bit
-	// MayHave is the table's Bloom filter: it returns false for most keys that the table did not have. It is nil if the
-	// filter is unavailable.
+	// MayHave is the table's Bloom filter: it returns false for most keys that the table did not
+	// have. It is nil if the filter is unavailable.
 	MayHave func(key []byte) bool
 }
 
-// Gap is a range of keys in which a damaged index table may have lost rows. It covers the keys strictly between After
-// and Before. If After or Before is nil, the range is open at that end.
+// Gap is a range of keys in which a damaged index table may have lost rows. It covers the keys
+// strictly between After and Before. If After or Before is nil, the range is open at that end.
 type Gap struct{ After, Before []byte }
 
 // mayLack reports whether the damaged table may have lost a row with the given key. r may be nil.
@@ -38,11 +39,12 @@ func (r *Remains) mayLack(key []byte) bool {
 	}) && (r.MayHave == nil || r.MayHave(key))
 }
 
-// names converts the bounds of g from index keys to stream names. An empty name means that the range of names is open
-// at that end.
+// names converts the bounds of g from index keys to stream names. An empty name means that the
+// range of names is open at that end.
 //
-// ok is false if g cannot contain any stream entry. A table also has keys of other kinds, such as those that order
-// streams by deadline (see secondaryKeys). They sort apart from the keys of entries, so g can lie entirely among them.
+// ok is false if g cannot contain any stream entry. A table also has keys of other kinds, such as
+// those that order streams by deadline (see secondaryKeys). They sort apart from the keys of
+// entries, so g can lie entirely among them.
 func (g Gap) names() (after, before Name, ok bool) {
 	if len(g.After) > 0 && g.After[0] > keyEntry || len(g.Before) > 0 && g.Before[0] < keyEntry {
 		return "", "", false
@@ -56,22 +58,25 @@ func (g Gap) names() (after, before Name, ok bool) {
 	return after, before, true
 }
 
-// Fallback supplies the stream entries that a damaged index has lost. It takes them from another copy of the group's
-// state, such as a checkpoint or another replica. That copy must have been built from the same Raft log.
+// Fallback supplies the stream entries that a damaged index has lost. It takes them from another
+// copy of the group's state, such as a checkpoint or another replica. That copy must have been
+// built from the same Raft log.
 type Fallback struct {
-	// From and To are log indexes that say how recent the Fallback is. Its entries all show the group's state at the
-	// same log index. That index is not known exactly, but is between From and To, inclusive.
+	// From and To are log indexes that say how recent the Fallback is. Its entries all show the
+	// group's state at the same log index. That index is not known exactly, but is between From and
+	// To, inclusive.
 	//
-	// Both fields are 0 if no such bounds are known. They must also be 0 if the Fallback may lack some of the group's
-	// streams, because nonzero bounds let a Salvage conclude that a stream missing from the Fallback did not exist.
+	// Both fields are 0 if no such bounds are known. They must also be 0 if the Fallback may lack
+	// some of the group's streams, because nonzero bounds let a Salvage conclude that a stream
+	// missing from the Fallback did not exist.
 	From, To uint64
 	Share    slot.Share
 
 	each func(visit func(*state) error) error
 }
 
-// NewFallback returns a Fallback that gets its stream entries from eachEntry, which must call add for every encoded
-// entry.
+// NewFallback returns a Fallback that gets its stream entries from eachEntry, which must call add
+// for every encoded entry.
 func NewFallback(from, to uint64, share slot.Share, eachEntry func(add func(entry []byte) error) error) *Fallback {
 	return &Fallback{from, to, share, func(visit func(*state) error) error {
 		return eachEntry(func(entry []byte) error {
@@ -84,8 +89,9 @@ func NewFallback(from, to uint64, share slot.Share, eachEntry func(add func(entr
 	}}
 }
 
-// AsFallback returns a Fallback with this machine's streams, for repairing the damaged index of another replica.
-// applied is the last log index that this machine has applied. This machine must not change afterwards.
+// AsFallback returns a Fallback with this machine's streams, for repairing the damaged index of
+// another replica. applied is the last log index that this machine has applied. This machine must
+// not change afterwards.
 func (m *Machine) AsFallback(applied uint64) *Fallback {
 	return &Fallback{applied, applied, m.share, func(visit func(*state) error) (err error) {
 		m.streams.Scan(func(_ Name, s *state) bool {
@@ -98,8 +104,8 @@ func (m *Machine) AsFallback(applied uint64) *Fallback {
 	}}
 }
 
-// damagedIndex is a view of a group's streams after damage to some of its index tables. It shows the stream entries
-// that can still be read.
+// damagedIndex is a view of a group's streams after damage to some of its index tables. It shows
+// the stream entries that can still be read.
 type damagedIndex struct {
 	streams *streamSet // the streams, with each damaged table replaced by its readable rows
 	remains []*Remains // for each table of the index, its readable part; nil if the table is intact
@@ -107,9 +113,9 @@ type damagedIndex struct {
 	err     error      // an error from reading the remaining rows
 }
 
-// readDamaged reads all index tables of t, and returns a view of the rows that are still readable. It returns nil if
-// all tables are intact. If correct is true, it also tries to repair each damaged block by flipping one bit (see
-// Salvager).
+// readDamaged reads all index tables of t, and returns a view of the rows that are still readable.
+// It returns nil if all tables are intact. If correct is true, it also tries to repair each damaged
+// block by flipping one bit (see Salvager).
 func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 	stack := slices.Clone(t.disk.all())
 	d := &damagedIndex{remains: make([]*Remains, len(stack)), newest: t.stampFloor}
@@ -137,7 +143,8 @@ func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 	return d, nil
 }
 
-// verify reads all blocks of a table. It also looks up one key, because a scan does not read the table's Bloom filter.
+// verify reads all blocks of a table. It also looks up one key, because a scan does not read the
+// table's Bloom filter.
 func verify(t Table) error {
 	rows := t.Scan(nil, nil)
 	key, _, more := rows.Next()
@@ -150,14 +157,14 @@ func verify(t Table) error {
 	return rows.Close()
 }
 
-// corrected reports whether any readable row comes from a block that was repaired by flipping a bit. Such a row may be
-// wrong.
+// corrected reports whether any readable row comes from a block that was repaired by flipping a
+// bit. Such a row may be wrong.
 func (d *damagedIndex) corrected() bool {
 	return slices.ContainsFunc(d.remains, func(r *Remains) bool { return r != nil && r.Corrected })
 }
 
-// mayLack reports whether the newest entry of the named stream may have been in a damaged part of the index, and so may
-// be lost.
+// mayLack reports whether the newest entry of the named stream may have been in a damaged part of
+// the index, and so may be lost.
 func (d *damagedIndex) mayLack(name Name) bool {
 	key := entryKey(name)
 	first := slices.IndexFunc(d.remains, func(r *Remains) bool { return r.mayLack(key) })
@@ -176,9 +183,9 @@ func (d *damagedIndex) mayLack(name Name) bool {
 	return true
 }
 
-// rebuild gives m a new index with the readable rows of the damaged one. If a stream's newest entry may be lost, there
-// are two possible substitutes: its entry in an older table, and its entry in the Fallback f. rebuild takes the newer
-// of the two. f may be nil.
+// rebuild gives m a new index with the readable rows of the damaged one. If a stream's newest entry
+// may be lost, there are two possible substitutes: its entry in an older table, and its entry in
+// the Fallback f. rebuild takes the newer of the two. f may be nil.
 func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	fresh := NewMachine(m.Group())
 	defer fresh.Release()
@@ -222,9 +229,10 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan reports whether s is a better substitute for a lost stream entry than the entry in the Fallback f. s comes
-// from the readable part of the damaged index, and is better if it may have changed after log index f.From. If the age
-// of f is unknown (f.From is 0), s is better unless it is a tombstone.
+// newerThan reports whether s is a better substitute for a lost stream entry than the entry in the
+// Fallback f. s comes from the readable part of the damaged index, and is better if it may have
+// changed after log index f.From. If the age of f is unknown (f.From is 0), s is better unless it
+// is a tombstone.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// resultVersion is the version of the encoding of a Result. The leader uses this encoding to answer a node that has
-// forwarded a command. The layout is described in docs/internals/formats/forward.md.
+// resultVersion is the version of the encoding of a Result. The leader uses this encoding to answer
+// a node that has forwarded a command. The layout is described in
+// docs/internals/formats/forward.md.
 const resultVersion = 3
 
 const (
@@ -27,8 +28,8 @@ const (
 	hasRecords = 2
 )
 
-// refusals returns the errors that are sent to other nodes as a numeric code. An error's code is its index in this
-// list, so add new errors only at the end.
+// refusals returns the errors that are sent to other nodes as a numeric code. An error's code is
+// its index in this list, so add new errors only at the end.
 func refusals() []error {
 	return []error{
 		nil, ErrNotFound, ErrGone, ErrClosed, ErrExists, ErrContentType, ErrSequence, ErrTooManyProducers,
@@ -46,7 +47,8 @@ func refusals() []error {
 	}
 }
 
-// codeOther is the code of any error that is not listed in refusals. The receiver gets only the text of such an error.
+// codeOther is the code of any error that is not listed in refusals. The receiver gets only the
+// text of such an error.
 const codeOther = 255
 
 // AppendResult appends the encoding of r to dst.
@@ -87,8 +89,8 @@ func AppendResult(dst []byte, r *Result) []byte {
 	return dst
 }
 
-// appendMore encodes the optional fields Parts and Records of a Result. They are preceded by a second byte of flags,
-// which says which of them are present.
+// appendMore encodes the optional fields Parts and Records of a Result. They are preceded by a
+// second byte of flags, which says which of them are present.
 func appendMore(dst []byte, r *Result) []byte {
 	dst = append(dst, bit(r.Parts != nil, hasParts)|bit(r.Records.Counted, hasRecords))
 	if r.Parts != nil {
@@ -120,7 +122,8 @@ func bit(set bool, flag byte) byte {
 	return 0
 }
 
-// appendRefusal encodes an error's code, and its text if that differs from the text of the code's sentinel error.
+// appendRefusal encodes an error's code, and its text if that differs from the text of the code's
+// sentinel error.
 func appendRefusal(dst []byte, err error) []byte {
 	if err == nil {
 		return append(dst, 0)
@@ -147,8 +150,8 @@ func (r *refusal) Error() string { return r.text }
 
 func (r *refusal) Unwrap() error { return r.error }
 
-// DecodeResult decodes buf, which must hold exactly one result. The result aliases buf, which must not be modified
-// afterwards.
+// DecodeResult decodes buf, which must hold exactly one result. The result aliases buf, which must
+// not be modified afterwards.
 func DecodeResult(buf []byte) (r Result, err error) {
 	if len(buf) < 3 || buf[0] != resultVersion {
 		return r, fmt.Errorf("result: %w", ErrCodec)

@@ -7,62 +7,71 @@ import (
 	"slices"
 )
 
-// Salvage replays a log on top of a Raft snapshot whose stream index may be damaged. It is used during a recovery, and
-// has two problems to solve.
+// Salvage replays a log on top of a Raft snapshot whose stream index may be damaged. It is used
+// during a recovery, and has two problems to solve.
 //
-// The first problem is lost stream entries. A stream is "in doubt" if its newest entry may have been in a damaged part
-// of the index. Salvage then uses the stream's entry from an older table or from the Fallback, if there is one. That
-// entry may be outdated, but shows a state that the stream really had.
+// The first problem is lost stream entries. A stream is "in doubt" if its newest entry may have
+// been in a damaged part of the index. Salvage then uses the stream's entry from an older table or
+// from the Fallback, if there is one. That entry may be outdated, but shows a state that the stream
+// really had.
 //
-// While a stream is in doubt, Salvage skips its commands and reports them as lost. It cannot know whether they were
-// accepted, or at which offsets. There are two exceptions (see mayTry):
+// While a stream is in doubt, Salvage skips its commands and reports them as lost. It cannot know
+// whether they were accepted, or at which offsets. There are two exceptions (see mayTry):
 //   - An OpCreate for a name without any entry is assumed to have created a new stream.
 //   - An OpDelete without a condition or an identity is applied.
 //
-// The second problem is incarnations (stream IDs). They come from a counter, so the replay must advance that counter as
-// the original commands did. But it is unknown whether a skipped command, or an OpCreate as above, originally allocated
-// an incarnation. Salvage guesses that it did. A wrong guess can only make the counter too high. So a replayed stream
-// never gets a lower incarnation than it had, nor the incarnation of an earlier stream of the same name.
+// The second problem is incarnations (stream IDs). They come from a counter, so the replay must
+// advance that counter as the original commands did. But it is unknown whether a skipped command,
+// or an OpCreate as above, originally allocated an incarnation. Salvage guesses that it did. A
+// wrong guess can only make the counter too high. So a replayed stream never gets a lower
+// incarnation than it had, nor the incarnation of an earlier stream of the same name.
 //
-// Later commands can confirm the guesses, because some commands contain the original incarnation of their stream. If
-// the replay gave the stream that same incarnation, all guesses up to the stream's creation were right. If a stream was
-// created after a guess, and its incarnation is never confirmed, the recovery gives it new offsets.
+// Later commands can confirm the guesses, because some commands contain the original incarnation of
+// their stream. If the replay gave the stream that same incarnation, all guesses up to the stream's
+// creation were right. If a stream was created after a guess, and its incarnation is never
+// confirmed, the recovery gives it new offsets.
 type Salvage struct {
 	m *Machine
 	// repaired lists the damaged files of the index; reported as repaired only if nothing is lost.
 	repaired []string
 	index    *damagedIndex // nil if no stream entry is lost
 
-	// from and to are log indexes that say how recent the stream entries from the Fallback are. Those entries include
-	// the effect of all commands up to "from", and of no command after "to". They may or may not include the commands
-	// in between.
+	// from and to are log indexes that say how recent the stream entries from the Fallback are.
+	// Those entries include the effect of all commands up to "from", and of no command after "to".
+	// They may or may not include the commands in between.
 	//
-	// Both fields are 0 if the replay cannot rely on the Fallback: there is none, or its entries may be older than the
-	// entries that the index has lost.
+	// Both fields are 0 if the replay cannot rely on the Fallback: there is none, or its entries
+	// may be older than the entries that the index has lost.
 	from, to uint64
 
-	// frozen is true for a stream whose commands are skipped because one was lost, and false for a stream that the replay created.
+	// frozen is true for a stream whose commands are skipped because one was lost, and false for a
+	// stream that the replay created.
 	frozen map[Name]bool
-	// assumed holds the incarnation of each stream whose OpCreate is only guessed to have created it.
+	// assumed holds the incarnation of each stream whose OpCreate is only guessed to have created
+	// it.
 	assumed map[Name]uint64
 	// created holds the incarnation of each stream that was created while a guess was unconfirmed.
 	created map[Name]uint64
-	// refused holds the streams in created that refused a command naming a lower incarnation than their own.
+	// refused holds the streams in created that refused a command naming a lower incarnation than
+	// their own.
 	refused map[Name]bool
-	// fenced means that a bucket was closed to new streams: it looked empty, but may have had lost ones.
+	// fenced means that a bucket was closed to new streams: it looked empty, but may have had lost
+	// ones.
 	fenced bool
 
 	confirmed uint64 // incarnations up to this one are known to match the original ones
 	doubted   uint64 // the value of the incarnation counter after the latest guess
 }
 
-// NewSalvage prepares to replay a log on m. It verifies all index tables of m, and rebuilds the index if one is
-// damaged. For that, Index.Tables must implement Salvager. f supplies the lost entries, and may be nil.
+// NewSalvage prepares to replay a log on m. It verifies all index tables of m, and rebuilds the
+// index if one is damaged. For that, Index.Tables must implement Salvager. f supplies the lost
+// entries, and may be nil.
 //
 // m must be one of these:
 //   - A machine that was just read from a Raft snapshot. Pass nil as child.
-//   - The initial state of a split's child group. Pass that Child as child. If a Salvage of the parent has replayed the
-//     split, the new Salvage starts with that Salvage's record of lost entries, and f is not used.
+//   - The initial state of a split's child group. Pass that Child as child. If a Salvage of the
+//     parent has replayed the split, the new Salvage starts with that Salvage's record of lost
+//     entries, and f is not used.
 func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 	if child != nil && child.salvage != nil {
 		return child.salvage.clone(m), nil
@@ -72,17 +81,18 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		// f is for other slots, so it may lack streams of m: use its entries, but not From and To.
 		f = &Fallback{each: f.each}
 	}
-	// If there is damage, original is not released, because the Salvage reads the intact tables until it ends.
+	// If there is damage, original is not released, because the Salvage reads the intact tables
+	// until it ends.
 	original := m.streams.frozen()
 	d, err := readDamaged(original, true)
 	if d == nil {
 		original.refs.release()
 		return v, err
 	}
-	// whole rebuilds the index, and reports whether all stream entries were recovered. That is so if the rebuilt
-	// entries have the count and the checksum that the Raft snapshot recorded. readDamaged may have repaired a block
-	// by flipping a bit, and a match proves that it flipped the right one. A match also proves that each substitute for
-	// a lost entry equals that entry.
+	// whole rebuilds the index, and reports whether all stream entries were recovered. That is so
+	// if the rebuilt entries have the count and the checksum that the Raft snapshot recorded.
+	// readDamaged may have repaired a block by flipping a bit, and a match proves that it flipped
+	// the right one. A match also proves that each substitute for a lost entry equals that entry.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -119,8 +129,8 @@ func (v *Salvage) clone(m *Machine) *Salvage {
 	return &c
 }
 
-// Apply replays the next command of the log, in place of Machine.Apply. It may skip the command if the state of one of
-// the command's streams is unknown (see Salvage).
+// Apply replays the next command of the log, in place of Machine.Apply. It may skip the command if
+// the state of one of the command's streams is unknown (see Salvage).
 func (v *Salvage) Apply(c *Command, events []Event) []Event {
 	m := v.m
 	if v.index == nil {
@@ -145,8 +155,8 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 	return events
 }
 
-// namesOf returns the names of the streams on which the result of the command c depends. The replay must know the state
-// of these streams to repeat c reliably.
+// namesOf returns the names of the streams on which the result of the command c depends. The replay
+// must know the state of these streams to repeat c reliably.
 func (v *Salvage) namesOf(c *Command) (names []Name) {
 	switch {
 	case c.Name == "", c.Op == OpBucket, v.m.CheckName(c.Name) != nil:
@@ -162,8 +172,8 @@ func (v *Salvage) namesOf(c *Command) (names []Name) {
 	return names
 }
 
-// inDoubt reports whether the replay does not know the state that the named stream had just before the given log index.
-// There are two possible reasons:
+// inDoubt reports whether the replay does not know the state that the named stream had just before
+// the given log index. There are two possible reasons:
 //   - The stream's entry may have been lost with the damaged part of the index.
 //   - The replay has skipped an earlier command of the stream.
 func (v *Salvage) inDoubt(name Name, index uint64) bool {
@@ -177,13 +187,14 @@ func (v *Salvage) unconfirmed() bool { return v.doubted > v.confirmed }
 
 func (v *Salvage) isAssumed(name Name) bool { return v.unconfirmed() && v.assumed[name] > v.confirmed }
 
-// mayTry reports whether the replay should apply c even though the state of the command's stream is unknown (see
-// Salvage). Two kinds of command qualify:
+// mayTry reports whether the replay should apply c even though the state of the command's stream is
+// unknown (see Salvage). Two kinds of command qualify:
 //   - An OpCreate for a name that has no stream entry. The replay assumes that the stream was new.
-//   - An OpDelete without a condition or an identity. It deletes the stream whatever the stream's state is.
+//   - An OpDelete without a condition or an identity. It deletes the stream whatever the stream's
+//     state is.
 //
-// But mayTry always returns false if c is at or before log index v.to. The stream entries that came from the Fallback
-// may then already include the effect of c.
+// But mayTry always returns false if c is at or before log index v.to. The stream entries that came
+// from the Fallback may then already include the effect of c.
 func (v *Salvage) mayTry(c *Command) bool {
 	if c.Index <= v.to {
 		return false
@@ -194,11 +205,12 @@ func (v *Salvage) mayTry(c *Command) bool {
 
 // skip records that the replay leaves out the command c. names lists the streams that c affects.
 //
-// These streams now lack the effect of c, so their later commands must be skipped too. skip arranges that by setting
-// v.frozen for each of them. The exception is a stream whose entry came from the Fallback, if that entry already
-// includes the effect of c.
+// These streams now lack the effect of c, so their later commands must be skipped too. skip
+// arranges that by setting v.frozen for each of them. The exception is a stream whose entry came
+// from the Fallback, if that entry already includes the effect of c.
 //
-// If c may have allocated an incarnation when it was first applied, skip also advances the incarnation counter.
+// If c may have allocated an incarnation when it was first applied, skip also advances the
+// incarnation counter.
 func (v *Salvage) skip(c *Command, names []Name) {
 	for _, name := range names {
 		if c.Index > v.from || !v.index.mayLack(name) {
@@ -218,12 +230,12 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	v.useIncarnations(c, v.m.lastStream)
 }
 
-// useIncarnations advances the incarnation counter for a command c whose original outcome is unknown. lastBefore is the
-// counter's value before c.
+// useIncarnations advances the incarnation counter for a command c whose original outcome is
+// unknown. lastBefore is the counter's value before c.
 //
-// A counter that is too low could hand out an incarnation twice. So useIncarnations assumes that c allocated the most
-// incarnations that it could have. It records that the counter's new value is only a guess, which a later command may
-// confirm (see Salvage).
+// A counter that is too low could hand out an incarnation twice. So useIncarnations assumes that c
+// allocated the most incarnations that it could have. It records that the counter's new value is
+// only a guess, which a later command may confirm (see Salvage).
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
@@ -241,10 +253,12 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	v.doubted = v.m.lastStream
 }
 
-// applied is called after the replay has applied c, with the result r. If stream entries are lost, r may differ from
-// the result that c originally had. For example, an OpCreate may create a stream although it originally found an
-// existing one. In such cases, applied records which streams and incarnations are now uncertain.
-//   - doubtful is true if the state of one of the command's streams was unknown ("in doubt", see Salvage).
+// applied is called after the replay has applied c, with the result r. If stream entries are lost,
+// r may differ from the result that c originally had. For example, an OpCreate may create a stream
+// although it originally found an existing one. In such cases, applied records which streams and
+// incarnations are now uncertain.
+//   - doubtful is true if the state of one of the command's streams was unknown ("in doubt", see
+//     Salvage).
 //   - before is the value of the incarnation counter before c was applied.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	created := c.Op == OpCreate && r.Created
@@ -272,13 +286,14 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	}
 }
 
-// confirm checks whether the command c proves that the replay has guessed correctly how many incarnations were
-// allocated (see Salvage). c may name a stream together with the incarnation that the stream originally had. If the
-// replay gave the stream that same incarnation, the counter was right up to the stream's creation. confirm then raises
-// v.confirmed to that incarnation.
+// confirm checks whether the command c proves that the replay has guessed correctly how many
+// incarnations were allocated (see Salvage). c may name a stream together with the incarnation that
+// the stream originally had. If the replay gave the stream that same incarnation, the counter was
+// right up to the stream's creation. confirm then raises v.confirmed to that incarnation.
 //
-// If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that came from the
-// Fallback may be recent enough to include this flush already. confirm removes the ranges of such streams from c.
+// If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that
+// came from the Fallback may be recent enough to include this flush already. confirm removes the
+// ranges of such streams from c.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -299,12 +314,14 @@ func (v *Salvage) confirm(c *Command) {
 type Salvaged struct {
 	Repaired []string // damaged files whose entries are all recovered
 	Losses   []error
-	// Unconfirmed lists the streams whose incarnation may differ from the original; pass them to Renew with AllOffsets.
+	// Unconfirmed lists the streams whose incarnation may differ from the original; pass them to
+	// Renew with AllOffsets.
 	Unconfirmed []Name
 }
 
-// Finish ends the replay, and reports what was lost. It also removes each stream snapshot whose description or content
-// was lost (see dropUnpaired). Call Finish after the last command of the log is replayed, and then call Machine.Settle.
+// Finish ends the replay, and reports what was lost. It also removes each stream snapshot whose
+// description or content was lost (see dropUnpaired). Call Finish after the last command of the log
+// is replayed, and then call Machine.Settle.
 func (v *Salvage) Finish() (*Salvaged, error) {
 	out := new(Salvaged)
 	if v.index == nil {
@@ -345,8 +362,9 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 	return out, errors.Join(v.index.err, v.m.Err())
 }
 
-// listGaps reports each range of stream names in which the damaged index may have lost the newest entry of a stream. It
-// calls lose with one message per range, or with one general message if no range is known.
+// listGaps reports each range of stream names in which the damaged index may have lost the newest
+// entry of a stream. It calls lose with one message per range, or with one general message if no
+// range is known.
 func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	listed := false
 	for _, r := range v.index.remains {
@@ -371,8 +389,9 @@ func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	}
 }
 
-// PairContents is for a settled machine that has lost some entries, or has outdated ones. It removes the parts of stream
-// snapshots and folds that no longer fit together, and returns what is lost with them.
+// PairContents is for a settled machine that has lost some entries, or has outdated ones. It
+// removes the parts of stream snapshots and folds that no longer fit together, and returns what is
+// lost with them.
 func (m *Machine) PairContents() []error {
 	defer m.Settle(m.share, m.movedSlots)
 	return m.dropAllUnpaired()
@@ -386,9 +405,9 @@ func (m *Machine) dropAllUnpaired() (losses []error) {
 	return losses
 }
 
-// dropUnpaired removes incomplete stream snapshots. A snapshot has two parts: a description in the stream's entry, and
-// an internal stream with the content. If one part is lost, dropUnpaired removes the other. Whenever it removes a
-// description, it calls lost with the stream's name.
+// dropUnpaired removes incomplete stream snapshots. A snapshot has two parts: a description in the
+// stream's entry, and an internal stream with the content. If one part is lost, dropUnpaired
+// removes the other. Whenever it removes a description, it calls lost with the stream's name.
 func (m *Machine) dropUnpaired(lost func(Name)) {
 	m.update(func(s *state) bool {
 		if s.name.IsSnapshot() {
@@ -410,10 +429,12 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 	})
 }
 
-// SizeObjects calls size for each cold object whose size is unknown, and stores the result. Call it after Settle.
+// SizeObjects calls size for each cold object whose size is unknown, and stores the result. Call it
+// after Settle.
 //
-// Sizes can be unknown after the repair of a damaged index (see Salvage). A recovered stream entry may refer to an
-// object that the machine did not know. Settle adds that object to the state, but without a size.
+// Sizes can be unknown after the repair of a damaged index (see Salvage). A recovered stream entry
+// may refer to an object that the machine did not know. Settle adds that object to the state, but
+// without a size.
 func (m *Machine) SizeObjects(size func(object uint64) int64) {
 	for _, id := range tree(&m.objects).Keys() {
 		if o, _ := tree(&m.objects).Get(id); o.size == 0 {

@@ -168,8 +168,8 @@ func isListed(losses []error, name Name) bool {
 	})
 }
 
-// A table loses some rows, and the log is replayed with no checkpoint, or with one from any moment. Each stream is then as it was,
-// or listed, and no offset names other bytes.
+// A table loses some rows, and the log is replayed with no checkpoint, or with one from any moment.
+// Each stream is then as it was, or listed, and no offset names other bytes.
 func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 	scenario.Large(t)
 	var whole, renumbered, all int
@@ -254,7 +254,8 @@ func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 	}
 }
 
-// checkOffsets renews a salvaged state, and compares the bytes before each offset that stays valid with those of the history.
+// checkOffsets renews a salvaged state, and compares the bytes before each offset that stays valid
+// with those of the history.
 func (h *history) checkOffsets(t *testing.T, seed uint64, m *Machine, out *Salvaged) {
 	t.Helper()
 	unsure := make(map[Name]uint64)

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// sampleCommands has every operation without splits, and every field of them with a value of its own.
+// sampleCommands has every operation without splits, and every field of them with a value of its
+// own.
 func sampleCommands() []Command {
 	return []Command{
 		{
@@ -54,7 +55,8 @@ func sampleCommands() []Command {
 	}
 }
 
-// splitCommands follow the sample commands. In the end, some objects are shared, and the group keeps the state of a new one.
+// splitCommands follow the sample commands. In the end, some objects are shared, and the group
+// keeps the state of a new one.
 func splitCommands() []Command {
 	return []Command{
 		{Op: OpSplit, Now: 1700000002003, Group: 5, Voters: []string{"1", "2", "3"}},

@@ -12,7 +12,8 @@ var clientVerbs = map[string]func(*world, *args){
 	"clock": func(w *world, a *args) { w.now = clock(a, w.now) },
 	// upgrade VERSION
 	"upgrade": func(w *world, a *args) { w.applyAndReport(Command{Op: OpUpgrade, FeatureVersion: a.parse(a.word())}) },
-	// create NAME [type= data= close confirm ttl= expires=] [fork= id= at= ref= offset= sub= inherits]
+	// create NAME [type= data= close confirm ttl= expires=] [fork= id= at= ref= offset= sub=
+	// inherits]
 	"create": func(w *world, a *args) { w.applyAndReport(createCommand(a)) },
 	// append NAME [type= data= close seq= producer=ID/EPOCH/SEQ limit=]
 	"append": func(w *world, a *args) {

@@ -2,7 +2,8 @@ package stream
 
 import "encoding/binary"
 
-// IsSecretCommand reports whether an encoded command may contain keys or credentials. Those are all in metadata entries.
+// IsSecretCommand reports whether an encoded command may contain keys or credentials. Those are all
+// in metadata entries.
 func IsSecretCommand(command []byte) bool { return len(command) == 0 || Op(command[0]) == OpMetadata }
 
 // IsSecretBatch reports whether a log entry has a secret command, or cannot be parsed as a batch.

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// A split does not copy cold objects. So the child group's streams still have bytes in the parent's objects, and the
-// two groups share those objects:
+// A split does not copy cold objects. So the child group's streams still have bytes in the parent's
+// objects, and the two groups share those objects:
 //   - The parent keeps a shared object until the child releases it.
 //   - If the child splits too, it shares the object with its own child in the same way.
 //   - Only the group that created an object deletes it, once no group needs it.
@@ -17,9 +17,10 @@ type sharedObjects struct {
 	objects []uint64 // sorted
 }
 
-// shareObjects records that the child group "to" references cold objects of this group. ranges has an item for each
-// such object, by object number. The item's counters (ranges, bytes, names) describe the object's flushed ranges that
-// move to the child. shareObjects subtracts them from this group's counters, and gives them to the child.
+// shareObjects records that the child group "to" references cold objects of this group. ranges has
+// an item for each such object, by object number. The item's counters (ranges, bytes, names)
+// describe the object's flushed ranges that move to the child. shareObjects subtracts them from
+// this group's counters, and gives them to the child.
 func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
@@ -36,9 +37,10 @@ func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	m.shared = append(slices.Clip(m.shared), l)
 }
 
-// releaseShared applies OpReturn, by which a child group gives up its references to shared cold objects. It ignores
-// objects that were already released. The command names the objects by the child's numbers for them. These differ from
-// the parent's numbers, so they must be converted (see translate).
+// releaseShared applies OpReturn, by which a child group gives up its references to shared cold
+// objects. It ignores objects that were already released. The command names the objects by the
+// child's numbers for them. These differ from the parent's numbers, so they must be converted (see
+// translate).
 func (m *Machine) releaseShared(c *Command) Result {
 	released := make(map[uint64]bool, len(c.Objects))
 	for _, id := range c.Objects {
@@ -65,8 +67,8 @@ func (m *Machine) releaseShared(c *Command) Result {
 	return Result{}
 }
 
-// countShared sets each object's count of child groups that share it. Raft snapshots store each child's list of
-// objects, but not these counts.
+// countShared sets each object's count of child groups that share it. Raft snapshots store each
+// child's list of objects, but not these counts.
 func (m *Machine) countShared() {
 	for _, l := range m.shared {
 		for _, id := range l.objects {
@@ -77,12 +79,14 @@ func (m *Machine) countShared() {
 	}
 }
 
-// rebuildShared records in each parent group which of its cold objects its child groups still reference. A restore
-// drops these records, so they must be rebuilt. groups is indexed by group number.
+// rebuildShared records in each parent group which of its cold objects its child groups still
+// reference. A restore drops these records, so they must be rebuilt. groups is indexed by group
+// number.
 //
-// Children must be handled before their parents. A child may reference an object of its grandparent. Handling the child
-// adds that object to the parent, and handling the parent then passes the reference on to the grandparent. A child has
-// a higher number than its parent, so the loop runs backward.
+// Children must be handled before their parents. A child may reference an object of its
+// grandparent. Handling the child adds that object to the parent, and handling the parent then
+// passes the reference on to the grandparent. A child has a higher number than its parent, so the
+// loop runs backward.
 func rebuildShared(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
 		foreignIDs, _ := m.ForeignObjects(tree(&m.objects).Keys())
@@ -92,7 +96,8 @@ func rebuildShared(groups []*Machine) {
 		if m.parent == m.Group() { // its state is lost, and nothing else has named its parent
 			m.parent = 0
 		}
-		// References propagate only to lower group numbers, so the parent must not be below an owner.
+		// References propagate only to lower group numbers, so the parent must not be below an
+		// owner.
 		for _, id := range foreignIDs {
 			owner, _ := ObjectOwner(m.Group(), id)
 			m.parent = max(m.parent, owner)
@@ -115,13 +120,15 @@ func rebuildShared(groups []*Machine) {
 	}
 }
 
-// ForeignObjects returns those of the given cold objects that another group created. This group references such objects
-// because of a split. parent is the parent group, which keeps them alive for this group.
+// ForeignObjects returns those of the given cold objects that another group created. This group
+// references such objects because of a split. parent is the parent group, which keeps them alive
+// for this group.
 //
 // Giving up such an object takes two commands:
 //   - First, propose OpReturn to the parent. It releases this group's reference.
-//   - Then propose OpSweep to this group. It removes the object from this group's garbage list. It must come last,
-//     because that list is the reminder that the reference may still need to be released.
+//   - Then propose OpSweep to this group. It removes the object from this group's garbage list. It
+//     must come last, because that list is the reminder that the reference may still need to be
+//     released.
 func (m *Machine) ForeignObjects(objects []uint64) (foreignIDs []uint64, parent uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

@@ -15,8 +15,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Snapshot is a machine's replicated state at one point in time, for a Raft snapshot. It may be written while the
-// machine applies further commands.
+// Snapshot is a machine's replicated state at one point in time, for a Raft snapshot. It may be
+// written while the machine applies further commands.
 type Snapshot struct {
 	counters       [5]uint64
 	featureVersion uint64
@@ -34,17 +34,17 @@ type Snapshot struct {
 	child          *Child
 }
 
-// slots is the part of a snapshot that describes splits: the slots that the group owns, the number of its parent group,
-// and the slots that it has moved to child groups.
+// slots is the part of a snapshot that describes splits: the slots that the group owns, the number
+// of its parent group, and the slots that it has moved to child groups.
 type slots struct {
 	share      slot.Share
 	parent     uint32
 	movedSlots []MovedSlots
 }
 
-// Freeze takes a snapshot in constant time, by sharing the machine's copy-on-write trees and stream states. It
-// increments m.generation, which makes Apply copy each shared state before changing it. The caller must release the
-// snapshot.
+// Freeze takes a snapshot in constant time, by sharing the machine's copy-on-write trees and stream
+// states. It increments m.generation, which makes Apply copy each shared state before changing it.
+// The caller must release the snapshot.
 func (m *Machine) Freeze() *Snapshot {
 	m.generation++
 	s := &Snapshot{
@@ -70,21 +70,25 @@ func (m *Machine) Freeze() *Snapshot {
 
 const (
 	snapshotMagic = "URSNAP"
-	// These are the versions of the snapshot format. A snapshot is written in the lowest version that can represent the
-	// group's state, so that older builds can read it during a rolling upgrade.
+	// These are the versions of the snapshot format. A snapshot is written in the lowest version
+	// that can represent the group's state, so that older builds can read it during a rolling
+	// upgrade.
 	unsplitVersion  = 3
 	splitVersion    = 4
 	feature1Version = 5
-	// migratedVersion may have offsets in the format of release 0.1, which release 0.2 would format wrongly.
+	// migratedVersion may have offsets in the format of release 0.1, which release 0.2 would format
+	// wrongly.
 	migratedVersion = 6
-	// feature2Version is for feature version 2. It keeps release 0.2 from loading the state and applying older rules.
+	// feature2Version is for feature version 2. It keeps release 0.2 from loading the state and
+	// applying older rules.
 	feature2Version = 7
 	localVersion    = 8 // a local snapshot, which is never sent to another node: see WriteLocal
-	// feature3Version is for feature version 3. It keeps release 0.3 from loading the state and applying older rules.
+	// feature3Version is for feature version 3. It keeps release 0.3 from loading the state and
+	// applying older rules.
 	feature3Version = 9
 	feature4Version = 10 // format for feature version 4; may have folds
-	// maxSnapshotItem bounds the encoding of one item. Stream data is divided into items of about hotItemBytes, but an
-	// append is never divided.
+	// maxSnapshotItem bounds the encoding of one item. Stream data is divided into items of about
+	// hotItemBytes, but an append is never divided.
 	maxSnapshotItem = 256 << 20
 )
 
@@ -100,7 +104,8 @@ const (
 	itemHot   // unflushed bytes of the preceding stream
 	itemSlots // this kind and the following ones exist from format version 4 on
 	itemShared
-	// itemChild, during a split, ends the parent's items in place of itemEnd; the child's snapshot follows.
+	// itemChild, during a split, ends the parent's items in place of itemEnd; the child's snapshot
+	// follows.
 	itemChild
 	itemAccount
 	itemIndex // this kind and the following ones exist only in local snapshots (version 8)
@@ -110,11 +115,13 @@ const (
 	itemCached
 )
 
-// Err returns an error that wraps ErrIndex if the index is damaged. Streams may then seem to be missing.
+// Err returns an error that wraps ErrIndex if the index is damaged. Streams may then seem to be
+// missing.
 func (s *Snapshot) Err() error { return s.streams.err() }
 
-// WriteTo writes the snapshot in its portable form, which other nodes can read (docs/internals/formats/snapshot.md). It
-// adds no checksum: the code that stores the snapshot must detect damage.
+// WriteTo writes the snapshot in its portable form, which other nodes can read
+// (docs/internals/formats/snapshot.md). It adds no checksum: the code that stores the snapshot must
+// detect damage.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, false) }
 
 func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
@@ -171,8 +178,8 @@ func (s *Snapshot) version() byte {
 	return unsplitVersion
 }
 
-// writeCounters writes three kinds of items: the group's counters (such as its newest incarnation), its slots, and the
-// usage totals of each bucket (see account).
+// writeCounters writes three kinds of items: the group's counters (such as its newest incarnation),
+// its slots, and the usage totals of each bucket (see account).
 func (s *Snapshot) writeCounters(e *itemWriter) {
 	counters := s.counters[:]
 	if s.featureVersion >= feature.Extensions {
@@ -190,7 +197,8 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	})
 }
 
-// writeChild ends a snapshot that was taken during a split with the child's initial state, as a complete snapshot of its own.
+// writeChild ends a snapshot that was taken during a split with the child's initial state, as a
+// complete snapshot of its own.
 func (s *Snapshot) writeChild(e *itemWriter, local bool) (int64, error) {
 	if !e.item(itemChild, s.child.append) {
 		return e.written, e.err
@@ -213,18 +221,20 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 	})
 }
 
-// ReadSnapshot reads a machine from a Raft snapshot. The machine has no index, and so keeps all its streams in memory.
+// ReadSnapshot reads a machine from a Raft snapshot. The machine has no index, and so keeps all its
+// streams in memory.
 //
-// Afterwards, call Machine.Own to tell the machine which slots its group owns. A snapshot records the slots only if the
-// group was the parent or the child of a split.
+// Afterwards, call Machine.Own to tell the machine which slots its group owns. A snapshot records
+// the slots only if the group was the parent or the child of a split.
 func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
 
-// ReadSnapshot reads a machine from a Raft snapshot. The machine stores its idle streams in x, which may be nil.
+// ReadSnapshot reads a machine from a Raft snapshot. The machine stores its idle streams in x,
+// which may be nil.
 //
 // If the snapshot is portable and large, ReadSnapshot moves idle streams to x while it reads.
 //
-// If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index that holds them. Damage
-// to one of these tables is reported by the Err method of the new machine.
+// If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index
+// that holds them. Damage to one of these tables is reported by the Err method of the new machine.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
 	if err != nil || m.child == nil {
@@ -233,8 +243,8 @@ func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	return m, m.child.read(x, r)
 }
 
-// readSnapshot reads one group's state from r. During a split, a snapshot continues with the initial state of the child
-// group. readSnapshot leaves that part unread.
+// readSnapshot reads one group's state from r. During a split, a snapshot continues with the
+// initial state of the child group. readSnapshot leaves that part unread.
 func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 	version, err := readHeader(r)
 	if err != nil {
@@ -303,8 +313,8 @@ type restorer struct {
 	failed error // error from put
 }
 
-// read decodes one item of the snapshot into the machine. Before it adds a stream, it may move the streams read so far
-// to the index, so that a large snapshot does not fill the memory.
+// read decodes one item of the snapshot into the machine. Before it adds a stream, it may move the
+// streams read so far to the index, so that a large snapshot does not fill the memory.
 func (in *restorer) read(kind byte, body []byte) error {
 	if t := &in.m.streams; kind == itemStream {
 		before := t.disk
@@ -365,8 +375,9 @@ func (in *restorer) stream(d *Decoder) {
 	in.register(s)
 }
 
-// register does the bookkeeping for a stream that was just decoded. It sets in.last, so that the itemHot items that
-// follow add their bytes to this stream. If the stream is a pending fork, register also adds it to Machine.pending.
+// register does the bookkeeping for a stream that was just decoded. It sets in.last, so that the
+// itemHot items that follow add their bytes to this stream. If the stream is a pending fork,
+// register also adds it to Machine.pending.
 func (in *restorer) register(s *state) {
 	if s.absent {
 		return
@@ -377,9 +388,10 @@ func (in *restorer) register(s *state) {
 	}
 }
 
-// setCounters decodes the item that holds the group's counters (see writeCounters). The item has five counters. Up to
-// two optional values follow, and each is 0 if it is absent: the feature version, and m.removed, which keeps the
-// identities of removed streams from being reused (see retireIdentity).
+// setCounters decodes the item that holds the group's counters (see writeCounters). The item has
+// five counters. Up to two optional values follow, and each is 0 if it is absent: the feature
+// version, and m.removed, which keeps the identities of removed streams from being reused (see
+// retireIdentity).
 func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
 	if len(c) >= 6 {

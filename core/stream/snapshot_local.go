@@ -9,16 +9,17 @@ import (
 	"ursula/core/base/feature"
 )
 
-// A local snapshot stays on the disk of the replica that takes it. It contains the stream entries that changed since
-// they were written to the on-disk index, and refers to the index tables for the others. It also stores totals over all
-// streams, such as each bucket's usage, so that loading it needs no scan of the streams. The time to write or read it
-// is therefore proportional to the number of active streams. Other nodes get the portable form, from WriteTo.
+// A local snapshot stays on the disk of the replica that takes it. It contains the stream entries
+// that changed since they were written to the on-disk index, and refers to the index tables for the
+// others. It also stores totals over all streams, such as each bucket's usage, so that loading it
+// needs no scan of the streams. The time to write or read it is therefore proportional to the
+// number of active streams. Other nodes get the portable form, from WriteTo.
 
-// WriteLocal writes a local snapshot. The index tables that Snapshot.Tables returns must be kept for as long as the
-// output may be read.
+// WriteLocal writes a local snapshot. The index tables that Snapshot.Tables returns must be kept
+// for as long as the output may be read.
 //
-// Below feature version 2 it writes the portable form instead, because the node may be rolled back to release 0.2,
-// which cannot read a local snapshot.
+// Below feature version 2 it writes the portable form instead, because the node may be rolled back
+// to release 0.2, which cannot read a local snapshot.
 func (s *Snapshot) WriteLocal(w io.Writer) error {
 	_, err := s.write(w, s.isLocal())
 	return err
@@ -48,18 +49,21 @@ func IsLocal(header []byte) bool {
 	return len(header) == HeaderBytes && header[len(snapshotMagic)] == localVersion
 }
 
-// totals holds the numbers of expired and internal streams, and each bucket's Overhead, copied from Machine.local. A
-// local snapshot stores them, because recomputing them would need a scan of all streams.
+// totals holds the numbers of expired and internal streams, and each bucket's Overhead, copied from
+// Machine.local. A local snapshot stores them, because recomputing them would need a scan of all
+// streams.
 type totals struct {
 	expired, internal int
 	overheads         overheads
 }
 
-// writeTotals writes the items that only a local Raft snapshot has: the list of index tables, and the totals over all
-// streams. (The reader of a portable snapshot recomputes the totals from the streams.)
+// writeTotals writes the items that only a local Raft snapshot has: the list of index tables, and
+// the totals over all streams. (The reader of a portable snapshot recomputes the totals from the
+// streams.)
 //
-// Call it after writing the items for the buckets' accounts and for cold objects. Some totals are per bucket or per
-// object, and the reader stores these in the accounts and objects that it has already decoded.
+// Call it after writing the items for the buckets' accounts and for cold objects. Some totals are
+// per bucket or per object, and the reader stores these in the accounts and objects that it has
+// already decoded.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {
@@ -103,7 +107,8 @@ func (l *layers) append(dst []byte) []byte {
 	return dst
 }
 
-// writeCached writes the cached stream entries that are new or have changed since they were written to the index.
+// writeCached writes the cached stream entries that are new or have changed since they were written
+// to the index.
 func (s *Snapshot) writeCached(e *itemWriter) {
 	tree(&s.streams.cache).Scan(func(name Name, st *state) bool {
 		if st.generation == 0 {

@@ -7,15 +7,16 @@ import (
 	"slices"
 )
 
-// Spill moves the idle entries of a group from the cache to the index. Machine.BeginSpill prepares it, Write does the
-// I/O while the machine applies further commands, and Machine.EndSpill installs the result. A machine has at most one
-// spill at a time.
+// Spill moves the idle entries of a group from the cache to the index. Machine.BeginSpill prepares
+// it, Write does the I/O while the machine applies further commands, and Machine.EndSpill installs
+// the result. A machine has at most one spill at a time.
 type Spill struct {
 	tableWriter
 	owner *Machine
 	from  *streamSet
 	bulk  bool // many more spills follow; see bulkTables
-	// skipOldEntries means that no cached entry replaces one that has secondary keys, so the old entries need not be read.
+	// skipOldEntries means that no cached entry replaces one that has secondary keys, so the old
+	// entries need not be read.
 	skipOldEntries bool
 
 	idle    []idleEntry // sorted by name
@@ -39,51 +40,56 @@ func (m *Machine) newTableWriter(o SpillOptions) tableWriter {
 
 // SpillOptions configure a Spill or a Merge.
 type SpillOptions struct {
-	// Published is a log index. The group's latest checkpoint includes all changes up to that index. The spill keeps
-	// the tombstones of streams that were deleted later, because the next checkpoint must still record those deletions.
+	// Published is a log index. The group's latest checkpoint includes all changes up to that
+	// index. The spill keeps the tombstones of streams that were deleted later, because the next
+	// checkpoint must still record those deletions.
 	Published uint64
-	// If Rewrite is true, the spill replaces all index tables. No data of removed streams, and no outdated entries,
-	// then remain in the index.
+	// If Rewrite is true, the spill replaces all index tables. No data of removed streams, and no
+	// outdated entries, then remain in the index.
 	Rewrite bool
-	// MaxMergeBytes limits the disk space that the spill needs. A spill merges its own rows and the newest existing tables into
-	// one new table, so for a time the merged tables are on disk twice. Their total size may be at most MaxMergeBytes bytes.
-	// There is no limit if MaxMergeBytes is 0 or Rewrite is set.
+	// MaxMergeBytes limits the disk space that the spill needs. A spill merges its own rows and the
+	// newest existing tables into one new table, so for a time the merged tables are on disk twice.
+	// Their total size may be at most MaxMergeBytes bytes. There is no limit if MaxMergeBytes is 0
+	// or Rewrite is set.
 	MaxMergeBytes int64
-	// If Leave is a table of the index, a spill merges neither it nor any older one. With Rewrite it then only hides their outdated
-	// entries, and a Merge with Rewrite removes them.
+	// If Leave is a table of the index, a spill merges neither it nor any older one. With Rewrite
+	// it then only hides their outdated entries, and a Merge with Rewrite removes them.
 	Leave Table
 }
 
-// idleEntry is the entry that an idle stream had in the cache when a spill began. EndSpill drops the entry from the
-// cache, unless the stream has changed since then.
+// idleEntry is the entry that an idle stream had in the cache when a spill began. EndSpill drops
+// the entry from the cache, unless the stream has changed since then.
 type idleEntry struct {
 	*state
 	sum uint64 // the checksum to add to streamSet.sum
 }
 
-// mustStayCached reports whether a stream cannot be spilled, because it is a pending fork or has unflushed bytes.
+// mustStayCached reports whether a stream cannot be spilled, because it is a pending fork or has
+// unflushed bytes.
 func (s *state) mustStayCached() bool { return !s.absent && (s.pending || s.unflushed() > 0) }
 
 // UseIndex sets the machine's stream index, which may be nil. The machine must have no streams yet.
 func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
 
-// Err returns an error that wraps ErrIndex if the index is damaged. Existing streams may then appear to be missing. A
-// command that reads a damaged table fails, and the machine then refuses all further commands.
+// Err returns an error that wraps ErrIndex if the index is damaged. Existing streams may then
+// appear to be missing. A command that reads a damaged table fails, and the machine then refuses
+// all further commands.
 func (m *Machine) Err() error { return m.streams.err() }
 
-// Cached returns the number of stream entries in memory. pinned is how many of those entries must stay in memory,
-// because their streams have unflushed bytes or are pending forks. (Despite its name, this result is unrelated to
-// Machine.Pin.)
+// Cached returns the number of stream entries in memory. pinned is how many of those entries must
+// stay in memory, because their streams have unflushed bytes or are pending forks. (Despite its
+// name, this result is unrelated to Machine.Pin.)
 func (m *Machine) Cached() (entries, pinned int) {
 	entries = tree(&m.streams.cache).Len()
 	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+tree(&m.pending).Len(), entries)
 }
 
-// HasTables reports whether the machine has index tables. If it has none, all its stream entries are in memory.
+// HasTables reports whether the machine has index tables. If it has none, all its stream entries
+// are in memory.
 func (m *Machine) HasTables() bool { return m.streams.disk != nil }
 
-// EachTable calls visit for each table of the index. rows estimates how many of the table's rows belong to this group.
-// After a split, a table can also hold rows of other groups.
+// EachTable calls visit for each table of the index. rows estimates how many of the table's rows
+// belong to this group. After a split, a table can also hold rows of other groups.
 func (m *Machine) EachTable(visit func(t Table, rows int)) {
 	for _, in := range m.streams.disk.all() {
 		visit(in.Table, in.rows)
@@ -93,8 +99,8 @@ func (m *Machine) EachTable(visit func(t Table, rows int)) {
 // NewestTable returns the newest table of the index. The machine must have one.
 func (m *Machine) NewestTable() Table { return m.streams.disk.stack[0].Table }
 
-// BeginSpill prepares a Spill, which moves the entries of all idle streams to the index. BeginSpill itself takes
-// constant time. The machine must have an index.
+// BeginSpill prepares a Spill, which moves the entries of all idle streams to the index. BeginSpill
+// itself takes constant time. The machine must have an index.
 func (m *Machine) BeginSpill(o SpillOptions) *Spill {
 	m.generation++
 	return &Spill{tableWriter: m.newTableWriter(o), owner: m, from: m.streams.frozen()}
@@ -102,7 +108,8 @@ func (m *Machine) BeginSpill(o SpillOptions) *Spill {
 
 type row struct{ key, value []byte }
 
-// Write writes a new index table with the changed stream entries, merged with the newest existing tables.
+// Write writes a new index table with the changed stream entries, merged with the newest existing
+// tables.
 func (p *Spill) Write() error {
 	if err := p.from.err(); err != nil {
 		return err
@@ -134,16 +141,17 @@ func (p *Spill) Write() error {
 	return nil
 }
 
-// mergeRatio decides which tables a spill merges into its new table. The spill starts with its own rows, and adds
-// existing tables from newest to oldest. It stops before the first table that has more than mergeRatio times the number
-// of rows collected so far.
+// mergeRatio decides which tables a spill merges into its new table. The spill starts with its own
+// rows, and adds existing tables from newest to oldest. It stops before the first table that has
+// more than mergeRatio times the number of rows collected so far.
 //
-// Table sizes thus grow geometrically. So the number of tables is logarithmic in the number of streams, and so is the
-// number of times that an entry is rewritten.
+// Table sizes thus grow geometrically. So the number of tables is logarithmic in the number of
+// streams, and so is the number of times that an entry is rewritten.
 const mergeRatio = 2
 
-// bulkTables is how many existing tables a spill of bulk work merges at once, or else none. That leaves about twice as many tables, but
-// writes each entry little more than half as often. Later spills and merges make up for it.
+// bulkTables is how many existing tables a spill of bulk work merges at once, or else none. That
+// leaves about twice as many tables, but writes each entry little more than half as often. Later
+// spills and merges make up for it.
 const bulkTables = 3
 
 // toMergeInBulk is toMerge for bulk work.
@@ -157,7 +165,8 @@ func toMergeInBulk(stack []layer, rows int) (n, total int) {
 	return n, total
 }
 
-// toMerge returns how many of the newest tables the spill merges with its own rows, and how many rows that makes.
+// toMerge returns how many of the newest tables the spill merges with its own rows, and how many
+// rows that makes.
 func (p *Spill) toMerge(stack []layer, rows int) (n, total int) {
 	if p.bulk {
 		return toMergeInBulk(stack, rows)
@@ -173,8 +182,8 @@ func (p *Spill) toMerge(stack []layer, rows int) (n, total int) {
 	return n, total
 }
 
-// changes finds the cached entries of idle streams, and saves them in p.idle. It returns the rows that the spill must
-// write to bring the index up to date, sorted by key.
+// changes finds the cached entries of idle streams, and saves them in p.idle. It returns the rows
+// that the spill must write to bring the index up to date, sorted by key.
 func (p *Spill) changes() (rows []row, err error) {
 	old := oldKeys{disk: p.from.disk}
 	if p.bulk && !p.skipOldEntries {
@@ -209,8 +218,9 @@ func (p *Spill) changes() (rows []row, err error) {
 	return rows, err
 }
 
-// appendChange appends the index rows that replace the old version of a stream entry by the next one: the entry itself,
-// its secondary keys, and tombstones for those of the old version that it no longer has.
+// appendChange appends the index rows that replace the old version of a stream entry by the next
+// one: the entry itself, its secondary keys, and tombstones for those of the old version that it no
+// longer has.
 func appendChange(rows []row, old [][]byte, next *state) []row {
 	rows = append(rows, row{entryKey(next.name), next.appendRow(make([]byte, 0, 128+len(next.name)))})
 	keys := next.secondaryKeys()
@@ -225,12 +235,12 @@ func appendChange(rows []row, old [][]byte, next *state) []row {
 	return rows
 }
 
-// merge writes one new table that combines the given rows with the rows of the tables in stack. If a key is in both,
-// the given row wins. total is an upper bound on the number of rows.
+// merge writes one new table that combines the given rows with the rows of the tables in stack. If
+// a key is in both, the given row wins. total is an upper bound on the number of rows.
 //
-// oldest is true if the new table will be the oldest one in the index. Its tombstones then have no older rows to hide,
-// so merge drops them, except those from after log index p.Published. The next checkpoint must still record those
-// deletions.
+// oldest is true if the new table will be the oldest one in the index. Its tombstones then have no
+// older rows to hide, so merge drops them, except those from after log index p.Published. The next
+// checkpoint must still record those deletions.
 //
 // It stops at the first error of proceed.
 func (p *tableWriter) merge(rows []row, stack []layer, total int, oldest bool, proceed func() error) (merged layer, err error) {
@@ -279,10 +289,10 @@ func (p *tableWriter) merge(rows []row, stack []layer, total int, oldest bool, p
 }
 
 // EndSpill completes a spill, and reports whether it has installed a new index.
-//   - If Spill.Write has succeeded, EndSpill installs the new index. It drops the spilled entries from the cache,
-//     except those that have changed since the spill began.
-//   - If Spill.Write has failed, EndSpill keeps the old index. It drops only those cached entries that the old index
-//     already has in identical form.
+//   - If Spill.Write has succeeded, EndSpill installs the new index. It drops the spilled entries
+//     from the cache, except those that have changed since the spill began.
+//   - If Spill.Write has failed, EndSpill keeps the old index. It drops only those cached entries
+//     that the old index already has in identical form.
 //
 // Like Apply, it must not run concurrently with any other method.
 func (m *Machine) EndSpill(p *Spill) bool {
@@ -315,8 +325,9 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		t.setDisk(p.next)
 		t.stampFloor = max(t.stampFloor, p.stampFloor)
 	} else if t.disk != nil {
-		// A read of the index that Machine.FetchDue has prepared may be in progress. It assumes that the entries
-		// dropped above are still cached. Machine.Admit rejects its result if the pointer t.disk has changed.
+		// A read of the index that Machine.FetchDue has prepared may be in progress. It assumes
+		// that the entries dropped above are still cached. Machine.Admit rejects its result if the
+		// pointer t.disk has changed.
 		t.disk = new(*t.disk)
 	}
 	l.scanned = scanned{}
@@ -332,11 +343,12 @@ func (m *Machine) sweepQueues() {
 	heap.Init(&l.deadlines)
 }
 
-// DropTombstones drops the cached tombstones that no checkpoint needs any more: those of streams that were removed at
-// or before the given log index (see SpillOptions.Published). Do not call it while a spill is in progress.
+// DropTombstones drops the cached tombstones that no checkpoint needs any more: those of streams
+// that were removed at or before the given log index (see SpillOptions.Published). Do not call it
+// while a spill is in progress.
 //
-// It does nothing if the machine has index tables, because a tombstone may then be needed to hide a row in a table. Use
-// a Spill with Rewrite in that case.
+// It does nothing if the machine has index tables, because a tombstone may then be needed to hide a
+// row in a table. Use a Spill with Rewrite in that case.
 func (m *Machine) DropTombstones(published uint64) {
 	if t := &m.streams; t.disk == nil {
 		t.keepCached(func(s *state) bool {
@@ -349,12 +361,14 @@ func (m *Machine) DropTombstones(published uint64) {
 	}
 }
 
-// spillBatch keeps the cache small during bulk work, such as reading a snapshot. It spills synchronously in two cases:
+// spillBatch keeps the cache small during bulk work, such as reading a snapshot. It spills
+// synchronously in two cases:
 //   - The cache has grown by more than Index.Batch entries since spillBatch last spilled.
-//   - The entries of idle streams are so large that they exceed their memory budget (see ExcessLimit). An entry can be
-//     large because its stream has many producers, for example.
+//   - The entries of idle streams are so large that they exceed their memory budget (see
+//     ExcessLimit). An entry can be large because its stream has many producers, for example.
 //
-// The caller must have exclusive use of the machine. If the spill fails, Machine.Err returns the error from then on.
+// The caller must have exclusive use of the machine. If the spill fails, Machine.Err returns the
+// error from then on.
 func (m *Machine) spillBatch() error {
 	t := &m.streams
 	if t.index == nil || tree(&t.cache).Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {
@@ -372,8 +386,9 @@ func (m *Machine) spillBatch() error {
 	return nil
 }
 
-// mayOutdateSecondaryKeys reports whether a cached entry may replace one that has secondary keys in the index. That is not
-// so while streams are loaded in the order of their names, or if the index has no such keys.
+// mayOutdateSecondaryKeys reports whether a cached entry may replace one that has secondary keys in
+// the index. That is not so while streams are loaded in the order of their names, or if the index
+// has no such keys.
 func (t *streamSet) mayOutdateSecondaryKeys() bool {
 	has := func(from, to []byte) (found bool) {
 		err := t.disk.merge(t.disk.all(), from, to, func(_, _ []byte, _ *layer) bool { found = true; return false })
@@ -384,14 +399,15 @@ func (t *streamSet) mayOutdateSecondaryKeys() bool {
 	return has(entryKey(first), end) && (has(nil, begin) || has(end, []byte{math.MaxUint8}))
 }
 
-// update calls the change function for each stream that the selects function matches, and spills as needed to keep the
-// cache small. The change function may also modify or remove other streams. The caller must have exclusive use of
-// the machine, and must check Err afterwards.
+// update calls the change function for each stream that the selects function matches, and spills as
+// needed to keep the cache small. The change function may also modify or remove other streams. The
+// caller must have exclusive use of the machine, and must check Err afterwards.
 func (m *Machine) update(selects func(*state) bool, change func(*state)) {
 	m.updateAmong((*streamSet).Scan, selects, change)
 }
 
-// updateAmong is update for the streams that scan visits. selects sees them as they were when it was called.
+// updateAmong is update for the streams that scan visits. selects sees them as they were when it
+// was called.
 func (m *Machine) updateAmong(scan func(*streamSet, func(Name, *state) bool), selects func(*state) bool, change func(*state)) {
 	m.generation++
 	before := m.streams.frozen()

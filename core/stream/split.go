@@ -12,20 +12,21 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// A split moves half of a group's slots to a new group, the child. It moves everything in those slots: the metadata
-// entries, and the streams with their bytes, their producers and the references between forks and sources. The move
-// happens in a single command, so every replica gets the same parent and the same child.
+// A split moves half of a group's slots to a new group, the child. It moves everything in those
+// slots: the metadata entries, and the streams with their bytes, their producers and the references
+// between forks and sources. The move happens in a single command, so every replica gets the same
+// parent and the same child.
 //
 // A split consists of two commands in the parent's log:
 //
 //	OpSplit      creates the child's state, and keeps a copy in the parent
 //	OpSplitDone  the child has its state on disk, so the parent drops the copy
 //
-// Between the two commands, the child's initial state is part of the parent's replicated state. A replica that was
-// offline gets it from the parent's snapshot or log.
+// Between the two commands, the child's initial state is part of the parent's replicated state. A
+// replica that was offline gets it from the parent's snapshot or log.
 //
-// The fork references to release (Machine.outbox) and the cold objects to delete (Machine.garbage) stay in the parent,
-// because they belong to no slot.
+// The fork references to release (Machine.outbox) and the cold objects to delete (Machine.garbage)
+// stay in the parent, because they belong to no slot.
 
 // Errors of OpSplit.
 var (
@@ -35,8 +36,8 @@ var (
 
 // Child is the immutable initial state of a split's child group.
 //
-// A Child holds references to index tables, and has no method to release them. The tables stay on disk at least until
-// Go's garbage collector frees the Child.
+// A Child holds references to index tables, and has no method to release them. The tables stay on
+// disk at least until Go's garbage collector frees the Child.
 type Child struct {
 	Group  uint32   // the child's number
 	Index  uint64   // log index of the parent's OpSplit; the child's log continues from there
@@ -46,14 +47,15 @@ type Child struct {
 	state *Snapshot
 	live  atomic.Pointer[Machine]
 
-	// salvage is nil unless the split was replayed to recover a damaged index (see Salvage). It is then a copy of the
-	// parent's Salvage from just after the split. The replay of the child's log starts from this copy.
+	// salvage is nil unless the split was replayed to recover a damaged index (see Salvage). It is
+	// then a copy of the parent's Salvage from just after the split. The replay of the child's log
+	// starts from this copy.
 	salvage *Salvage
 }
 
-// Machine returns a machine with the child's initial state. The caller owns that machine, and may change it. The first
-// call is fast, because it hands over the machine that the split has built. Each later call builds a new machine, by
-// encoding and decoding the initial state.
+// Machine returns a machine with the child's initial state. The caller owns that machine, and may
+// change it. The first call is fast, because it hands over the machine that the split has built.
+// Each later call builds a new machine, by encoding and decoding the initial state.
 func (child *Child) Machine() (*Machine, error) {
 	if live := child.live.Swap(nil); live != nil {
 		return live, nil
@@ -69,8 +71,9 @@ func (child *Child) Machine() (*Machine, error) {
 	return m, err
 }
 
-// WithoutState returns a copy of child with only the exported fields. Keep the copy instead of child once the state is no
-// longer needed: a reference to child keeps the child's streams in memory, and its index tables on disk.
+// WithoutState returns a copy of child with only the exported fields. Keep the copy instead of
+// child once the state is no longer needed: a reference to child keeps the child's streams in
+// memory, and its index tables on disk.
 func (child *Child) WithoutState() *Child {
 	return &Child{Group: child.Group, Index: child.Index, Term: child.Term, Voters: child.Voters}
 }
@@ -78,7 +81,8 @@ func (child *Child) WithoutState() *Child {
 // Snapshot returns the child group's initial state as a Snapshot.
 func (child *Child) Snapshot() *Snapshot { return child.state }
 
-// Child returns the initial state of the child group between OpSplit and OpSplitDone, and otherwise nil.
+// Child returns the initial state of the child group between OpSplit and OpSplitDone, and otherwise
+// nil.
 func (m *Machine) Child() *Child { return m.child }
 
 // split applies OpSplit. Repeating it for the same child has no effect.
@@ -105,7 +109,8 @@ func (m *Machine) hasSplitOff(child uint32) bool {
 	return slices.ContainsFunc(m.movedSlots, func(g MovedSlots) bool { return g.Group == child })
 }
 
-// divide returns the slots that the group keeps in a split, and those that it gives away. ok is false if it has too few.
+// divide returns the slots that the group keeps in a split, and those that it gives away. ok is
+// false if it has too few.
 func (m *Machine) divide(all bool) (kept, moved slot.Share, ok bool) {
 	if all {
 		return slot.Share{}, m.share, !m.share.Empty()
@@ -119,9 +124,9 @@ func newChild(c *Command, m *Machine) *Child {
 	return child
 }
 
-// newGroup returns an empty machine for a child of this group. The child continues the parent's counters of
-// incarnations and of metadata versions. So each incarnation that the child allocates is higher than all that the
-// parent had allocated before the split.
+// newGroup returns an empty machine for a child of this group. The child continues the parent's
+// counters of incarnations and of metadata versions. So each incarnation that the child allocates
+// is higher than all that the parent had allocated before the split.
 func (m *Machine) newGroup(group uint32) *Machine {
 	return &Machine{
 		generation:     m.generation,
@@ -145,11 +150,12 @@ func (m *Machine) splitDone(c *Command) Result {
 	return Result{}
 }
 
-// ErrMoved means that the slot of a stream or a metadata entry belongs to another group. If this group once owned the
-// slot, the error is a *MovedError.
+// ErrMoved means that the slot of a stream or a metadata entry belongs to another group. If this
+// group once owned the slot, the error is a *MovedError.
 var ErrMoved = errors.New("another group has the slot")
 
-// MovedError names the child group that a slot was moved to. A later split may have moved the slot again.
+// MovedError names the child group that a slot was moved to. A later split may have moved the slot
+// again.
 type MovedError struct{ Group uint32 }
 
 func (e *MovedError) Error() string { return fmt.Sprintf("%v: it went to group %d", ErrMoved, e.Group) }
@@ -163,11 +169,11 @@ type MovedSlots struct {
 	Group uint32
 }
 
-// Own tells the machine which slots its group owns. share must be the group's initial slots: those that it got when the
-// cluster was created.
+// Own tells the machine which slots its group owns. share must be the group's initial slots: those
+// that it got when the cluster was created.
 //
-// It does nothing if the group has been the parent or the child of a split. Such a group already knows its slots,
-// because a split records them in the replicated state.
+// It does nothing if the group has been the parent or the child of a split. Such a group already
+// knows its slots, because a split records them in the replicated state.
 func (m *Machine) Own(share slot.Share) {
 	if !m.wasSplit() {
 		m.share = share
@@ -177,13 +183,13 @@ func (m *Machine) Own(share slot.Share) {
 // wasSplit reports whether the group is the parent or the child of a split.
 func (m *Machine) wasSplit() bool { return m.parent != m.Group() || len(m.movedSlots) > 0 }
 
-// Share returns the slots that the group owns. Methods that list the group's streams return only streams in these
-// slots.
+// Share returns the slots that the group owns. Methods that list the group's streams return only
+// streams in these slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
-// Claim returns the group's slots in the form in which a checkpoint records them. The result is nil if the group was
-// never the parent or the child of a split. A reader of the checkpoint then assumes that the group has its initial
-// slots.
+// Claim returns the group's slots in the form in which a checkpoint records them. The result is nil
+// if the group was never the parent or the child of a split. A reader of the checkpoint then
+// assumes that the group has its initial slots.
 func (m *Machine) Claim() *slot.Share {
 	if !m.wasSplit() {
 		return nil
@@ -191,14 +197,15 @@ func (m *Machine) Claim() *slot.Share {
 	return new(m.share)
 }
 
-// MovedSlots returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
+// MovedSlots returns the slots that splits have moved to other groups, oldest first. The caller
+// must not modify the result.
 func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
 
-// CheckHome returns an error that wraps ErrMoved if the metadata entries with the given home (see HomeOf) belong to another group.
-// An empty home has no slot, and never moves.
+// CheckHome returns an error that wraps ErrMoved if the metadata entries with the given home (see
+// HomeOf) belong to another group. An empty home has no slot, and never moves.
 func (m *Machine) CheckHome(home string) error {
 	if home == "" {
 		return nil
@@ -230,12 +237,13 @@ func (m *Machine) checkKey(key string) error {
 	return ErrMoved
 }
 
-// find returns the stream with the given name, whether or not clients can see it. The error is ErrNotFound, or wraps
-// ErrMoved or ErrIndex.
+// find returns the stream with the given name, whether or not clients can see it. The error is
+// ErrNotFound, or wraps ErrMoved or ErrIndex.
 func (m *Machine) find(name Name) (*state, error) {
 	s, ok := m.streams.Get(name)
 	if err := m.Err(); err != nil {
-		// Fail even for a cached stream: it may be stale, because a machine with a damaged index applies no commands.
+		// Fail even for a cached stream: it may be stale, because a machine with a damaged index
+		// applies no commands.
 		return nil, err
 	}
 	if ok {
@@ -303,8 +311,8 @@ func (d *Decoder) child() *Child {
 	return &Child{Group: d.uint32(), Index: d.Uvarint(), Term: d.Uvarint(), Voters: d.strings()}
 }
 
-// read decodes the child group's initial state from r. It fails if that state contains the initial state of a further
-// child.
+// read decodes the child group's initial state from r. It fails if that state contains the initial
+// state of a further child.
 func (child *Child) read(x *Index, r io.Reader) error {
 	m, err := x.readSnapshot(r)
 	if err != nil {

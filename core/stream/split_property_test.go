@@ -34,8 +34,8 @@ func TestSplitGroupsBehaveLikeOneModel(t *testing.T) {
 // turn goes on with another group.
 func (x *experiment) turn(t *rapid.T) { x.replicas = rapid.SampledFrom(x.groups).Draw(t, "group") }
 
-// prepare ends the preparation of the next split, or begins one. So commands, spills and restarts come in between. The twin
-// never prepares.
+// prepare ends the preparation of the next split, or begins one. So commands, spills and restarts
+// come in between. The twin never prepares.
 func (x *experiment) prepare(t *rapid.T) {
 	if x.preparing == nil {
 		x.preparing = x.machine.BeginPreparation(uint32(len(x.groups)), rapid.IntRange(0, 5).Draw(t, "all") == 0)

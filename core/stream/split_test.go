@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A stream that goes to another group while a response reads it is held there, too: the response gets all of it, although the
-// stream is deleted.
+// A stream that goes to another group while a response reads it is held there, too: the response
+// gets all of it, although the stream is deleted.
 func TestAHeldStreamMoves(t *testing.T) {
 	m := NewMachine(0)
 	r, _ := m.Apply(&Command{Op: OpCreate, Name: "v1/g", Data: []byte("before"), Expiry: Forever()}, nil)
@@ -50,7 +50,8 @@ func TestAffinityDecidesTheSlot(t *testing.T) {
 	}
 }
 
-// A stream that is always written keeps its place in the queue for flushes, while others have got new places without number.
+// A stream that is always written keeps its place in the queue for flushes, while others have got
+// new places without number.
 func TestAQueueWithFewTicketsIsDivided(t *testing.T) {
 	m := NewMachine(0)
 	for i := range 20 {

@@ -10,16 +10,18 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// SplitPreparation counts the idle streams that a split will move, so that applying the split does not read the index.
-// There are three steps:
+// SplitPreparation counts the idle streams that a split will move, so that applying the split does
+// not read the index. There are three steps:
 //   - Machine.BeginPreparation records which streams are idle.
 //   - SplitPreparation.Scan counts those, while the machine applies further commands.
 //   - Machine.EndPreparation hands the result to the machine.
 //
-// From the first step on, the machine subtracts each idle stream that changes, and adds each stream that it spills. So
-// the totals are exact whenever the split comes. Nothing but the split reads them, and they are not stored.
+// From the first step on, the machine subtracts each idle stream that changes, and adds each stream
+// that it spills. So the totals are exact whenever the split comes. Nothing but the split reads
+// them, and they are not stored.
 //
-// A preparation is only an optimization. A replica without one counts while it applies the split, with the same result.
+// A preparation is only an optimization. A replica without one counts while it applies the split,
+// with the same result.
 type SplitPreparation struct {
 	from    *streamSet
 	scanned movingTotals // totals of the streams that were idle at the beginning
@@ -37,8 +39,9 @@ type preparedSplit struct {
 // errObsolete ends the scan of a machine that has been split, replaced or prepared anew.
 var errObsolete = errors.New("the group has changed during the preparation of its split")
 
-// BeginPreparation begins to prepare an OpSplit with the given Command.Group and Command.AllSlots, in constant time. It
-// returns nil if there is nothing to prepare. Like Apply, it must not run concurrently with any other method.
+// BeginPreparation begins to prepare an OpSplit with the given Command.Group and Command.AllSlots,
+// in constant time. It returns nil if there is nothing to prepare. Like Apply, it must not run
+// concurrently with any other method.
 func (m *Machine) BeginPreparation(child uint32, all bool) *SplitPreparation {
 	if m.Prepared(child, all) {
 		return nil
@@ -51,7 +54,8 @@ func (m *Machine) BeginPreparation(child uint32, all bool) *SplitPreparation {
 	return &SplitPreparation{from: t.frozen(), scanned: newMovingTotals(m.Group(), child, moved), live: t.prepared}
 }
 
-// Scan reads the index, and calls yield between its rows. It may run concurrently with any method of the machine.
+// Scan reads the index, and calls yield between its rows. It may run concurrently with any method
+// of the machine.
 func (p *SplitPreparation) Scan(ctx context.Context, yield func()) {
 	p.failed = p.scanned.scan(p.from, func() error {
 		yield()
@@ -62,8 +66,8 @@ func (p *SplitPreparation) Scan(ctx context.Context, yield func()) {
 	})
 }
 
-// EndPreparation must follow SplitPreparation.Scan, and returns its error, unless the preparation has become obsolete.
-// Like Apply, it must not run concurrently with any other method.
+// EndPreparation must follow SplitPreparation.Scan, and returns its error, unless the preparation
+// has become obsolete. Like Apply, it must not run concurrently with any other method.
 func (m *Machine) EndPreparation(p *SplitPreparation) error {
 	p.from.refs.release()
 	switch t := &m.streams; {
@@ -79,8 +83,8 @@ func (m *Machine) EndPreparation(p *SplitPreparation) error {
 	return nil
 }
 
-// Prepared reports whether the machine can apply an OpSplit with the given Command.Group and Command.AllSlots without
-// reading its index.
+// Prepared reports whether the machine can apply an OpSplit with the given Command.Group and
+// Command.AllSlots without reading its index.
 func (m *Machine) Prepared(child uint32, all bool) bool {
 	_, moved, ok := m.divide(all)
 	return !ok || m.hasSplitOff(child) || m.streams.disk == nil || m.streams.preparedFor(child, moved)
@@ -98,14 +102,16 @@ func (t *streamSet) dropPreparation() {
 	}
 }
 
-// countIdle keeps a preparation current. sign is 1 if s has just been spilled, and -1 if it is about to change.
+// countIdle keeps a preparation current. sign is 1 if s has just been spilled, and -1 if it is
+// about to change.
 func (t *streamSet) countIdle(s *state, sign int64) {
 	if p := t.prepared; p != nil && !s.absent && p.share.HasKey(s.name.Affinity()) {
 		p.countIdle(s, sign)
 	}
 }
 
-// takeIdleTotals returns the totals of the idle streams in the slots that a split moves, and ends any preparation.
+// takeIdleTotals returns the totals of the idle streams in the slots that a split moves, and ends
+// any preparation.
 func (t *streamSet) takeIdleTotals(parent, child uint32, moved slot.Share) movingTotals {
 	defer t.dropPreparation()
 	if t.preparedFor(child, moved) {
@@ -126,13 +132,15 @@ type movingTotals struct {
 	// objects holds the counters of the moving ranges, by the parent's object numbers.
 	objects map[uint64]object
 
-	// These are the parts of streamSet.sum. They differ because the child has other numbers for the cold objects.
+	// These are the parts of streamSet.sum. They differ because the child has other numbers for the
+	// cold objects.
 	parentSum, childSum uint64
 }
 
 // bucketTotals is the moving part of a bucket's usage.
 type bucketTotals struct {
-	// entries counts the moving entries. The child gets an account for the bucket even if they count toward nothing else.
+	// entries counts the moving entries. The child gets an account for the bucket even if they
+	// count toward nothing else.
 	entries        int64
 	streams, bytes int64
 	overhead       Overhead
@@ -144,8 +152,8 @@ func newMovingTotals(parent, child uint32, moved slot.Share) movingTotals {
 	}
 }
 
-// scan counts the idle streams in the child's slots: those whose newest index row is current. It stops at the first
-// error of proceed.
+// scan counts the idle streams in the child's slots: those whose newest index row is current. It
+// stops at the first error of proceed.
 func (t *movingTotals) scan(from *streamSet, proceed func() error) (err error) {
 	if from.disk == nil {
 		return nil
@@ -168,7 +176,8 @@ func (t *movingTotals) scan(from *streamSet, proceed func() error) (err error) {
 	return errors.Join(failed, err)
 }
 
-// countIdle is count for a stream that is as its index row describes it, and so is a part of streamSet.sum.
+// countIdle is count for a stream that is as its index row describes it, and so is a part of
+// streamSet.sum.
 func (t *movingTotals) countIdle(s *state, sign int64) {
 	t.count(s, sign)
 	sum := s.checksum()
@@ -221,7 +230,8 @@ func (t *movingTotals) add(u *movingTotals) {
 	}
 }
 
-// addBucket keeps no bucket whose totals are all zero, so that only those with moving streams remain in the end.
+// addBucket keeps no bucket whose totals are all zero, so that only those with moving streams
+// remain in the end.
 func (t *movingTotals) addBucket(bucket string, b bucketTotals, sign int64) {
 	sum := t.buckets[bucket]
 	sum.entries, sum.streams, sum.bytes = sum.entries+sign*b.entries, sum.streams+sign*b.streams, sum.bytes+sign*b.bytes
@@ -233,7 +243,8 @@ func (t *movingTotals) addBucket(bucket string, b bucketTotals, sign int64) {
 	t.buckets[strings.Clone(bucket)] = sum // the name may point into a log entry
 }
 
-// addObject keeps no object whose counters are all zero, so that only those with moving ranges remain in the end.
+// addObject keeps no object whose counters are all zero, so that only those with moving ranges
+// remain in the end.
 func (t *movingTotals) addObject(id uint64, o object) {
 	sum := t.objects[id]
 	sum.ranges, sum.bytes, sum.names = sum.ranges+o.ranges, sum.bytes+o.bytes, sum.names+o.names

@@ -29,7 +29,8 @@ func localSnapshot(t *testing.T, m *Machine) []byte {
 	return b.Bytes()
 }
 
-// A local snapshot has all totals, so equal snapshots show that the preparation has missed no change.
+// A local snapshot has all totals, so equal snapshots show that the preparation has missed no
+// change.
 func TestAPreparedSplitReadsNoRow(t *testing.T) {
 	const streams = 300
 	change := func(m *Machine, from int) {
@@ -123,8 +124,8 @@ func TestAnUnfinishedPreparationIsNotUsed(t *testing.T) {
 	}
 }
 
-// A leader proposes a split again if it has not learned the outcome. And a split may be applied just before a preparation
-// begins, whose scan would then keep the node from opening the child.
+// A leader proposes a split again if it has not learned the outcome. And a split may be applied
+// just before a preparation begins, whose scan would then keep the node from opening the child.
 func TestARepeatedSplitReadsNoRow(t *testing.T) {
 	m, split := flushedIdleGroup(t, 100), &Command{Op: OpSplit, Group: 1}
 	m.Apply(split, nil)

@@ -8,16 +8,18 @@ import (
 
 // state is the state of one stream.
 //
-// States are copy-on-write. Apply may change a state in place only if its generation equals Machine.generation. A state
-// with an older generation is shared with a Raft snapshot, and generation 0 marks an unmodified copy of an entry in the
-// index. Machine.mutable copies both kinds before they are changed.
+// States are copy-on-write. Apply may change a state in place only if its generation equals
+// Machine.generation. A state with an older generation is shared with a Raft snapshot, and
+// generation 0 marks an unmodified copy of an entry in the index. Machine.mutable copies both kinds
+// before they are changed.
 type state struct {
 	generation uint32 // placed next to the flags to avoid padding
 
 	closed  bool
 	deleted bool // soft-deleted: only forks read it
 	pending bool // a pending fork: its creation is not complete
-	// counted reports whether the records field holds the number of JSON messages, including inherited ones.
+	// counted reports whether the records field holds the number of JSON messages, including
+	// inherited ones.
 	counted bool
 	absent  bool // a tombstone: there is no stream of this name. Only streamSet has these
 
@@ -39,22 +41,25 @@ type state struct {
 
 	*writers // nil until an append has a producer or a Stream-Seq
 
-	// history lists the positions whose offsets carry an incarnation other than id; nil for most streams.
+	// history lists the positions whose offsets carry an incarnation other than id; nil for most
+	// streams.
 	history *OffsetHistory
 	fork    *Fork
 	extra   *extraFields // nil for most streams
 
 	// The remaining fields are never replicated.
 
-	// changed is the log index of the last change; a flush counts only if it relocates already flushed bytes.
+	// changed is the log index of the last change; a flush counts only if it relocates already
+	// flushed bytes.
 	changed    uint64
 	flushStamp uint64 // log index of the last flush
-	// ticket identifies the stream's item in local.dirty, the queue of streams to flush; 0: not queued.
+	// ticket identifies the stream's item in local.dirty, the queue of streams to flush; 0: not
+	// queued.
 	ticket uint64
 }
 
-// writers holds a stream's last Stream-Seq and its producers. It is allocated separately to save memory, because most
-// idle streams have neither.
+// writers holds a stream's last Stream-Seq and its producers. It is allocated separately to save
+// memory, because most idle streams have neither.
 type writers struct {
 	seq       string
 	producers producers
@@ -75,8 +80,9 @@ func (s *state) readWriters() writers {
 	return *s.writers
 }
 
-// coldRange is a flushed range. It does not store the stream position at which it begins, because that is where the
-// previous range ends. A stream's first range begins at the position that the method state.begin returns.
+// coldRange is a flushed range. It does not store the stream position at which it begins, because
+// that is where the previous range ends. A stream's first range begins at the position that the
+// method state.begin returns.
 type coldRange struct {
 	to      uint64
 	object  uint64
@@ -84,7 +90,8 @@ type coldRange struct {
 	records uint64 // number of records up to the end of the range, if the stream counts them
 }
 
-// clone returns a copy of s with the given copy-on-write generation. Changing the copy does not affect s.
+// clone returns a copy of s with the given copy-on-write generation. Changing the copy does not
+// affect s.
 func (s *state) clone(generation uint32) *state {
 	c := *s
 	c.generation = generation
@@ -97,7 +104,8 @@ func (s *state) clone(generation uint32) *state {
 	return &c
 }
 
-// base returns the position of the first byte that is not inherited: 0, or the position at which a fork diverges.
+// base returns the position of the first byte that is not inherited: 0, or the position at which a
+// fork diverges.
 func (s *state) base() uint64 {
 	if s.fork == nil {
 		return 0
@@ -124,13 +132,15 @@ func (s *state) rangeBytes(i int) uint64 {
 // unflushed returns how many of the stream's bytes are not yet in a cold object.
 func (s *state) unflushed() int64 { return int64(s.tail - s.flushed()) }
 
-// A stream with a sliding TTL lives TTL/slackDivisor longer than its TTL (see Expiry.Slack). Expiring late is safe.
+// A stream with a sliding TTL lives TTL/slackDivisor longer than its TTL (see Expiry.Slack).
+// Expiring late is safe.
 const slackDivisor = 8
 
 // deadline returns when the stream expires, in Unix milliseconds. ok is false if it never does.
 func (s *state) deadline() (at int64, ok bool) { return s.expiry.Deadline(s.touched) }
 
-// Deadline returns when a stream expires that was last used at the time touched. ok is false if it never does.
+// Deadline returns when a stream expires that was last used at the time touched. ok is false if it
+// never does.
 func (l Expiry) Deadline(touched int64) (at int64, ok bool) {
 	switch {
 	case l.ExpiresAt != 0:
@@ -162,7 +172,8 @@ func (s *state) readable(now int64) error {
 	return nil
 }
 
-// infoPointer returns a pointer to the stream's Info, for use in a Result. The encoding of a Result has no fold.
+// infoPointer returns a pointer to the stream's Info, for use in a Result. The encoding of a Result
+// has no fold.
 func (s *state) infoPointer() *Info {
 	info := s.info()
 	info.Fold = nil
@@ -199,7 +210,8 @@ type extraFields struct {
 	refs   []string // the Fork.Ref of each fork that reads this stream
 	before uint64   // number of records that a fork inherits
 	first  Mark     // the first byte that clients may read
-	// start is the first byte still stored; less than the field first while forks keep trimmed bytes.
+	// start is the first byte still stored; less than the field first while forks keep trimmed
+	// bytes.
 	start    Mark
 	snapshot *Published // the current stream snapshot, or nil
 	fold     *Fold      // the current fold, or nil
@@ -220,8 +232,8 @@ func (r *extraFields) clone() *extraFields {
 	return &c
 }
 
-// editExtra returns the optional fields for modification, and allocates them if necessary. s must be modifiable (see
-// Machine.mutable).
+// editExtra returns the optional fields for modification, and allocates them if necessary. s must
+// be modifiable (see Machine.mutable).
 func (s *state) editExtra() *extraFields {
 	if s.extra == nil {
 		s.extra = new(extraFields)
@@ -237,17 +249,19 @@ func (s *state) readExtra() extraFields {
 	return *s.extra
 }
 
-// refs returns the Fork.Ref of each fork that holds a reference to this stream. The caller must not modify the result.
+// refs returns the Fork.Ref of each fork that holds a reference to this stream. The caller must not
+// modify the result.
 func (s *state) refs() []string { return s.readExtra().refs }
 
-// A stream's attributes are a small JSON object in which an application can store, for example, a title. The machine
-// does not parse the JSON. It receives it in a normalized form, in which equal objects have equal bytes. The empty
-// string means no attributes.
+// A stream's attributes are a small JSON object in which an application can store, for example, a
+// title. The machine does not parse the JSON. It receives it in a normalized form, in which equal
+// objects have equal bytes. The empty string means no attributes.
 
 // MaxAttributes bounds the bytes of a stream's attributes.
 const MaxAttributes = 16 << 10
 
-// setAttributes applies OpAttributes. It also works on a closed stream, and does not renew a sliding TTL.
+// setAttributes applies OpAttributes. It also works on a closed stream, and does not renew a
+// sliding TTL.
 func (m *Machine) setAttributes(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {

@@ -42,8 +42,8 @@ func flagIf(set bool, flag uint64) uint64 {
 	return 0
 }
 
-// append appends the encoding of the stream's entry to dst. The entry does not include the stream's unflushed bytes. A
-// Raft snapshot stores those in separate items after the entry (see eachHot).
+// append appends the encoding of the stream's entry to dst. The entry does not include the stream's
+// unflushed bytes. A Raft snapshot stores those in separate items after the entry (see eachHot).
 func (s *state) append(dst []byte) []byte {
 	dst = appendBytes(dst, s.name)
 	dst = binary.AppendUvarint(dst, s.id)
@@ -96,12 +96,13 @@ func (s *state) appendLists(dst []byte) []byte {
 	return dst
 }
 
-// appendRefs encodes the list of references that forks hold to the stream. If the stream stores an identity, appendRefs
-// also encodes the identity, as the first element of that list.
+// appendRefs encodes the list of references that forks hold to the stream. If the stream stores an
+// identity, appendRefs also encodes the identity, as the first element of that list.
 //
-// The identity is unrelated to forks, and is in this list only for compatibility. Edge servers and Lambda functions up
-// to release 0.3 also decode the stream entries of checkpoints, and would refuse an entry with a new field. They ignore
-// the elements of this list, so an extra element does no harm.
+// The identity is unrelated to forks, and is in this list only for compatibility. Edge servers and
+// Lambda functions up to release 0.3 also decode the stream entries of checkpoints, and would
+// refuse an entry with a new field. They ignore the elements of this list, so an extra element does
+// no harm.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
@@ -132,11 +133,11 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 // hotItemBytes is about how many bytes of stream data one item of a Raft snapshot carries.
 const hotItemBytes = 1 << 20
 
-// eachHot divides the stream's unflushed bytes into items for a Raft snapshot. Each item has about hotItemBytes bytes,
-// and ends where an append ended.
+// eachHot divides the stream's unflushed bytes into items for a Raft snapshot. Each item has about
+// hotItemBytes bytes, and ends where an append ended.
 //
-// eachHot calls fn once for each item, until fn returns false. fn can call encode to append the item's encoding to a
-// buffer.
+// eachHot calls fn once for each item, until fn returns false. fn can call encode to append the
+// item's encoding to a buffer.
 func (s *state) eachHot(fn func(encode func([]byte) []byte) bool) {
 	ends := s.hot.Ends(nil, s.flushed(), s.tail)
 	for from := s.flushed(); len(ends) > 0; {
@@ -162,7 +163,8 @@ func (s *state) appendHot(dst []byte, from uint64, ends []uint64) []byte {
 	return dst
 }
 
-// state decodes the output of state.append. types interns the stream's content type, and may be nil.
+// state decodes the output of state.append. types interns the stream's content type, and may be
+// nil.
 func (d *Decoder) state(types *mediaTypes) *state {
 	s := &state{name: Name(string(d.Bytes())), id: d.Uvarint()}
 	s.media = types.of(d.string())
@@ -223,10 +225,12 @@ func (d *Decoder) writers(seq string) *writers {
 	return &writers{seq, t}
 }
 
-// valid reports whether the stream's positions are in the order that the state machine assumes. It checks the first
-// stored byte, the first readable byte, the ends of the flushed ranges, and the tail.
+// valid reports whether the stream's positions are in the order that the state machine assumes. It
+// checks the first stored byte, the first readable byte, the ends of the flushed ranges, and the
+// tail.
 //
-// Its purpose is to detect bugs. Damage on disk is detected by the checksum of the file that holds the Raft snapshot.
+// Its purpose is to detect bugs. Damage on disk is detected by the checksum of the file that holds
+// the Raft snapshot.
 func (s *state) valid() bool {
 	at := s.begin().Position
 	for _, r := range s.cold {

@@ -2,7 +2,8 @@ package stream
 
 import "slices"
 
-// Stored describes a stream and its flushed ranges, with their record counts. A repair needs more than Flushed has.
+// Stored describes a stream and its flushed ranges, with their record counts. A repair needs more
+// than Flushed has.
 type Stored struct {
 	Info   Info
 	Ranges []StoredRange // contiguous ranges in stream order
@@ -15,7 +16,8 @@ type StoredRange struct {
 	Offset   uint64 // offset of From in the object
 }
 
-// Stored describes a stream, even one that clients cannot see. It returns nil if there is none; check Err then.
+// Stored describes a stream, even one that clients cannot see. It returns nil if there is none;
+// check Err then.
 func (s *Snapshot) Stored(name Name) *Stored {
 	st, ok := s.streams.Get(name)
 	if !ok {
@@ -34,8 +36,9 @@ func (s *Snapshot) Unflushed(name Name) FlushCandidate {
 	return st.flushCandidate(st.flushed(), int64(st.tail-st.flushed()))
 }
 
-// EachStoredIn visits the streams that have ranges in the given objects, in the order of their names from the given one
-// on, until visit returns false. It may read the entries of all streams, and calls step for each. Check Err afterwards.
+// EachStoredIn visits the streams that have ranges in the given objects, in the order of their
+// names from the given one on, until visit returns false. It may read the entries of all streams,
+// and calls step for each. Check Err afterwards.
 func (s *Snapshot) EachStoredIn(objects map[uint64]bool, from Name, step func() bool, visit func(*Stored) bool) {
 	s.streams.ascend(from, s.oldestOf(objects), func(st *state) bool {
 		return step() && (!slices.ContainsFunc(st.cold, func(r coldRange) bool { return objects[r.object] }) || visit(st.describeStored()))

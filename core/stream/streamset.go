@@ -4,17 +4,18 @@ import (
 	"slices"
 )
 
-// streamSet holds the streams of a group. It consists of the stream index on disk, and a cache in memory that takes
-// precedence over the index. The cache has two kinds of entries:
-//   - Changes that are not in the index yet: new or changed streams, and tombstones of removed streams.
-//   - Results of index lookups: a copy of the stream's entry, or a tombstone if the index has no such stream. These
-//     entries are immutable, and are recognised by state.generation being 0.
+// streamSet holds the streams of a group. It consists of the stream index on disk, and a cache in
+// memory that takes precedence over the index. The cache has two kinds of entries:
+//   - Changes that are not in the index yet: new or changed streams, and tombstones of removed
+//     streams.
+//   - Results of index lookups: a copy of the stream's entry, or a tombstone if the index has no
+//     such stream. These entries are immutable, and are recognised by state.generation being 0.
 //
 // Without an Index, the cache has all streams, and no entry has generation 0.
 //
-// If reading the index fails, a method acts as if the index had no further entries, and the err method returns the
-// error from then on. During Apply, the failing method panics with an indexFailure instead, because a command must not
-// continue with a wrong answer.
+// If reading the index fails, a method acts as if the index had no further entries, and the err
+// method returns the error from then on. During Apply, the failing method panics with an
+// indexFailure instead, because a command must not continue with a wrong answer.
 type streamSet struct {
 	cache sortedMap[Name, *state]
 	disk  *layers   // the index's current tables; change it with setDisk
@@ -22,36 +23,42 @@ type streamSet struct {
 	index *Index
 
 	count int // number of streams
-	// sum is the sum of the checksums of the streams that have not changed since they were written to the index.
+	// sum is the sum of the checksums of the streams that have not changed since they were written
+	// to the index.
 	sum uint64
 
 	// prepared is nil unless a split is being prepared; it covers the same streams as sum.
 	prepared *preparedSplit
 
-	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
-	// a change. Stamps let a checkpoint find the streams that have changed since the previous one. If the previous
-	// checkpoint is older than stampFloor, some changes may be missed, so the next one must contain all streams.
+	// The following three fields are log indexes. In this package, a "stamp" is the log index of
+	// the command that made a change. Stamps let a checkpoint find the streams that have changed
+	// since the previous one. If the previous checkpoint is older than stampFloor, some changes may
+	// be missed, so the next one must contain all streams.
 	changed    uint64 // stamp of the newest change of an entry
 	flushStamp uint64 // stamp of the newest flush
 	stampFloor uint64 // stamps and tombstones may be missing up to this log index
 
-	// excess is the memory that large cached entries need beyond the usual size; omits those in changing.
+	// excess is the memory that large cached entries need beyond the usual size; omits those in
+	// changing.
 	excess    Excess
 	changing  []*state // entries that the current command is changing; see beginChange
 	inCommand bool
 
 	// applying points to Machine.local during Apply, if there are index tables; otherwise nil.
 	applying *local
-	// broken is the index error that interrupted a command or a bulk change, such as Machine.update.
+	// broken is the index error that interrupted a command or a bulk change, such as
+	// Machine.update.
 	broken error
 }
 
-// indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.
+// indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers
+// it.
 type indexFailure struct{ err error }
 
-// frozen returns a read-only copy of t, which shares the stream states with t. The caller must do two things:
-//   - Increment Machine.generation before the machine changes again. The machine then copies each shared state before
-//     changing it.
+// frozen returns a read-only copy of t, which shares the stream states with t. The caller must do
+// two things:
+//   - Increment Machine.generation before the machine changes again. The machine then copies each
+//     shared state before changing it.
 //   - Call refs.release on the result when done with it, to release the index tables.
 func (t *streamSet) frozen() *streamSet {
 	c := *t
@@ -67,8 +74,8 @@ func (t *streamSet) err() error {
 	return t.disk.err()
 }
 
-// check reports whether err, the error from a read of the index, is nil. During Apply it never returns false: it panics
-// with an indexFailure instead, in order to abort the command.
+// check reports whether err, the error from a read of the index, is nil. During Apply it never
+// returns false: it panics with an indexFailure instead, in order to abort the command.
 func (t *streamSet) check(err error) bool {
 	if err != nil && t.applying != nil {
 		panic(indexFailure{err})
@@ -79,8 +86,9 @@ func (t *streamSet) check(err error) bool {
 // Len returns the number of streams.
 func (t *streamSet) Len() int { return t.count }
 
-// Get returns the named stream. If the cache has no entry for the name, Get reads the index. It adds the result to the
-// cache only during Apply, because at other times it may run concurrently with other readers.
+// Get returns the named stream. If the cache has no entry for the name, Get reads the index. It
+// adds the result to the cache only during Apply, because at other times it may run concurrently
+// with other readers.
 func (t *streamSet) Get(name Name) (*state, bool) {
 	s, ok := tree(&t.cache).Get(name)
 	if !ok && t.disk != nil {
@@ -102,8 +110,8 @@ func (t *streamSet) cached(name Name) (*state, bool) {
 	return s, ok && !s.absent
 }
 
-// admit puts a stream entry that was read from the index into the cache. The cache must not have an entry of that name
-// yet.
+// admit puts a stream entry that was read from the index into the cache. The cache must not have an
+// entry of that name yet.
 func (t *streamSet) admit(l *local, s *state) {
 	t.set(s)
 	if s.absent {
@@ -123,7 +131,8 @@ func (t *streamSet) insert(s *state) {
 	}
 }
 
-// replace makes next the current state of a stream. If old is unchanged from the index (generation 0), it is subtracted from t.sum.
+// replace makes next the current state of a stream. If old is unchanged from the index (generation
+// 0), it is subtracted from t.sum.
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
@@ -132,13 +141,13 @@ func (t *streamSet) replace(old, next *state) {
 	t.set(next)
 }
 
-// maxTombstones limits the tombstones in the cache if the streamSet has no Index. Such a set never moves entries to
-// disk, so tombstones would pile up. It therefore drops all of them once they outnumber the streams by more than
-// maxTombstones.
+// maxTombstones limits the tombstones in the cache if the streamSet has no Index. Such a set never
+// moves entries to disk, so tombstones would pile up. It therefore drops all of them once they
+// outnumber the streams by more than maxTombstones.
 const maxTombstones = 1024
 
-// remove replaces a stream by a tombstone. generation is the machine's copy-on-write generation, and stamp is the log
-// index of the removal.
+// remove replaces a stream by a tombstone. generation is the machine's copy-on-write generation,
+// and stamp is the log index of the removal.
 func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	t.replace(s, &state{generation: generation, name: s.name, absent: true, changed: stamp})
 	t.count, t.changed = t.count-1, stamp
@@ -148,8 +157,8 @@ func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	}
 }
 
-// keepCached removes from the cache each entry for which keep returns false. It builds a new tree from the remaining
-// entries, because that is faster than many deletions.
+// keepCached removes from the cache each entry for which keep returns false. It builds a new tree
+// from the remaining entries, because that is faster than many deletions.
 func (t *streamSet) keepCached(keep func(*state) bool) {
 	var kept sortedMap[Name, *state]
 	t.excess = Excess{}
@@ -184,8 +193,8 @@ func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
 
 // ascend is like Ascend, but also visits tombstones.
 //
-// To save time, it may skip a stream entry whose last change and last flush were both before the log index minIndex.
-// Pass 0 to visit all entries.
+// To save time, it may skip a stream entry whose last change and last flush were both before the
+// log index minIndex. Pass 0 to visit all entries.
 func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
 		tree(&t.cache).Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
@@ -196,9 +205,9 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	var invalid error
 	// To save time, skip the tables whose rows all date from before log index minIndex.
 	//
-	// If a stream's newest row is in a skipped table, the merge may return an outdated row of that stream from an older
-	// table. That is harmless. The outdated row also dates from before minIndex, so the check of its stamp below leaves
-	// it out.
+	// If a stream's newest row is in a skipped table, the merge may return an outdated row of that
+	// stream from an older table. That is harmless. The outdated row also dates from before
+	// minIndex, so the check of its stamp below leaves it out.
 	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < minIndex })
 	err := t.disk.merge(stack, entryKey(startName), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false
@@ -218,10 +227,11 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	}
 }
 
-// eachKeyed calls visit with each stream that has a secondary key of the given kind (see secondaryKeys), until visit returns false.
+// eachKeyed calls visit with each stream that has a secondary key of the given kind (see
+// secondaryKeys), until visit returns false.
 //
-// Cached streams are visited first. Their keys in the index may be out of date, so eachKeyed calls hasKey to find out
-// whether a cached stream should have such a key.
+// Cached streams are visited first. Their keys in the index may be out of date, so eachKeyed calls
+// hasKey to find out whether a cached stream should have such a key.
 func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*state) bool) {
 	more := true
 	tree(&t.cache).Scan(func(_ Name, s *state) bool {
@@ -241,8 +251,8 @@ func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*s
 	}))
 }
 
-// eachRetained visits the streams that are forks, have forks, are soft-deleted, or are recorded as expired. It stops
-// when visit returns false.
+// eachRetained visits the streams that are forks, have forks, are soft-deleted, or are recorded as
+// expired. It stops when visit returns false.
 func (t *streamSet) eachRetained(visit func(*state) bool) {
 	t.eachKeyed(keyRetained, (*state).isRetained, visit)
 }

@@ -9,12 +9,12 @@ import (
 	"ursula/core/stream/ring"
 )
 
-// A transaction atomically appends to several streams with the same affinity key (see Name.Affinity), which are always
-// in one group. Each of its Appends is a Command that appends, closes, or does both. Their payloads are concatenated in
-// the transaction's Data.
+// A transaction atomically appends to several streams with the same affinity key (see
+// Name.Affinity), which are always in one group. Each of its Appends is a Command that appends,
+// closes, or does both. Their payloads are concatenated in the transaction's Data.
 
-// transact applies OpTransaction. It first tries the appends on copies of the streams, so that none of them takes
-// effect if one is refused.
+// transact applies OpTransaction. It first tries the appends on copies of the streams, so that none
+// of them takes effect if one is refused.
 func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	for i := range c.Appends {
 		if s, ok := m.streams.Get(c.Appends[i].Name); ok {
@@ -41,12 +41,12 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	return Result{Parts: parts}, events
 }
 
-// checkRepeats returns an error if a transaction mixes duplicate appends with new ones. parts holds the result of each
-// append. In a retry of an earlier transaction, all appends would be duplicates. So a mixed transaction is not a retry,
-// and applying only its new appends would break atomicity.
+// checkRepeats returns an error if a transaction mixes duplicate appends with new ones. parts holds
+// the result of each append. In a retry of an earlier transaction, all appends would be duplicates.
+// So a mixed transaction is not a retry, and applying only its new appends would break atomicity.
 //
-// The error wraps ErrSequence. A new kind of error would need a new wire code, which edges of release 0.2 could not
-// decode.
+// The error wraps ErrSequence. A new kind of error would need a new wire code, which edges of
+// release 0.2 could not decode.
 func checkRepeats(parts []Result) error {
 	repeat := slices.IndexFunc(parts, func(r Result) bool { return r.Duplicate })
 	fresh := slices.IndexFunc(parts, func(r Result) bool { return !r.Duplicate })
@@ -57,15 +57,16 @@ func checkRepeats(parts []Result) error {
 		"the operations of a transaction must be all new or all repeated", repeat, fresh)}
 }
 
-// appendAt returns append i of a transaction, with the transaction's time and limits. For deferred, see Command.Deferred.
+// appendAt returns append i of a transaction, with the transaction's time and limits. For deferred,
+// see Command.Deferred.
 func (c *Command) appendAt(i int, deferred *[]*Digest) *Command {
 	one := c.Appends[i]
 	one.Now, one.Limits, one.Deferred = c.Now, c.Limits, deferred
 	return &one
 }
 
-// trial returns a temporary machine on which the transaction c can be tried without affecting m. That machine has a
-// copy of the state of each stream in c. The copies omit the streams' data.
+// trial returns a temporary machine on which the transaction c can be tried without affecting m.
+// That machine has a copy of the state of each stream in c. The copies omit the streams' data.
 func (m *Machine) trial(c *Command) *Machine {
 	t := NewMachine(m.Group())
 	t.featureVersion = m.featureVersion
@@ -87,8 +88,8 @@ func (s *state) trial(generation uint32) *state {
 	return c
 }
 
-// oneAffinity reports whether a transaction has at least one append, and all its streams have the transaction's
-// affinity key.
+// oneAffinity reports whether a transaction has at least one append, and all its streams have the
+// transaction's affinity key.
 func (c *Command) oneAffinity() bool {
 	for i := range c.Appends {
 		if c.Appends[i].Name.Affinity() != c.Name.Affinity() {
@@ -109,7 +110,8 @@ func appendAppends(dst []byte, appends []Command) []byte {
 	return dst
 }
 
-// decodeAppends decodes the appends of a transaction. c.Data must be decoded already. Transactions cannot be nested.
+// decodeAppends decodes the appends of a transaction. c.Data must be decoded already. Transactions
+// cannot be nested.
 func (c *Command) decodeAppends(d *Decoder) {
 	if c.Op != OpTransaction {
 		d.Fail()
@@ -137,8 +139,8 @@ func appendParts(dst []byte, parts []Result) []byte {
 	return dst
 }
 
-// parts decodes Result.Parts, which holds one Result for each append of a transaction. Decoding fails if one of these
-// results has Parts of its own.
+// parts decodes Result.Parts, which holds one Result for each append of a transaction. Decoding
+// fails if one of these results has Parts of its own.
 func (d *Decoder) parts() []Result {
 	parts := make([]Result, d.Count(3))
 	for i := range parts {

@@ -8,9 +8,10 @@ import (
 
 // sortedMap is the type of a field that holds a btree.Map. Use it through tree.
 //
-// The compiler instantiates the methods of a generic type again in each package that can reach the type, even through
-// unexported fields. With fields of type btree.Map, every importer of this package took 1.5 s longer to compile.
-// sortedMap has the same layout and no methods, and must not get any that mention btree.Map.
+// The compiler instantiates the methods of a generic type again in each package that can reach the
+// type, even through unexported fields. With fields of type btree.Map, every importer of this
+// package took 1.5 s longer to compile. sortedMap has the same layout and no methods, and must not
+// get any that mention btree.Map.
 type sortedMap[K cmp.Ordered, V any] btree.Map[K, V]
 
 // tree returns m as a btree.Map. The conversion costs nothing.

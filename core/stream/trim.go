@@ -2,13 +2,16 @@ package stream
 
 import "slices"
 
-// trim applies OpTrim: clients can no longer read the bytes before c.Position. How far a trim may go depends on who
-// requested it:
-//   - A client may trim only up to the position of the stream snapshot (see Published). Without one, it cannot trim.
-//   - The server trims automatically to enforce a bucket's retention settings, and needs no snapshot for that. If the
-//     stream has a snapshot, such a trim stops at the snapshot's position. It also stops at that of a fold.
+// trim applies OpTrim: clients can no longer read the bytes before c.Position. How far a trim may
+// go depends on who requested it:
+//   - A client may trim only up to the position of the stream snapshot (see Published). Without
+//     one, it cannot trim.
+//   - The server trims automatically to enforce a bucket's retention settings, and needs no
+//     snapshot for that. If the stream has a snapshot, such a trim stops at the snapshot's
+//     position. It also stops at that of a fold.
 //
-// A client's trim removes the fold, which would keep some of the trimmed messages. The snapshot takes its place.
+// A client's trim removes the fold, which would keep some of the trimmed messages. The snapshot
+// takes its place.
 func (m *Machine) trim(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -51,8 +54,8 @@ func (m *Machine) trim(c *Command) Result {
 	return Result{Err: err, Next: s.at(s.readExtra().first.Position), Closed: s.closed}
 }
 
-// discard frees the trimmed bytes of a stream. It does nothing while the stream has forks, because they may still read
-// those bytes.
+// discard frees the trimmed bytes of a stream. It does nothing while the stream has forks, because
+// they may still read those bytes.
 func (m *Machine) discard(s *state) {
 	if s.discardable() {
 		m.discardTrimmed(s)
@@ -66,8 +69,8 @@ func (s *state) discardable() bool {
 	return len(extra.refs) == 0 && extra.start != extra.first
 }
 
-// discardTrimmed frees a stream's trimmed bytes: it drops them from memory, and drops their references to cold objects.
-// Unlike discard, it does not check whether forks still read them.
+// discardTrimmed frees a stream's trimmed bytes: it drops them from memory, and drops their
+// references to cold objects. Unlike discard, it does not check whether forks still read them.
 func (m *Machine) discardTrimmed(s *state) {
 	var pinned *state
 	if m.local.pins[s.id] != nil {
@@ -95,9 +98,9 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed updates l.unflushed and the eviction and flush queues (l.cached, l.dirty) after a trim of s. The last two
-// arguments say what the trim has dropped from memory: the number of unflushed bytes, and the number of flushed ranges
-// whose bytes were still cached.
+// trimmed updates l.unflushed and the eviction and flush queues (l.cached, l.dirty) after a trim of
+// s. The last two arguments say what the trim has dropped from memory: the number of unflushed
+// bytes, and the number of flushed ranges whose bytes were still cached.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.addDead(cached, m.isCached)

@@ -7,17 +7,18 @@ import (
 	"ursula/core/base/feature"
 )
 
-// SHA-256 processes its input in blocks of 64 bytes. A running hash state buffers the last partial block, up to 63
-// bytes, in clear text. A trim must erase bytes completely, so they must not survive in that buffer of a stream's
-// digest.
+// SHA-256 processes its input in blocks of 64 bytes. A running hash state buffers the last partial
+// block, up to 63 bytes, in clear text. A trim must erase bytes completely, so they must not
+// survive in that buffer of a stream's digest.
 //
-// From feature version 3, a trim that removes some of the buffered bytes therefore restarts the digest at the first
-// untrimmed byte. The buffer holds the stream's last bytes, so if the trim reaches into it, every untrimmed byte is in
-// the buffer too. The new digest is computed from the buffer, without reading the stream's data.
+// From feature version 3, a trim that removes some of the buffered bytes therefore restarts the
+// digest at the first untrimmed byte. The buffer holds the stream's last bytes, so if the trim
+// reaches into it, every untrimmed byte is in the buffer too. The new digest is computed from the
+// buffer, without reading the stream's data.
 
-// buffered returns the stream bytes that the digest holds in clear text: the last partial block, which SHA-256 buffers.
-// The result is in stored form (see FrameJSON). The digest hashes JSON messages without the comma after each, so it
-// puts these commas back.
+// buffered returns the stream bytes that the digest holds in clear text: the last partial block,
+// which SHA-256 buffers. The result is in stored form (see FrameJSON). The digest hashes JSON
+// messages without the comma after each, so it puts these commas back.
 func (d *Digest) buffered(json bool) []byte {
 	hashed := d.resolved()[sha256.Size:][:d.length()%sha256.BlockSize]
 	if json {
@@ -26,7 +27,8 @@ func (d *Digest) buffered(json bool) []byte {
 	return hashed
 }
 
-// bufferedFrom returns the position of the first byte that the stream's digest buffers, or the tail if there is no such byte or no digest.
+// bufferedFrom returns the position of the first byte that the stream's digest buffers, or the tail
+// if there is no such byte or no digest.
 func (s *state) bufferedFrom() uint64 {
 	if s.digest == nil {
 		return s.tail
@@ -39,8 +41,9 @@ func (s *state) digestHasTrimmed() bool {
 	return s.extra != nil && s.buffersBefore(s.extra.first)
 }
 
-// buffersBefore reports whether the digest holds bytes from before a mark in clear text. It counts JSON messages where it can,
-// because the digest lacks their marks (see MarkAppend), so that bufferedFrom may be too high.
+// buffersBefore reports whether the digest holds bytes from before a mark in clear text. It counts
+// JSON messages where it can, because the digest lacks their marks (see MarkAppend), so that
+// bufferedFrom may be too high.
 func (s *state) buffersBefore(m Mark) bool {
 	if s.counted && s.digest != nil {
 		return s.records-CountRecords(s.digest.buffered(true)) < m.Records && s.bufferedFrom() < s.tail
@@ -61,12 +64,13 @@ func (m *Machine) trimDigest(s *state) {
 	s.digest = newDigest(first.Position).extend(m.hasher(), stored[trimmed:], s.media.json)
 }
 
-// EachTrimmedDigest finds the visible streams whose digest still contains trimmed bytes. SHA-256 buffers its last
-// partial block in clear text, and trims below feature.Identity did not erase that buffer.
+// EachTrimmedDigest finds the visible streams whose digest still contains trimmed bytes. SHA-256
+// buffers its last partial block in clear text, and trims below feature.Identity did not erase that
+// buffer.
 //
-// For each such stream, it calls visit with an OpTrim that erases those bytes. The command repeats the stream's last
-// trim, so its only effect is to restart the digest. EachTrimmedDigest stops when visit returns false. It reads all
-// stream entries. The error wraps ErrIndex.
+// For each such stream, it calls visit with an OpTrim that erases those bytes. The command repeats
+// the stream's last trim, so its only effect is to restart the digest. EachTrimmedDigest stops when
+// visit returns false. It reads all stream entries. The error wraps ErrIndex.
 func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	s.streams.Scan(func(name Name, st *state) bool {
 		if !st.isLive() || !st.digestHasTrimmed() {
@@ -78,13 +82,14 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded reports whether the digest in e, a stream entry of a checkpoint, may stay in the object store. The
-// digest contains up to 63 of the stream's last bytes in clear text, because SHA-256 buffers its last partial block. If
-// these bytes were trimmed or deleted after e was written, they must not survive in the checkpoint.
+// DigestIsNeeded reports whether the digest in e, a stream entry of a checkpoint, may stay in the
+// object store. The digest contains up to 63 of the stream's last bytes in clear text, because
+// SHA-256 buffers its last partial block. If these bytes were trimmed or deleted after e was
+// written, they must not survive in the checkpoint.
 //
-// The result is true if the digest has no such bytes, or if the stream still stores them according to the snapshot s.
-// It is false if they have since been trimmed or deleted. It can also be false because the index is damaged, so check
-// Err whenever it is false.
+// The result is true if the digest has no such bytes, or if the stream still stores them according
+// to the snapshot s. It is false if they have since been trimmed or deleted. It can also be false
+// because the index is damaged, so check Err whenever it is false.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.bufferedFrom()
 	if from == e.state.tail {

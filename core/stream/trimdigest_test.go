@@ -9,7 +9,8 @@ import (
 	"ursula/core/base/feature"
 )
 
-// trimmedStream returns a machine at a feature version with a flushed stream that is trimmed before a message, and the stream's messages.
+// trimmedStream returns a machine at a feature version with a flushed stream that is trimmed before
+// a message, and the stream's messages.
 func trimmedStream(t *testing.T, featureVersion uint64, contentType string, count, trimmed int) (m *Machine, messages [][]byte) {
 	t.Helper()
 	m = OldestMachine(0)
@@ -37,7 +38,8 @@ func portable(t *testing.T, m *Machine) []byte {
 	return b.Bytes()
 }
 
-// A stream that was trimmed under the old rule, and has left memory since, ends like one that is trimmed under the new rule.
+// A stream that was trimmed under the old rule, and has left memory since, ends like one that is
+// trimmed under the new rule.
 func TestATrimRestartsOnlyADigestWithTrimmedBytes(t *testing.T) {
 	for _, contentType := range []string{DefaultContentType, "application/json"} {
 		hashed := func(messages [][]byte) []byte {

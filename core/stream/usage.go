@@ -31,24 +31,26 @@ func (m *Machine) Usage() Usage {
 	return u
 }
 
-// Streams returns the number of streams in the group. It includes soft-deleted streams and pending forks, but not
-// expired or internal streams.
+// Streams returns the number of streams in the group. It includes soft-deleted streams and pending
+// forks, but not expired or internal streams.
 func (m *Machine) Streams() int { return m.streams.Len() - m.local.expired - m.local.internal }
 
 // Expired is the number of expired streams that are kept for their grace period.
 func (m *Machine) Expired() int { return m.local.expired }
 
-// Time returns the timestamp (Command.Now) of the last command that succeeded, in Unix milliseconds.
+// Time returns the timestamp (Command.Now) of the last command that succeeded, in Unix
+// milliseconds.
 func (m *Machine) Time() int64 { return m.time }
 
 // Memory returns how much memory, in bytes, is allocated for the data of all streams.
 func (m *Machine) Memory() int64 { return m.local.memory }
 
-// Unflushed returns the total number of bytes in the group's streams that are not yet in a cold object.
+// Unflushed returns the total number of bytes in the group's streams that are not yet in a cold
+// object.
 func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 
-// LastObject returns the highest number of a cold object that this group has created and recorded in its state. An
-// OpFlush is accepted only if its object has a higher number.
+// LastObject returns the highest number of a cold object that this group has created and recorded
+// in its state. An OpFlush is accepted only if its object has a higher number.
 func (m *Machine) LastObject() uint64 { return m.lastObject }
 
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
@@ -65,12 +67,13 @@ func (m *Machine) KnowsObject(id uint64) bool {
 	return m.Refers(id) || slices.Contains(m.garbage, id)
 }
 
-// Garbage returns the cold objects that the state no longer references. After a split, the list can include objects
-// that another group created. Do not delete those, but release them with OpReturn (see ForeignObjects).
+// Garbage returns the cold objects that the state no longer references. After a split, the list can
+// include objects that another group created. Do not delete those, but release them with OpReturn
+// (see ForeignObjects).
 func (m *Machine) Garbage() []uint64 { return slices.Clone(m.garbage) }
 
-// FlushCandidate is a range of a stream's bytes that should be written to a cold object. Parts and Ends stay valid and
-// unchanged while the machine applies further commands.
+// FlushCandidate is a range of a stream's bytes that should be written to a cold object. Parts and
+// Ends stay valid and unchanged while the machine applies further commands.
 type FlushCandidate struct {
 	Name  Name
 	ID    uint64 // incarnation
@@ -84,8 +87,8 @@ type FlushCandidate struct {
 // maxCandidates bounds the ranges of one flush, and so the size of its command.
 const maxCandidates = 1 << 15
 
-// FlushCandidates picks unflushed ranges with a total of about limit bytes, from the streams that have waited longest
-// for a flush.
+// FlushCandidates picks unflushed ranges with a total of about limit bytes, from the streams that
+// have waited longest for a flush.
 func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	var picked []FlushCandidate
 	for _, d := range m.local.dirty.entries {
@@ -102,7 +105,8 @@ func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	return picked
 }
 
-// flushCandidate returns up to limit of the stream's in-memory bytes, starting at the given position.
+// flushCandidate returns up to limit of the stream's in-memory bytes, starting at the given
+// position.
 func (s *state) flushCandidate(from uint64, limit int64) FlushCandidate {
 	to := min(s.tail, from+uint64(limit))
 	return FlushCandidate{
@@ -114,7 +118,8 @@ func (s *state) flushCandidate(from uint64, limit int64) FlushCandidate {
 
 func (c *FlushCandidate) size() int64 { return int64(c.To - c.From) }
 
-// Overhead is a bucket's usage other than its visible streams and their bytes. It counts toward the bucket's limits.
+// Overhead is a bucket's usage other than its visible streams and their bytes. It counts toward the
+// bucket's limits.
 type Overhead struct {
 	// DeletedStreams counts the deleted or expired streams that are kept for their forks.
 	DeletedStreams int64 `json:",omitempty"`
@@ -129,7 +134,8 @@ func (o *Overhead) add(p Overhead, sign int64) {
 	o.MetadataBytes += sign * p.MetadataBytes
 }
 
-// overheads holds the overhead of each bucket that has any. It is derived from the streams and the metadata entries.
+// overheads holds the overhead of each bucket that has any. It is derived from the streams and the
+// metadata entries.
 type overheads map[string]Overhead
 
 // count adds o to a bucket's overhead, or subtracts it if sign is -1.
@@ -149,9 +155,9 @@ func (all *overheads) count(bucket string, o Overhead, sign int64) {
 	(*all)[strings.Clone(bucket)] = sum
 }
 
-// countStream adds a stream's Overhead to its bucket's total, or subtracts it if sign is -1. The overhead depends on
-// the stream's attributes, and on whether the stream is soft-deleted. To change either, call countStream with -1 before
-// the change, and with 1 after it.
+// countStream adds a stream's Overhead to its bucket's total, or subtracts it if sign is -1. The
+// overhead depends on the stream's attributes, and on whether the stream is soft-deleted. To change
+// either, call countStream with -1 before the change, and with 1 after it.
 func (all *overheads) countStream(s *state, sign int64) {
 	all.count(s.name.Bucket(), s.overhead(), sign)
 }
@@ -165,8 +171,8 @@ func (s *state) overhead() Overhead {
 	return o
 }
 
-// countEntry adds the size of a subscription's metadata entry to the Overhead of its bucket, or subtracts it if sign
-// is -1. countEntry ignores all other metadata entries.
+// countEntry adds the size of a subscription's metadata entry to the Overhead of its bucket, or
+// subtracts it if sign is -1. countEntry ignores all other metadata entries.
 func (all *overheads) countEntry(key string, value []byte, sign int64) {
 	o := Overhead{MetadataBytes: int64(len(key) + len(value))}
 	kind, rest, _ := strings.Cut(key, "/")

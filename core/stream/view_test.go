@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Streams that have expired count for what a list looks at: there may be a million, and the group waits for the list.
+// Streams that have expired count for what a list looks at: there may be a million, and the group
+// waits for the list.
 func TestAListLooksAtFewStreams(t *testing.T) {
 	m := NewMachine(0)
 	for i := range 5 {

@@ -15,7 +15,8 @@ import (
 	"ursula/core/stream"
 )
 
-// maxItem limits a JSON message, and the part of a line that is kept in one append. Changing it would renumber the lines of interrupted runs.
+// maxItem limits a JSON message, and the part of a line that is kept in one append. Changing it
+// would renumber the lines of interrupted runs.
 const maxItem = 32 << 20
 
 // item is a line with its end, or a JSON message.
@@ -27,7 +28,8 @@ type item struct {
 // items are the parts of an input. An error is the last element.
 type items = iter.Seq2[item, error]
 
-// lines splits in after each line feed. A line longer than maxItem becomes several items. A line that a read error has cut short is not returned.
+// lines splits in after each line feed. A line longer than maxItem becomes several items. A line
+// that a read error has cut short is not returned.
 func lines(in io.Reader) items {
 	return func(yield func(item, error) bool) {
 		scanner := bufio.NewScanner(in)
@@ -105,7 +107,8 @@ func jsonLines(in io.Reader) items {
 	}
 }
 
-// isJSONLines reports whether input that starts with head is JSON Lines: its first line is a complete value, and more follows.
+// isJSONLines reports whether input that starts with head is JSON Lines: its first line is a
+// complete value, and more follows.
 func isJSONLines(head []byte) bool {
 	first, rest, _ := bytes.Cut(bytes.TrimSpace(head), []byte("\n"))
 	return len(rest) > 0 && json.Valid(first)
@@ -232,8 +235,9 @@ const (
 	itemOverhead = 32
 )
 
-// batches groups items. It reads ahead while the caller handles a batch, and never waits for a batch to fill: fast input gives large batches, and
-// a line of slow input is returned at once. The items before an error are returned before it.
+// batches groups items. It reads ahead while the caller handles a batch, and never waits for a
+// batch to fill: fast input gives large batches, and a line of slow input is returned at once. The
+// items before an error are returned before it.
 func batches(ctx context.Context, source items) iter.Seq2[[]item, error] {
 	return func(yield func([]item, error) bool) {
 		q := &queue{}

@@ -12,7 +12,8 @@ const maxRecorded = 256 << 20
 
 var errRewound = errors.New("the request has been given up")
 
-// recorder is a request body that keeps what has been read of it, so that the input can be sent again.
+// recorder is a request body that keeps what has been read of it, so that the input can be sent
+// again.
 type recorder struct {
 	in      io.Reader
 	reading sync.Mutex // held during Read, which the HTTP client may still call after the response

@@ -16,11 +16,13 @@ import (
 
 // sender appends items in batches, each exactly once and in order.
 //
-// A producer that the user has named is resumable: item n of the input has sequence number n, and a batch takes the range of its items. The
-// server accepts a batch only if it starts at the next number, so it does not matter where the batches of an earlier or concurrent run ended, or
-// whether one is still in flight. Release 0.2 numbered lines in the same way.
+// A producer that the user has named is resumable: item n of the input has sequence number n, and a
+// batch takes the range of its items. The server accepts a batch only if it starts at the next
+// number, so it does not matter where the batches of an earlier or concurrent run ended, or whether
+// one is still in flight. Release 0.2 numbered lines in the same way.
 //
-// Any other producer has a random id and one sequence number for each batch, which every server supports.
+// Any other producer has a random id and one sequence number for each batch, which every server
+// supports.
 type sender struct {
 	stream      *client.Stream
 	contentType string
@@ -81,8 +83,8 @@ func (s *sender) run(ctx context.Context, source items) error {
 	return nil
 }
 
-// checkShorter handles an input that ends before that of an earlier run. The server knows only where
-// that run ended, so the last item is looked for in the whole stream.
+// checkShorter handles an input that ends before that of an earlier run. The server knows only
+// where that run ended, so the last item is looked for in the whole stream.
 func (s *sender) checkShorter(ctx context.Context, last item) error {
 	s.warn("the input is shorter than that of the earlier run, which had %s", s.count(s.stored))
 	return s.compare(last, "is not in the stream", func(data []byte) (bool, bool) {
@@ -178,7 +180,8 @@ func (s *sender) adapt(batch []item, n, size int, err error) ([]item, error) {
 	return batch, nil
 }
 
-// skipTo notes that the server has all sequence numbers below stored. It says so at once, because the input may never end.
+// skipTo notes that the server has all sequence numbers below stored. It says so at once, because
+// the input may never end.
 func (s *sender) skipTo(stored uint64) {
 	if s.stored == 0 {
 		s.warn("producer %q has already appended %s in epoch %d; skipping that many. %s",
@@ -188,7 +191,8 @@ func (s *sender) skipTo(stored uint64) {
 }
 
 // skipLast skips the last item that the server has, after comparing it with the stream. That finds
-// most reuses of a producer for other input. It completes a line that an earlier run got only in part.
+// most reuses of a producer for other input. It completes a line that an earlier run got only in
+// part.
 func (s *sender) skipLast(ctx context.Context, last item) error {
 	s.seq++
 	if s.json {
@@ -210,7 +214,8 @@ func (s *sender) skipLast(ctx context.Context, last item) error {
 	return err
 }
 
-// completeLine appends what the stream lacks of the producer's last line, and reports whether there was any.
+// completeLine appends what the stream lacks of the producer's last line, and reports whether there
+// was any.
 func (s *sender) completeLine(ctx context.Context, last item) (appended bool, err error) {
 	tail, appended, err := lastLine{s.stream, s.contentType, last.data}.complete(ctx, s.tail)
 	switch {
@@ -228,7 +233,8 @@ const (
 	notCompared = "the skipped lines could not be compared with the stream"
 )
 
-// compare fails if matches shows that the stream does not have a skipped item, and warns if it cannot tell.
+// compare fails if matches shows that the stream does not have a skipped item, and warns if it
+// cannot tell.
 func (s *sender) compare(last item, mismatch string, matches func(data []byte) (same, known bool)) error {
 	same, known := matches(last.data)
 	if known && !same && s.json && last.data[0] == '[' {
@@ -271,8 +277,9 @@ func (s *sender) count(n uint64) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// endsWith reports whether the data before an offset is the given JSON message. It relies on the positions in Ursula's offsets, so known
-// is false for other servers. It is also false if the data cannot be read, for example because it has been trimmed.
+// endsWith reports whether the data before an offset is the given JSON message. It relies on the
+// positions in Ursula's offsets, so known is false for other servers. It is also false if the data
+// cannot be read, for example because it has been trimmed.
 func endsWith(ctx context.Context, s *client.Stream, end client.Offset, data []byte) (same, known bool) {
 	from, err := stream.ParseOffset(string(end))
 	if err == nil {
@@ -339,7 +346,8 @@ func contains(ctx context.Context, s *client.Stream, offset client.Offset, data 
 	return false, true
 }
 
-// stored returns the form in which Ursula stores the messages of an array, apart from marks. The last message of an append has none.
+// stored returns the form in which Ursula stores the messages of an array, apart from marks. The
+// last message of an append has none.
 func stored(array []byte) ([]byte, error) { return stream.FrameJSON(nil, array, true) }
 
 // withoutOffsets removes headers.offset from stored State messages.

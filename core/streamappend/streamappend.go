@@ -1,4 +1,5 @@
-// Package streamappend appends input of any size to a stream on any Durable Streams server, for `ursula stream append`.
+// Package streamappend appends input of any size to a stream on any Durable Streams server, for
+// `ursula stream append`.
 package streamappend
 
 import (
@@ -12,7 +13,8 @@ import (
 	"ursula/core/client"
 )
 
-// MaxBuffered is how much input is read before a request starts, and the default body limit of a server.
+// MaxBuffered is how much input is read before a request starts, and the default body limit of a
+// server.
 const MaxBuffered = 32 << 20
 
 // Job appends one input.

@@ -19,8 +19,9 @@ type aligner struct {
 	target head
 }
 
-// attach returns a cursor at the first byte that the source retains, from where both streams are then compared. If the
-// destination needs a fold or a filler first, it gets that, and the error is errChanged.
+// attach returns a cursor at the first byte that the source retains, from where both streams are
+// then compared. If the destination needs a fold or a filler first, it gets that, and the error is
+// errChanged.
 func (a *aligner) attach(ctx context.Context) (*cursor, error) {
 	if err := a.admit(ctx); err != nil {
 		return nil, err
@@ -54,7 +55,8 @@ func (a *aligner) attach(ctx context.Context) (*cursor, error) {
 		return nil, unexplained.errorf("the destination has data that may not be the source's, and the source has trimmed all that could be compared")
 	}
 	m := newMirror(a.task, o, source, target)
-	// Compare the writers' offsets only in these cases. In others, the source may have hidden them from an earlier run.
+	// Compare the writers' offsets only in these cases. In others, the source may have hidden them
+	// from an earlier run.
 	if !o.covers(target) || a.dest.replaced != "" {
 		m.ownFrom = start
 	}
@@ -171,8 +173,8 @@ func (a *aligner) align(ctx context.Context) (at alignment, err error) {
 	return at, err
 }
 
-// guessShift aligns a destination without a checkpoint, such as a copy by release 0.3. That began at the source's first byte, or
-// at the first one that it retained then.
+// guessShift aligns a destination without a checkpoint, such as a copy by release 0.3. That began
+// at the source's first byte, or at the first one that it retained then.
 func (a *aligner) guessShift(ctx context.Context) (int64, error) {
 	source, target := a.source, a.target
 	if source.first == 0 || target.ursula && target.tail == 0 {
@@ -220,7 +222,8 @@ func (a *aligner) guessShift(ctx context.Context) (int64, error) {
 	return 0, unexplained.errorf("the destination has other data than the source, or the source has trimmed all that could be compared")
 }
 
-// passTrim makes the source count as trimmed by n more bytes of content, and returns the number of their messages.
+// passTrim makes the source count as trimmed by n more bytes of content, and returns the number of
+// their messages.
 func (a *aligner) passTrim(ctx context.Context, n int64) (messages int64, _ error) {
 	for source := &a.source; n > 0; {
 		page, err := source.read(ctx, source.firstAt, min(n, pageBytes))
@@ -238,8 +241,8 @@ func (a *aligner) passTrim(ctx context.Context, n int64) (messages int64, _ erro
 	return messages, nil
 }
 
-// beganLate reports whether the source has had data before the destination's first. The mirror is some messages after the first
-// one that the source retains.
+// beganLate reports whether the source has had data before the destination's first. The mirror is
+// some messages after the first one that the source retains.
 func beganLate(source, target head, m *mirror, passed int64) bool {
 	trimmed, err := strconv.ParseInt(source.Header.Get("Stream-Record-First"), 10, 64)
 	if err != nil || !source.hasOverhead() {

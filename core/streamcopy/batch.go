@@ -21,10 +21,12 @@ type batcher struct {
 	boundaries boundaries // where appends have to end
 	owned      ownOffsets // the messages that are sent in place of those of the content
 	frames     frames
-	// joins means that the boundaries of a JSON stream do not matter, because its server adds no offsets.
+	// joins means that the boundaries of a JSON stream do not matter, because its server adds no
+	// offsets.
 	joins bool
 
-	// document says that clients read the appends as the parts of a bootstrap, because the source has a snapshot.
+	// document says that clients read the appends as the parts of a bootstrap, because the source
+	// has a snapshot.
 	document bool
 	tooLarge int // size of the smallest append that the server has refused; 0 if there is none
 }
@@ -56,8 +58,8 @@ const (
 	oneFrame
 )
 
-// next returns the first request for content at a position, with at most count appends. The last append of the content gets a
-// request of its own, which can have a checkpoint.
+// next returns the first request for content at a position, with at most count appends. The last
+// append of the content gets a request of its own, which can have a checkpoint.
 func (b *batcher) next(position int64, data []byte, count int) (r batch) {
 	for _, boundary := range b.boundaries.after(position) {
 		end, u := int(boundary-position), noUnit
@@ -119,7 +121,8 @@ func (b *batcher) body(position int64, data []byte) []byte {
 	return body
 }
 
-// stored returns the bytes that Ursula stores for a batch: without the setting message_offsets, and with it.
+// stored returns the bytes that Ursula stores for a batch: without the setting message_offsets, and
+// with it.
 func (b *batcher) stored(r batch) (plain, marked int64) {
 	if !b.json {
 		return int64(r.size), int64(r.size)
@@ -131,7 +134,8 @@ func (b *batcher) stored(r batch) (plain, marked int64) {
 	return plain, marked
 }
 
-// shrink makes the next request smaller than one that the server has refused, if that keeps the meaning of the content.
+// shrink makes the next request smaller than one that the server has refused, if that keeps the
+// meaning of the content.
 func (b *batcher) shrink(refused batch, refusal error, report *reporter) error {
 	switch {
 	case refused.unit == oneMessage, refused.size == 1:

@@ -8,18 +8,20 @@ import (
 )
 
 const (
-	// maxBootstrap bounds the bytes whose appends keep their boundaries. Only a bootstrap shows them.
+	// maxBootstrap bounds the bytes whose appends keep their boundaries. Only a bootstrap shows
+	// them.
 	maxBootstrap = 32 << 20
 
-	// A server that sends only whole bootstraps is asked for one that has at most cheapBootstrap bytes, or rereadFactor times
-	// the new ones.
+	// A server that sends only whole bootstraps is asked for one that has at most cheapBootstrap
+	// bytes, or rereadFactor times the new ones.
 	cheapBootstrap = 64 << 10
 	rereadFactor   = 4
 )
 
-// boundaries are the positions in the destination at which appends of the source end, in ascending order. What precedes the first
-// one may be joined and divided. They matter in a stream that is not JSON: its bootstrap has a part for each append, and a
-// snapshot must lie between two. In a JSON stream they become the offsets of State messages.
+// boundaries are the positions in the destination at which appends of the source end, in ascending
+// order. What precedes the first one may be joined and divided. They matter in a stream that is not
+// JSON: its bootstrap has a part for each append, and a snapshot must lie between two. In a JSON
+// stream they become the offsets of State messages.
 type boundaries []int64
 
 // last returns the last position, or 0.
@@ -44,7 +46,8 @@ func (c boundaries) whole(position int64, n int) int {
 	return n
 }
 
-// learnBoundaries asks an Ursula source where its new appends end. Those before its snapshot cannot get a snapshot any more.
+// learnBoundaries asks an Ursula source where its new appends end. Those before its snapshot cannot
+// get a snapshot any more.
 func (c *cursor) learnBoundaries(ctx context.Context, source head) (boundaries, error) {
 	from, position := c.at, c.stored
 	if source.snapshot > position {
@@ -72,7 +75,8 @@ func (c *cursor) learnBoundaries(ctx context.Context, source head) (boundaries, 
 	return slices.Compact(ends), nil
 }
 
-// newAppends returns a bootstrap with the appends after an offset, which have about size bytes, unless that costs too much.
+// newAppends returns a bootstrap with the appends after an offset, which have about size bytes,
+// unless that costs too much.
 func (s *sourceStream) newAppends(ctx context.Context, source head, from client.Offset, size int64) (_ client.Document, known bool, err error) {
 	if source.conditional && !s.wholeBootstraps && size <= maxBootstrap {
 		document, err := s.BootstrapAfter(ctx, from)

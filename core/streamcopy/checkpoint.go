@@ -11,29 +11,35 @@ import (
 	"ursula/core/client"
 )
 
-// origin is what is known about where a destination's data came from. Its positions are stored ones.
+// origin is what is known about where a destination's data came from. Its positions are stored
+// ones.
 type origin struct {
 	created     bool   // this copy created the destination
 	incarnation uint64 // the source's incarnation
 	birth       uint64 // hash of the source's creation time; see birthOf
 	shift       int64  // position in the source minus that in the destination, at end
-	// floor is the position before which data is not part of the source's history, and has to be trimmed.
+	// floor is the position before which data is not part of the source's history, and has to be
+	// trimmed.
 	floor int64
-	// fold is the position in the source of the fold with which the destination begins; 0 without one.
+	// fold is the position in the source of the fold with which the destination begins; 0 without
+	// one.
 	fold    int64
 	partial bool // the destination has only the beginning of a fold
 	// end is the position up to which the data is known to have come from the source, or 0.
 	end   int64
 	endAt client.Offset // the destination's offset at end
-	// reached is an offset after endAt up to which the data came from the source. Its position in the source is unknown.
+	// reached is an offset after endAt up to which the data came from the source. Its position in
+	// the source is unknown.
 	reached client.Offset
-	// sent is where the destination ends if the last append was stored although it failed: without marks, and with them.
+	// sent is where the destination ends if the last append was stored although it failed: without
+	// marks, and with them.
 	sent  [2]int64
 	epoch uint64 // epoch of the newest checkpoint
 }
 
-// An incarnation below 1<<birthShift leaves bits for a birth (a hash of the creation time) in a checkpoint, which hasBirth then marks. Larger ones are those of
-// migrated streams, which no server that began empty repeats.
+// An incarnation below 1<<birthShift leaves bits for a birth (a hash of the creation time) in a
+// checkpoint, which hasBirth then marks. Larger ones are those of migrated streams, which no server
+// that began empty repeats.
 const (
 	birthShift = 38
 	births     = 1<<12 - 1
@@ -77,13 +83,15 @@ func (o origin) covers(target head) bool {
 		target.tail > 0 && slices.Contains(o.sent[:], target.tail)
 }
 
-// checkpoints keep an origin in the destination's producer state. That state is written atomically with the data, is invisible
-// to readers, and ends with the stream, so it cannot outlive or contradict what it describes.
+// checkpoints keep an origin in the destination's producer state. That state is written atomically
+// with the data, is invisible to readers, and ends with the stream, so it cannot outlive or
+// contradict what it describes.
 //
-// The producer's id identifies the source's URL. Its epoch is twice the source's position after the append, plus one for a
-// closure. Its highest sequence number is four times origin.source, plus two if the copy created the destination, plus
-// one. The server adds the destination's offset. The filler of a gap has a producer of its own, which keeps origin.floor.
-// So has the last append of a fold, which keeps origin.fold. Its other appends share one, and count positions in the fold.
+// The producer's id identifies the source's URL. Its epoch is twice the source's position after the
+// append, plus one for a closure. Its highest sequence number is four times origin.source, plus two
+// if the copy created the destination, plus one. The server adds the destination's offset. The
+// filler of a gap has a producer of its own, which keeps origin.floor. So has the last append of a
+// fold, which keeps origin.fold. Its other appends share one, and count positions in the fold.
 type checkpoints struct{ data, filler, fold, part string }
 
 func newCheckpoints(source string) checkpoints {
@@ -92,7 +100,8 @@ func newCheckpoints(source string) checkpoints {
 	return checkpoints{id, id + ":filler", id + ":fold", id + ":part"}
 }
 
-// sequence returns the numbers that record an origin, for an append that ends at a position of the source.
+// sequence returns the numbers that record an origin, for an append that ends at a position of the
+// source.
 func (o origin) sequence(id string, position int64) client.Sequence {
 	q := client.Sequence{Producer: id, Epoch: 2 * uint64(position), Last: o.source()<<2 | 1}
 	if o.created {
@@ -126,8 +135,9 @@ func (c checkpoints) read(ctx context.Context, target head) (origin, error) {
 	return newest, err
 }
 
-// readCheckpoint sends appends with sequence number 1, which the server cannot accept: an unknown producer begins at 0, and a
-// known one is past 1. The refusal of a stale epoch has the current one, and a duplicate in that epoch gets the rest.
+// readCheckpoint sends appends with sequence number 1, which the server cannot accept: an unknown
+// producer begins at 0, and a known one is past 1. The refusal of a stale epoch has the current
+// one, and a duplicate in that epoch gets the rest.
 func readCheckpoint(ctx context.Context, target head, id string) (origin, error) {
 	for q := (client.Sequence{Producer: id, First: 1, Last: 1}); ; {
 		receipt, err := target.of.AppendOnce(ctx, q, target.ContentType, []byte("0"))
@@ -155,7 +165,8 @@ func readCheckpoint(ctx context.Context, target head, id string) (origin, error)
 	}
 }
 
-// hasPlainProducer reports whether release 0.3 has copied to an open stream. Neither kind of refusal stores anything.
+// hasPlainProducer reports whether release 0.3 has copied to an open stream. Neither kind of
+// refusal stores anything.
 func hasPlainProducer(ctx context.Context, target head) (bool, error) {
 	_, err := target.of.AppendOnce(ctx, client.Sequence{Producer: producer, Epoch: 1<<53 - 1, First: 1, Last: 1}, target.ContentType, []byte("0"))
 	if isTemporary(err) {

@@ -17,8 +17,9 @@ const pageBytes = 4 << 20
 // messageEnd follows each JSON message in the content.
 const messageEnd = ",\n"
 
-// content is a page in a form that is the same on every server, whatever the settings of its bucket: Data has each JSON
-// message without white space and without headers.offset, followed by messageEnd.
+// content is a page in a form that is the same on every server, whatever the settings of its
+// bucket: Data has each JSON message without white space and without headers.offset, followed by
+// messageEnd.
 type content struct {
 	client.Batch
 	served int            // length of Data with the offsets that were served
@@ -79,7 +80,8 @@ func isState(m []byte) bool {
 	return mayBeMarked(m) && len(message.AppendWithOffset(nil, m, nil)) != len(m)
 }
 
-// mayBeMarked reports whether Ursula may mark the messages of an append that has some JSON. See stream.MarkAppend.
+// mayBeMarked reports whether Ursula may mark the messages of an append that has some JSON. See
+// stream.MarkAppend.
 func mayBeMarked(data []byte) bool {
 	return bytes.Contains(data, []byte(`"headers"`)) || bytes.Contains(data, []byte(`\u00`))
 }
@@ -90,8 +92,9 @@ func (s stateMessage) shown() (at client.Offset) {
 	return at
 }
 
-// showsEnds reports whether the offsets in a page that was read at an offset are those of a server that does not announce
-// them: each State message has one of this page, they ascend, and the page ends with the append of its last message.
+// showsEnds reports whether the offsets in a page that was read at an offset are those of a server
+// that does not announce them: each State message has one of this page, they ascend, and the page
+// ends with the append of its last message.
 func (c *content) showsEnds(from client.Offset) bool {
 	var last client.Offset
 	for _, s := range c.states {
@@ -104,7 +107,8 @@ func (c *content) showsEnds(from client.Offset) bool {
 	return last != ""
 }
 
-// lastEnd returns where the append of the last State message ends, or nothing if the server does not show that.
+// lastEnd returns where the append of the last State message ends, or nothing if the server does
+// not show that.
 func (c *content) lastEnd() client.Offset {
 	if !c.added || len(c.states) == 0 {
 		return ""
@@ -133,9 +137,10 @@ func (h head) readAppends(ctx context.Context, at client.Offset) (content, error
 	return c, err
 }
 
-// appends returns where the appends of the content end if it begins at a position, or nothing if it has no State message.
-// Messages with one offset of the server are one append, with what is between them. Any other State message is an append of
-// its own, so that a reader who resumes at its offset skips nothing.
+// appends returns where the appends of the content end if it begins at a position, or nothing if it
+// has no State message. Messages with one offset of the server are one append, with what is between
+// them. Any other State message is an append of its own, so that a reader who resumes at its offset
+// skips nothing.
 func (c *content) appends(position int64) (all boundaries) {
 	for i, s := range c.states {
 		if i > 0 && c.added && bytes.Equal(s.offset, c.states[i-1].offset) {

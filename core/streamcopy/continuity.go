@@ -11,9 +11,10 @@ import (
 	"ursula/core/client"
 )
 
-// continuity watches whether the source's bucket is still the one that was copied from. A server that has lost its data denies
-// its streams just as if they were deleted. But deletions change neither when a bucket was created, nor how many bytes were ever
-// written to it. Its methods may be called concurrently.
+// continuity watches whether the source's bucket is still the one that was copied from. A server
+// that has lost its data denies its streams just as if they were deleted. But deletions change
+// neither when a bucket was created, nor how many bytes were ever written to it. Its methods may be
+// called concurrently.
 type continuity struct {
 	source *Location
 	// generation grows when the bucket turns out to be emptied, restored or created again.

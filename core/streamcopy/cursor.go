@@ -26,9 +26,9 @@ type cursor struct {
 	passedTrim bool // attach has accepted that only because both streams were compacted
 }
 
-// continues reports whether the streams are still aligned: both have the offsets at which the copy stands, and nobody else has
-// changed the destination before its tail. Aligning reads both, and retention trims often, so before the last pass only a trim
-// counts that seems to have lost data.
+// continues reports whether the streams are still aligned: both have the offsets at which the copy
+// stands, and nobody else has changed the destination before its tail. Aligning reads both, and
+// retention trims often, so before the last pass only a trim counts that seems to have lost data.
 func (c *cursor) continues(source, target head, d depth) bool {
 	switch {
 	case source.fingerprint() != c.fingerprint, source.first > c.stored, source.Next != "" && source.Next < c.at,
@@ -110,7 +110,8 @@ func (c *cursor) catchUp(ctx context.Context, source head) error {
 	return nil
 }
 
-// reread compares the source with what was copied from it. The offsets of a server other than Ursula do not show whether a stream was recreated.
+// reread compares the source with what was copied from it. The offsets of a server other than
+// Ursula do not show whether a stream was recreated.
 func (c *cursor) reread(ctx context.Context, source head) error {
 	sum, err := source.sum(ctx, c.from.start, c.position)
 	if first := refusalOf(err).Next; errors.Is(err, client.ErrGone) && first != "" {
@@ -137,7 +138,8 @@ func (c *cursor) copyMetadata(ctx context.Context, source, target head, attribut
 	return ahead.errorf("the destination is closed, and the source is open")
 }
 
-// hideGap publishes the snapshot and trims a filler as soon as the destination has reached the snapshot.
+// hideGap publishes the snapshot and trims a filler as soon as the destination has reached the
+// snapshot.
 func (c *cursor) hideGap(ctx context.Context, source head) error {
 	m := c.mirror
 	if stored, known := m.span.stored(m.position); m.target.first < m.origin.floor && known && stored >= source.snapshot {
@@ -228,8 +230,9 @@ func (c *cursor) publish(ctx context.Context, source, target head) error {
 	return err
 }
 
-// trim trims a destination that has the source's snapshot: as far as it would otherwise serve an incomplete history, and with
-// mayDelete as far as the source is trimmed, unless a fold keeps the rows there.
+// trim trims a destination that has the source's snapshot: as far as it would otherwise serve an
+// incomplete history, and with mayDelete as far as the source is trimmed, unless a fold keeps the
+// rows there.
 func (c *cursor) trim(ctx context.Context, source, target head) error {
 	first, err := c.locate(ctx, source, target, source.first)
 	if err != nil {

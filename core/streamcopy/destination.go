@@ -19,7 +19,8 @@ import (
 	"ursula/core/stream"
 )
 
-// destination creates, keeps and deletes the stream at the destination's URL. What it knows is about one incarnation of that.
+// destination creates, keeps and deletes the stream at the destination's URL. What it knows is
+// about one incarnation of that.
 type destination struct {
 	lineage
 	exists      bool   // the stream has been seen
@@ -104,14 +105,15 @@ func (d *destination) create(ctx context.Context, source head) (head, error) {
 	return target, err
 }
 
-// isNewAndEmpty reports whether a create has found an empty stream of Ursula that is not a known incarnation. The offsets of
-// other servers do not show that.
+// isNewAndEmpty reports whether a create has found an empty stream of Ursula that is not a known
+// incarnation. The offsets of other servers do not show that.
 func isNewAndEmpty(info client.Info, known uint64) bool {
 	tail, err := stream.ParseOffset(string(info.Next))
 	return err == nil && tail.Position == 0 && tail.Incarnation != known && strings.HasSuffix(info.ETag(), `:0:0"`)
 }
 
-// remove deletes the destination unless it has changed, or returns the obstacle. vanished says that the reason is the absence of its source.
+// remove deletes the destination unless it has changed, or returns the obstacle. vanished says that
+// the reason is the absence of its source.
 func (d *destination) remove(ctx context.Context, target head, vanished bool) (err error) {
 	if err := d.checkDeletion(ctx, target, vanished); err != nil {
 		return err
@@ -137,7 +139,8 @@ func (d *destination) remove(ctx context.Context, target head, vanished bool) (e
 	return err
 }
 
-// renew keeps a destination with a TTL alive for as long as its source is. The source is not read for this, so it can expire.
+// renew keeps a destination with a TTL alive for as long as its source is. The source is not read
+// for this, so it can expire.
 func (d *destination) renew(ctx context.Context, target head, tail client.Offset) error {
 	// The result is 0 without a TTL, and is clamped if the TTL is too large.
 	seconds, _ := strconv.ParseInt(target.TTL, 10, 32)
@@ -205,8 +208,9 @@ func readAttributes(ctx context.Context, source, target head) (want, got []byte,
 	return want, got, err
 }
 
-// fillGap continues a destination that lacks data which the source has trimmed. It appends a filler in place of that data, so
-// that no reader passes the gap with an old offset. hideGap then trims the filler and what precedes it.
+// fillGap continues a destination that lacks data which the source has trimmed. It appends a filler
+// in place of that data, so that no reader passes the gap with an old offset. hideGap then trims
+// the filler and what precedes it.
 func (d *destination) fillGap(ctx context.Context, source, target head) error {
 	switch {
 	case source.needsFold():
@@ -243,8 +247,9 @@ func (d *destination) fillGap(ctx context.Context, source, target head) error {
 // plainFiller is valid in a stream of any type. The SDK recognizes it.
 const plainFiller = "0"
 
-// fillerFor returns the filler of a gap. A live reader passes it before it is trimmed, and the official Yjs provider would never
-// load the snapshot. So a document of a bucket with the setting yjs gets the frame with which the source replaces trimmed updates.
+// fillerFor returns the filler of a gap. A live reader passes it before it is trimmed, and the
+// official Yjs provider would never load the snapshot. So a document of a bucket with the setting
+// yjs gets the frame with which the source replaces trimmed updates.
 func fillerFor(ctx context.Context, source head) ([]byte, error) {
 	if !namespace.IsDocument(source.ContentType) {
 		return []byte(plainFiller), nil

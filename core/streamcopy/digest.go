@@ -12,7 +12,8 @@ import (
 	"ursula/core/client"
 )
 
-// ownOffset is a State message whose writer has set headers.offset. The content has the message without that.
+// ownOffset is a State message whose writer has set headers.offset. The content has the message
+// without that.
 type ownOffset struct {
 	position int64
 	message  []byte
@@ -46,7 +47,8 @@ func (d *digest) add(data []byte, owned ownOffsets) {
 	}
 }
 
-// sum returns the digest of the first n bytes of content after an offset, or of as many as the stream has.
+// sum returns the digest of the first n bytes of content after an offset, or of as many as the
+// stream has.
 func (h head) sum(ctx context.Context, at client.Offset, n int64) (digest, error) {
 	for d, position := newDigest(), int64(0); ; {
 		page, err := h.read(ctx, at, pageBytes)

@@ -93,7 +93,8 @@ func (j *Job) watchOnce(ctx context.Context, list listing, connected func()) err
 	return nil
 }
 
-// findOrphans adds the copies whose sources were deleted before this run to the schedule. It does so once.
+// findOrphans adds the copies whose sources were deleted before this run to the schedule. It does
+// so once.
 func (j *Job) findOrphans(ctx context.Context) error {
 	copies, err := j.To.listing("")
 	// A destination that cannot be listed is not Ursula, and has no checkpoints.
@@ -148,7 +149,8 @@ func (j *Job) isCopy(ctx context.Context, name string) (bool, error) {
 	return t.dest.origin.endAt != "", err
 }
 
-// subtract calls visit for the copies that are not among the sources. Both are sorted by their decoded names.
+// subtract calls visit for the copies that are not among the sources. Both are sorted by their
+// decoded names.
 func subtract(copies, sources iter.Seq2[listed, error], visit func(name string)) error {
 	next, stop := iter.Pull2(sources)
 	defer stop()

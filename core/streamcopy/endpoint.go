@@ -45,7 +45,8 @@ func (l listing) noShortURL() error {
 	return failuref("this stream has no URL below /%s/: use /v1/buckets/%[1]s/stream/ in its place", l.bucketName)
 }
 
-// explain replaces the error of a HEAD if the URL is a short one of Ursula that cannot name the stream.
+// explain replaces the error of a HEAD if the URL is a short one of Ursula that cannot name the
+// stream.
 func (e *endpoint) explain(ctx context.Context, cause error) error {
 	if !errors.Is(cause, client.ErrProtocol) && !hasStatus(cause, http.StatusBadRequest) {
 		return cause
@@ -61,9 +62,10 @@ func (e *endpoint) explain(ctx context.Context, cause error) error {
 	return list.noShortURL()
 }
 
-// confirmGone fails unless the stream, whose request was refused, does not exist. A server answers 404 also to a client that may
-// not know of the stream, but it lists names only for a client that may read all of them. A proxy may answer 410 to
-// anything, so that counts only with Ursula's problem document.
+// confirmGone fails unless the stream, whose request was refused, does not exist. A server answers
+// 404 also to a client that may not know of the stream, but it lists names only for a client that
+// may read all of them. A proxy may answer 410 to anything, so that counts only with Ursula's
+// problem document.
 func (e *endpoint) confirmGone(ctx context.Context, refusal error) error {
 	if hasCode(refusal, "stream-gone") {
 		return nil

@@ -24,7 +24,8 @@ var (
 // retainLater is the advice for a destination that has trimmed too much.
 const retainLater = "set keep_bytes and keep_days of the destination's bucket, and trim the copy, only after the cut-over"
 
-// unconfirmed names a change that the destination has accepted, but does not show. It is an errChanged, so the change is repeated.
+// unconfirmed names a change that the destination has accepted, but does not show. It is an
+// errChanged, so the change is repeated.
 type unconfirmed string
 
 func (u unconfirmed) Error() string {
@@ -33,7 +34,8 @@ func (u unconfirmed) Error() string {
 
 func (unconfirmed) Unwrap() error { return errChanged }
 
-// conflict is a difference between the streams that no append resolves. It is not examined again until one of them changes.
+// conflict is a difference between the streams that no append resolves. It is not examined again
+// until one of them changes.
 type conflict struct {
 	kind   conflictKind
 	reason string
@@ -48,9 +50,11 @@ const (
 	unexplained conflictKind = iota
 	outdated                 // caused by the source, so a new copy would resolve it
 	unsupported              // a server's limit, so a new copy would fail as well
-	// differs means that the data differs. If all of the destination's data came from the source, the source was replaced.
+	// differs means that the data differs. If all of the destination's data came from the source,
+	// the source was replaced.
 	differs
-	// ahead means that the destination is further than the source was. Another run may have seen a newer source.
+	// ahead means that the destination is further than the source was. Another run may have seen a
+	// newer source.
 	ahead
 	longer // the destination has more data, so it differs and is ahead
 )
@@ -96,8 +100,8 @@ func isInvalidated(err error) bool {
 		refusalOf(err).Op == "read" && hasStatus(err, http.StatusBadRequest)
 }
 
-// isTemporary reports whether an error may clear by itself. Unlike one request, a job outlasts a full bucket: it reports the failure,
-// and the next pass tries again.
+// isTemporary reports whether an error may clear by itself. Unlike one request, a job outlasts a
+// full bucket: it reports the failure, and the next pass tries again.
 func isTemporary(err error) bool {
 	if status := refusalOf(err).Status; status != 0 {
 		return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500 && status != http.StatusNotImplemented

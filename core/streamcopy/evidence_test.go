@@ -165,7 +165,8 @@ func TestForeignDataOfTheTrimmedLengthIsNotVerified(t *testing.T) {
 	expect(t, "copy", to.retained("s/a"), "one,own")
 }
 
-// The run that has created the destination numbers its append differently from the one that overtakes it.
+// The run that has created the destination numbers its append differently from the one that
+// overtakes it.
 func TestTheCreatorIsOvertakenByAnotherRun(t *testing.T) {
 	from, to := newSites(t)
 	from.create("s/a", asText, "data")
@@ -181,7 +182,8 @@ func TestTheCreatorIsOvertakenByAnotherRun(t *testing.T) {
 	expect(t, "copy", fmt.Sprint(to.retained("s/a"), " ", overtaken), "data true")
 }
 
-// A proxy ends a response early by closing the connection, which is no error without a Content-Length.
+// A proxy ends a response early by closing the connection, which is no error without a
+// Content-Length.
 func TestAShortPageIsReadAgain(t *testing.T) {
 	for _, tagged := range []bool{true, false} {
 		from, to := newSites(t)

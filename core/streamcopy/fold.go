@@ -11,8 +11,8 @@ import (
 
 const foldReplaced = "the destination has only a part of a fold, and the source's is another one"
 
-// lacksFold refuses a destination that lacks messages for which the source has only its fold. A fold drops deletes, so it cannot
-// be added to a destination that has rows.
+// lacksFold refuses a destination that lacks messages for which the source has only its fold. A
+// fold drops deletes, so it cannot be added to a destination that has rows.
 func lacksFold(target head) *conflict {
 	if !target.conditional {
 		return unsupported.errorf("the source is trimmed and needs its fold, which takes Ursula 0.3 or later at the destination")
@@ -20,15 +20,16 @@ func lacksFold(target head) *conflict {
 	return outdated.errorf("the source is compacted and has trimmed messages that were not copied, so the copy would lack rows or keep deleted ones")
 }
 
-// foldSum is what a run remembers of a fold that it has read, because the source may replace that at any time.
+// foldSum is what a run remembers of a fold that it has read, because the source may replace that
+// at any time.
 type foldSum struct {
 	digest
 	at, size int64 // the fold's end in the source, and the length of its content
 	verified bool
 }
 
-// readFold returns the content that a compacted source has in place of its first messages, and remembers its sum. The error is
-// errChanged if the fold has been replaced since the HEAD.
+// readFold returns the content that a compacted source has in place of its first messages, and
+// remembers its sum. The error is errChanged if the fold has been replaced since the HEAD.
 func (a *aligner) readFold(ctx context.Context) (data []byte, owned ownOffsets, _ error) {
 	source, sum, at := a.source, newDigest(), client.Start
 	for last := false; !last && source.position(at) < source.compacted; {
@@ -56,8 +57,8 @@ func (a *aligner) readFold(ctx context.Context) (data []byte, owned ownOffsets, 
 	return data, owned, nil
 }
 
-// copyFold gives the source's fold to a destination that is empty, or has the beginning of a fold. It is one append if the
-// destination allows that.
+// copyFold gives the source's fold to a destination that is empty, or has the beginning of a fold.
+// It is one append if the destination allows that.
 func (a *aligner) copyFold(ctx context.Context) error {
 	if !a.source.needsFold() || a.target.first > 0 {
 		return outdated.errorf(foldReplaced)
@@ -78,8 +79,8 @@ func (a *aligner) copyFold(ctx context.Context) error {
 	return cmp.Or(err, errChanged) // the next attach finds the fold's checkpoint, and verifies it
 }
 
-// verifyFold compares the fold with which the destination begins with what this run has read, or else with the source's, unless
-// that has been replaced.
+// verifyFold compares the fold with which the destination begins with what this run has read, or
+// else with the source's, unless that has been replaced.
 func (a *aligner) verifyFold(ctx context.Context) error {
 	want, o := &a.dest.fold, &a.dest.origin
 	if want.at != o.fold && a.source.compacted == o.fold && a.target.first == 0 && a.dest.replaced == "" {

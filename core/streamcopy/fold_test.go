@@ -41,7 +41,8 @@ func (s *site) refold(name string) {
 	}
 }
 
-// compacted creates a stream with six rows that is folded at its tail, and trimmed up to its last append.
+// compacted creates a stream with six rows that is folded at its tail, and trimmed up to its last
+// append.
 func (s *site) compacted(name string) {
 	var rows []string
 	for key := range 8 {

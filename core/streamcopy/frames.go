@@ -5,9 +5,10 @@ import "encoding/binary"
 // maxFrame is the largest length that counts as that of a Yjs update.
 const maxFrame = 32 << 20
 
-// frames finds the ends of the lib0 frames of a Yjs document: each is an update after its length. The provider decodes each
-// response alone, and a bucket with the setting yjs ends responses between appends, so appends must end between frames.
-// Other data may look like frames, which does no harm.
+// frames finds the ends of the lib0 frames of a Yjs document: each is an update after its length.
+// The provider decodes each response alone, and a bucket with the setting yjs ends responses
+// between appends, so appends must end between frames. Other data may look like frames, which does
+// no harm.
 type frames struct {
 	active  bool       // the content may be a document
 	ends    boundaries // ends of frames that have not been written
@@ -16,7 +17,8 @@ type frames struct {
 	missing int64      // bytes of the current frame's update
 }
 
-// scan takes content at a position, part of which it may have had before. last says that an append ends with it.
+// scan takes content at a position, part of which it may have had before. last says that an append
+// ends with it.
 func (f *frames) scan(position int64, data []byte, last bool) {
 	if !f.active || f.scanned > position+int64(len(data)) {
 		return

@@ -15,7 +15,8 @@ import (
 	"ursula/core/stream"
 )
 
-// head is a stream as one HEAD describes it. Positions count stored bytes. They are known on Ursula only, and 0 elsewhere.
+// head is a stream as one HEAD describes it. Positions count stored bytes. They are known on Ursula
+// only, and 0 elsewhere.
 type head struct {
 	client.Info
 	of          *endpoint
@@ -25,7 +26,8 @@ type head struct {
 	migrated    bool   // the offsets have the form of release 0.1
 	incarnation uint64 // changes when the stream is recreated or restored
 
-	// firstAt and snapshotAt are the offsets of the first retained byte, and of the snapshot if there is one.
+	// firstAt and snapshotAt are the offsets of the first retained byte, and of the snapshot if
+	// there is one.
 	firstAt, snapshotAt   client.Offset
 	first, snapshot, tail int64
 	snapshotDigest        string
@@ -56,7 +58,8 @@ func newHead(of *endpoint, info client.Info) head {
 	return h
 }
 
-// refresh sends another HEAD, and fails unless the stream is still the same incarnation. What was read in between is then its too.
+// refresh sends another HEAD, and fails unless the stream is still the same incarnation. What was
+// read in between is then its too.
 func (h head) refresh(ctx context.Context) (head, error) {
 	now, err := h.of.inspect(ctx)
 	if err == nil && now.incarnation != h.incarnation {
@@ -74,8 +77,9 @@ func (h head) confirm(ctx context.Context, change unconfirmed, shows func(head) 
 	return err
 }
 
-// creationTime returns when the stream was created, in Unix milliseconds, or 0 if its server does not tell. Offsets alone do not
-// identify a stream, because two servers that began empty hand out the same ones.
+// creationTime returns when the stream was created, in Unix milliseconds, or 0 if its server does
+// not tell. Offsets alone do not identify a stream, because two servers that began empty hand out
+// the same ones.
 func (h head) creationTime(ctx context.Context) (int64, error) {
 	list, err := h.of.listing()
 	if err != nil {
@@ -156,13 +160,15 @@ func (h head) historyInfo() historyInfo {
 // isEmpty reports whether the stream is known never to have had data.
 func (h head) isEmpty() bool { return h.conditional && !h.migrated && h.tail == 0 }
 
-// needsSnapshot reports whether the server refuses a read from the beginning, because a snapshot replaces trimmed data.
+// needsSnapshot reports whether the server refuses a read from the beginning, because a snapshot
+// replaces trimmed data.
 func (h head) needsSnapshot() bool { return h.first > 0 && h.snapshotAt != "" }
 
 // needsFold reports whether the stream may have rows that are only in its fold.
 func (h head) needsFold() bool { return h.first > 0 && h.folded }
 
-// hasOverhead reports whether the stream's positions may count more than its content: marks, and offsets that writers have set.
+// hasOverhead reports whether the stream's positions may count more than its content: marks, and
+// offsets that writers have set.
 func (h head) hasOverhead() bool { return h.ursula && client.IsJSON(h.ContentType) }
 
 // firstPoint returns the first retained byte, with a position that is the stored one.
@@ -189,15 +195,17 @@ func (h head) expiry() string {
 // overdueAfter allows for a stream that expires while its HEAD is being answered.
 const overdueAfter = 2 * time.Second
 
-// overdue reports whether Ursula serves the stream although, by the server's own clock, its fixed expiry has passed. A node in
-// a drill does that. A copy with the same expiry would be gone at once.
+// overdue reports whether Ursula serves the stream although, by the server's own clock, its fixed
+// expiry has passed. A node in a drill does that. A copy with the same expiry would be gone at
+// once.
 func (h head) overdue() bool {
 	at, err := time.Parse(time.RFC3339, h.ExpiresAt)
 	now, dateErr := http.ParseTime(h.Header.Get("Date"))
 	return h.ursula && err == nil && dateErr == nil && now.Sub(at) >= overdueAfter
 }
 
-// createOptions returns the options for an empty stream with the same identity, content type and expiry, unless that is overdue.
+// createOptions returns the options for an empty stream with the same identity, content type and
+// expiry, unless that is overdue.
 func (h head) createOptions() (o client.CreateOptions, err error) {
 	o.Identity, o.ContentType = h.Identity, h.ContentType
 	if h.ExpiresAt != "" && !h.overdue() {

@@ -35,7 +35,8 @@ func TestACopyHasTheIdentityOfItsSource(t *testing.T) {
 	expect(t, "identity after the restore", to.identity("s/doc"), identity)
 }
 
-// The new source continues the data of the old one, so only the identity keeps the copy from continuing.
+// The new source continues the data of the old one, so only the identity keeps the copy from
+// continuing.
 func TestARecreatedSourceGetsACopyWithItsIdentity(t *testing.T) {
 	for _, c := range []struct {
 		data               string

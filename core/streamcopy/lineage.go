@@ -11,15 +11,19 @@ import (
 	"ursula/core/stream"
 )
 
-// lineage is the evidence of where a destination has come from. It decides whether that may be continued or deleted.
+// lineage is the evidence of where a destination has come from. It decides whether that may be
+// continued or deleted.
 type lineage struct {
 	*task
 	origin origin
-	// generation is the source bucket's generation when the destination was created or last matched.
+	// generation is the source bucket's generation when the destination was created or last
+	// matched.
 	generation int64
-	// replaced is set if the source was recreated or restored, and the destination has not matched it since.
+	// replaced is set if the source was recreated or restored, and the destination has not matched
+	// it since.
 	replaced event
-	// rebuilt is set if the destination was recreated by a server that cannot have known its predecessor.
+	// rebuilt is set if the destination was recreated by a server that cannot have known its
+	// predecessor.
 	rebuilt     bool
 	inherited   bool // the destination has the identity that the source once had
 	mayBeSource bool // the destination may be the source itself
@@ -33,8 +37,8 @@ func (o obstacle) Error() string { return string(o) }
 // lostItsData is the obstacle to deleting a copy that may be all that is left of its source.
 const lostItsData = "the source may have lost its data: its bucket is gone, or is not the one that was copied from. Check that, and delete the copy yourself"
 
-// checkDeletion returns nil if the destination may be deleted. If the source has vanished, its bucket must be the one that the
-// destination got its data from, and not behind it.
+// checkDeletion returns nil if the destination may be deleted. If the source has vanished, its
+// bucket must be the one that the destination got its data from, and not behind it.
 func (l *lineage) checkDeletion(ctx context.Context, target head, vanished bool) error {
 	switch {
 	case !l.origin.created:
@@ -91,10 +95,11 @@ func (l *lineage) loadOrigin(ctx context.Context, target head) error {
 // errSameStream refuses a destination that is the source under another URL.
 var errSameStream = failuref("SRC and DST are the same stream: a redirect, a proxy or a second host name leads from one to the other")
 
-// distinguish fails if the destination is the source. If that can neither be shown nor excluded, it sets mayBeSource.
+// distinguish fails if the destination is the source. If that can neither be shown nor excluded, it
+// sets mayBeSource.
 func (l *lineage) distinguish(ctx context.Context, source, target head) (err error) {
-	// A source that has withheld its creation time is asked again only by the next attach, and another server than Ursula only if
-	// it looks like the destination.
+	// A source that has withheld its creation time is asked again only by the next attach, and
+	// another server than Ursula only if it looks like the destination.
 	withheld := l.from.created == 0 && l.state.aligned() && source.fingerprint() == l.cursor.fingerprint
 	var created int64
 	if source.ursula && !withheld || !source.ursula && source.Next == target.Next {
@@ -125,7 +130,8 @@ func (l *lineage) distinguish(ctx context.Context, source, target head) (err err
 
 const earlierStream = "the destination is a copy of an earlier stream of this name"
 
-// checkHistory finds out whether the source was recreated or restored since the destination got its data.
+// checkHistory finds out whether the source was recreated or restored since the destination got its
+// data.
 func (l *lineage) checkHistory(ctx context.Context, source, target head) error {
 	o := l.origin
 	if birth := birthOf(l.from.created); o.incarnation == source.incarnation && o.birth != 0 && o.birth != birth {
@@ -156,21 +162,24 @@ func (l *lineage) checkHistory(ctx context.Context, source, target head) error {
 		l.noteReplaced(recreated)
 		return outdated.errorf(earlierStream)
 	}
-	// If it is empty or has the data of an earlier source, it may be the copy of that source, although no checkpoint says who created it.
+	// If it is empty or has the data of an earlier source, it may be the copy of that source,
+	// although no checkpoint says who created it.
 	if otherIdentity(source, target) && (target.isEmpty() || l.replaced == recreated) && hasGivenIdentity(target) {
 		return unexplained.errorf("the destination has the identity of another stream, such as an earlier source of this name")
 	}
 	return nil
 }
 
-// lastShared returns the last offset that the source is known to share with an incarnation. It is one of another incarnation
-// unless the source has that history at least up to its first retained byte.
+// lastShared returns the last offset that the source is known to share with an incarnation. It is
+// one of another incarnation unless the source has that history at least up to its first retained
+// byte.
 func lastShared(ctx context.Context, source head, incarnation uint64) (stream.Offset, error) {
 	if !source.conditional {
 		// Without an ETag, the incarnation also changes when a fork gets its first own bytes.
 		return source.parse(source.firstAt), nil
 	}
-	// The refusal of an offset beyond the tail names the last one that the earlier incarnation shares with this one.
+	// The refusal of an offset beyond the tail names the last one that the earlier incarnation
+	// shares with this one.
 	_, err := source.of.Page(ctx, client.Offset(stream.Offset{Position: stream.MaxOffset, Incarnation: incarnation}.String()), 1)
 	if !hasCode(err, "offset-gone") {
 		return stream.Offset{}, cmp.Or(err, errChanged)
@@ -185,8 +194,9 @@ func (l *lineage) noteReplaced(e event) {
 	}
 }
 
-// mayPassTrim reports whether the comparison may begin at the destination's first byte, even if the source retains more: both
-// are compacted, so the rows stay, and the checkpoint shows that the trimmed messages were the source's.
+// mayPassTrim reports whether the comparison may begin at the destination's first byte, even if the
+// source retains more: both are compacted, so the rows stay, and the checkpoint shows that the
+// trimmed messages were the source's.
 func (l *lineage) mayPassTrim(source, target head) bool {
 	return source.ursula && source.folded && target.needsFold() && l.origin.end >= target.first && l.replaced == ""
 }
@@ -197,9 +207,10 @@ func otherIdentity(a, b head) bool {
 	return a.Identity != "" && b.Identity != "" && a.Identity != b.Identity
 }
 
-// hasGivenIdentity reports whether the destination's creator has supplied its identity, as a copy does. Otherwise the server derives
-// it from the name and the creation time. The result is also true behind a proxy that renames streams, and for a stream that is
-// no younger than a deleted one, so it alone justifies no deletion.
+// hasGivenIdentity reports whether the destination's creator has supplied its identity, as a copy
+// does. Otherwise the server derives it from the name and the creation time. The result is also
+// true behind a proxy that renames streams, and for a stream that is no younger than a deleted one,
+// so it alone justifies no deletion.
 func hasGivenIdentity(target head) bool {
 	created, err := time.Parse(time.RFC3339, target.Header.Get("Stream-Created-At"))
 	list, listErr := target.of.listing()
@@ -211,8 +222,9 @@ func hasGivenIdentity(target head) bool {
 	return err == nil && target.Identity != derived.Identity()
 }
 
-// noteIdentity takes note of a destination that has the source's identity. An empty copy has no checkpoint, so this is all that
-// shows that another run has created it. A stream that the source was copied from has the same identity too, but was not given it.
+// noteIdentity takes note of a destination that has the source's identity. An empty copy has no
+// checkpoint, so this is all that shows that another run has created it. A stream that the source
+// was copied from has the same identity too, but was not given it.
 func (l *lineage) noteIdentity(source, target head) {
 	if !sameIdentity(source, target) {
 		return
@@ -223,8 +235,9 @@ func (l *lineage) noteIdentity(source, target head) {
 	}
 }
 
-// hasEarlierIdentity reports whether the destination has the identity of a predecessor of the source. Such a copy never continues,
-// even if its data matches: clients of the earlier stream would take the new one for theirs.
+// hasEarlierIdentity reports whether the destination has the identity of a predecessor of the
+// source. Such a copy never continues, even if its data matches: clients of the earlier stream
+// would take the new one for theirs.
 func (l *lineage) hasEarlierIdentity(source, target head) bool {
 	return otherIdentity(source, target) && (l.inherited || l.origin.created && l.replaced == recreated)
 }

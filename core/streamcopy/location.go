@@ -16,8 +16,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Location is the source or the destination: a stream's URL, or the beginning of many. A name is what follows that URL, and is
-// percent-encoded as the source spells it.
+// Location is the source or the destination: a stream's URL, or the beginning of many. A name is
+// what follows that URL, and is percent-encoded as the source spells it.
 type Location struct {
 	URL     *url.URL
 	Options client.Options // client options, including the HTTP client
@@ -39,7 +39,8 @@ func (l *Location) address() string {
 	return host + ":" + cmp.Or(l.URL.Port(), map[string]string{"http": "80", "https": "443"}[l.URL.Scheme])
 }
 
-// Contains reports whether another location's URL begins with this one, in any of the forms that a bucket's URLs have.
+// Contains reports whether another location's URL begins with this one, in any of the forms that a
+// bucket's URLs have.
 func (l *Location) Contains(other *Location) bool {
 	return strings.HasPrefix(other.Canonical(), l.Canonical()) || strings.HasPrefix(other.short(), l.short())
 }
@@ -52,7 +53,8 @@ func (l *Location) short() string {
 	return l.Canonical()
 }
 
-// NameOf returns the name in a line of a list. A URL or a path keeps its spelling, which matters to the reference server.
+// NameOf returns the name in a line of a list. A URL or a path keeps its spelling, which matters to
+// the reference server.
 func (l *Location) NameOf(line string) (name string, err error) {
 	decoded := line
 	name = client.EscapeName(line)
@@ -184,7 +186,8 @@ func (l listing) streams(ctx context.Context) iter.Seq2[listed, error] {
 	}
 }
 
-// linked lists the streams of a server without listings. The reference server keeps paths as clients have encoded them.
+// linked lists the streams of a server without listings. The reference server keeps paths as
+// clients have encoded them.
 func (l listing) linked(ctx context.Context, yield func(listed, error) bool) {
 	l.linking.Lock()
 	paths, err := l.bucket.Linked(ctx, l.prefix)

@@ -13,24 +13,27 @@ import (
 	"ursula/core/store/namespace"
 )
 
-// producer is the id of appends to a server without checkpoints. The epoch of an append is its position, so a server accepts one
-// append there: from whichever run or attempt comes first.
+// producer is the id of appends to a server without checkpoints. The epoch of an append is its
+// position, so a server accepts one append there: from whichever run or attempt comes first.
 const producer = "ursula-stream-copy"
 
-// afterState is added to those epochs after a State message. Earlier releases counted the offsets in such messages, so their epochs
-// are larger than the positions.
+// afterState is added to those epochs after a State message. Earlier releases counted the offsets
+// in such messages, so their epochs are larger than the positions.
 const afterState = 1 << 52
 
-// mirror makes a stream hold some content exactly once, whatever part of that it has already: what is there is compared
-// instead of appended. After an error, the caller may write again from position on.
+// mirror makes a stream hold some content exactly once, whatever part of that it has already: what
+// is there is compared instead of appended. After an error, the caller may write again from
+// position on.
 //
-// Invariant: the stream up to the offset m.at is the content that has been written, followed by ahead.
+// Invariant: the stream up to the offset m.at is the content that has been written, followed by
+// ahead.
 type mirror struct {
 	*task
 	target head // the stream's head when the mirror began
 	batcher
 	origin *origin // kept up to date by the mirror
-	// source and birth identify the content's source. They become the origin's when all of the stream has matched the content.
+	// source and birth identify the content's source. They become the origin's when all of the
+	// stream has matched the content.
 	source, birth uint64
 	writes        write // seeds if the content is a fold, which has checkpoints of its own
 
@@ -112,7 +115,8 @@ func (m *mirror) noteStateMessages(position int64, page content) {
 	}
 }
 
-// whole returns how many of the next n bytes of content leave no append of the source, or else no frame, incomplete.
+// whole returns how many of the next n bytes of content leave no append of the source, or else no
+// frame, incomplete.
 func (m *mirror) whole(n int) int {
 	n = m.boundaries.whole(m.position, n)
 	end := m.position + int64(n)
@@ -178,7 +182,8 @@ func (m *mirror) advance(at client.Offset, n int) {
 
 var errDuplicate = errors.New("the destination remembers an append at this position, but does not have its data")
 
-// overtaken reports whether the stream has changed: by an attempt whose response was lost, by another run, or by another writer.
+// overtaken reports whether the stream has changed: by an attempt whose response was lost, by
+// another run, or by another writer.
 func overtaken(err error) bool {
 	return errors.Is(err, errDuplicate) || errors.Is(err, client.ErrPrecondition) || errors.Is(err, client.ErrFenced) || errors.Is(err, client.ErrClosed) ||
 		// A gap means that another run has written a checkpoint for the same position.
@@ -216,7 +221,8 @@ func (m *mirror) hash(page content) {
 	m.verified = m.verified.after(m.target, page.Next, len(page.Data))
 }
 
-// learnJoins finds out whether the stream's server adds offsets. Ursula says so in any read. Others show it in a State message.
+// learnJoins finds out whether the stream's server adds offsets. Ursula says so in any read. Others
+// show it in a State message.
 func (m *mirror) learnJoins(ctx context.Context) error {
 	at := m.appendedAt
 	if m.target.ursula {
@@ -237,8 +243,8 @@ func (m *mirror) mayBeDocument() bool {
 	return m.target.conditional && namespace.IsDocument(m.target.ContentType)
 }
 
-// checkSplit fails if a frame that the server has refused must stay whole. It asks with a closure out of sequence, which a
-// bucket with the setting yjs ignores, and any other refuses.
+// checkSplit fails if a frame that the server has refused must stay whole. It asks with a closure
+// out of sequence, which a bucket with the setting yjs ignores, and any other refuses.
 func (m *mirror) checkSplit(ctx context.Context, refused batch, refusal error) error {
 	if refused.unit != oneFrame || !m.mayBeDocument() {
 		return nil
@@ -321,8 +327,9 @@ func (m *mirror) producerAt(end int64) string {
 	return m.checkpoints.fold
 }
 
-// verify reads back what it has not read before, and fails unless the stream has exactly the content that was written. With all, it
-// reads everything again, for a server whose HEAD shows neither a trim nor a recreation.
+// verify reads back what it has not read before, and fails unless the stream has exactly the
+// content that was written. With all, it reads everything again, for a server whose HEAD shows
+// neither a trim nor a recreation.
 func (m *mirror) verify(ctx context.Context, all bool) error {
 	if all {
 		m.read, m.verified = newDigest(), m.positions.first()
@@ -368,8 +375,8 @@ func (m *mirror) readBack(ctx context.Context) error {
 	return nil
 }
 
-// close closes a verified stream. A bucket with the setting yjs may take a closure with a checkpoint for that of an editor, and
-// ignore it. It then gets one without.
+// close closes a verified stream. A bucket with the setting yjs may take a closure with a
+// checkpoint for that of an editor, and ignore it. It then gets one without.
 func (m *mirror) close(ctx context.Context) error {
 	q := new(m.origin.sequence(m.checkpoints.data, m.origin.end+m.origin.shift))
 	q.Epoch++

@@ -19,8 +19,9 @@ import (
 // modelMaxBody is the destination's limit, which some appends exceed.
 const modelMaxBody = 200
 
-// model changes a source and a destination at random, between and during the requests of a copy, and knows what the copy
-// may do and what it has to achieve. Every message is unique, so each one shows where it came from.
+// model changes a source and a destination at random, between and during the requests of a copy,
+// and knows what the copy may do and what it has to achieve. Every message is unique, so each one
+// shows where it came from.
 type model struct {
 	t         *testing.T
 	random    *rand.Rand
@@ -157,7 +158,8 @@ func (m *model) play() {
 	m.kill()
 }
 
-// impersonate makes passes while something else answers for the source. They must leave the data of all copies as it is.
+// impersonate makes passes while something else answers for the source. They must leave the data of
+// all copies as it is.
 func (m *model) impersonate(ctx context.Context) {
 	m.racing = false
 	defer func() { m.impostor = nil }()
@@ -240,7 +242,8 @@ func (m *model) disturb(s *site, r *http.Request, serve func() *http.Response) (
 	return serve(), nil
 }
 
-// supervise checks a request to the destination that destroys something. It returns the facts of a stream that it creates.
+// supervise checks a request to the destination that destroys something. It returns the facts of a
+// stream that it creates.
 func (m *model) supervise(r *http.Request, serve func() *http.Response) (_ *http.Response, made *copyFacts) {
 	_, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/stream/__ds/"), "/")
 	part := strings.Contains(r.URL.Path, "__ds/")
@@ -457,7 +460,8 @@ func (m *model) backUpOrRestore(s *site) {
 	}
 }
 
-// checkOrder checks that no destination has lost, repeated or reordered a message, except at a filler.
+// checkOrder checks that no destination has lost, repeated or reordered a message, except at a
+// filler.
 func (m *model) checkOrder() {
 	for _, name := range m.names {
 		got := m.messages(m.to.retained(name))
@@ -512,7 +516,8 @@ func (m *model) difference(name string) string {
 	return ""
 }
 
-// checkProgress checks that following alone has brought every stream up to date, unless something stands in the way.
+// checkProgress checks that following alone has brought every stream up to date, unless something
+// stands in the way.
 func (m *model) checkProgress() {
 	for _, name := range m.names {
 		c, head := m.copies[name], m.from.try("HEAD", name, "")

@@ -9,12 +9,13 @@ import (
 
 var errNested = failuref("DST is below SRC under another URL, so the copies would be copied again")
 
-// nesting finds out whether the destination of a prefix lies below its source, although their URLs do not show that. Its methods
-// may be called concurrently.
+// nesting finds out whether the destination of a prefix lies below its source, although their URLs
+// do not show that. Its methods may be called concurrently.
 type nesting struct {
 	to     listing
 	prefix string // the source's prefix
-	// below is what the destination's prefix adds to the source's; empty if it does not begin with that.
+	// below is what the destination's prefix adds to the source's; empty if it does not begin with
+	// that.
 	below string
 
 	asked, found atomic.Bool
@@ -31,8 +32,9 @@ func newNesting(j *Job) *nesting {
 	return &nesting{to: to, prefix: from.prefix, below: below}
 }
 
-// check returns errNested if a source is also a stream of the destination's bucket. The first source is looked up there under its
-// own name, before anything is written. The destination may deny that, so every source that could be a copy is looked up too.
+// check returns errNested if a source is also a stream of the destination's bucket. The first
+// source is looked up there under its own name, before anything is written. The destination may
+// deny that, so every source that could be a copy is looked up too.
 func (n *nesting) check(ctx context.Context, source head) error {
 	if n.below != "" && source.ursula && !n.found.Load() && (!n.asked.Load() || strings.HasPrefix(decode(source.of.name), n.below)) {
 		shared, err := n.isShared(ctx, source)

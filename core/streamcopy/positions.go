@@ -24,7 +24,8 @@ func (p point) plus(n int64) point {
 	return point{stored: p.stored + n, position: p.position + n}
 }
 
-// noOverheadTo reports whether the stream stores just the content up to a later point. It never stores less.
+// noOverheadTo reports whether the stream stores just the content up to a later point. It never
+// stores less.
 func (p point) noOverheadTo(q point) bool { return q.stored-p.stored == q.position-p.position }
 
 // after returns the point at an offset of a stream, which is n bytes of content later.
@@ -43,8 +44,8 @@ const (
 	maxFound  = 4
 )
 
-// positionMap converts between the stored positions of a stream and positions in the content. Where the known points do not show
-// that, it reads the stream.
+// positionMap converts between the stored positions of a stream and positions in the content. Where
+// the known points do not show that, it reads the stream.
 type positionMap struct{ passed, found []point }
 
 func newPositionMap(first point) *positionMap { return &positionMap{passed: []point{first}} }
@@ -68,7 +69,8 @@ func (r *positionMap) pass(p point) {
 	r.passed = append(r.passed[:n], p)
 }
 
-// around returns the nearest known points at or before, and at or after a value of a key. Either may be nil.
+// around returns the nearest known points at or before, and at or after a value of a key. Either
+// may be nil.
 func (r *positionMap) around(key func(point) int64, want int64) (before, after *point) {
 	for _, points := range [][]point{r.passed, r.found} {
 		for _, p := range points {
@@ -83,7 +85,8 @@ func (r *positionMap) around(key func(point) int64, want int64) (before, after *
 	return before, after
 }
 
-// find returns the point at which a key has a value. It extrapolates outside of what the stream retains.
+// find returns the point at which a key has a value. It extrapolates outside of what the stream
+// retains.
 func (r *positionMap) find(ctx context.Context, s head, key func(point) int64, want int64) (point, error) {
 	before, after := r.around(key, want)
 	switch {
@@ -118,8 +121,8 @@ func (r *positionMap) remember(p point) {
 	r.found = append(r.found[max(len(r.found)-maxFound+1, 0):], p)
 }
 
-// walk reads a stream on Ursula from a point until a key has a value. It extrapolates if no message ends there. marks says
-// that what it has read may be stored with marks, here or in a copy.
+// walk reads a stream on Ursula from a point until a key has a value. It extrapolates if no message
+// ends there. marks says that what it has read may be stored with marks, here or in a copy.
 func walk(ctx context.Context, s head, p point, key func(point) int64, want int64) (_ point, marks bool, err error) {
 	for key(p) < want {
 		page, err := s.read(ctx, p.at, min(want-key(p), pageBytes))

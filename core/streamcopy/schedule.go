@@ -18,8 +18,8 @@ const (
 	// longestRetry is the longest pause before a stream that has failed is tried again.
 	longestRetry = 10 * time.Second
 
-	// Without a listing that shows changes, each pass polls the streams that have changed in the last activePasses, and idlePolls
-	// of the others in turn.
+	// Without a listing that shows changes, each pass polls the streams that have changed in the
+	// last activePasses, and idlePolls of the others in turn.
 	activePasses = 60
 	idlePolls    = 100
 
@@ -54,7 +54,8 @@ type entry struct {
 	changed, busy, dropped bool
 	visited                bool
 	version                string // the source's version after the last visit
-	// active and checked are the passes in which the stream last changed, and in which everything was checked.
+	// active and checked are the passes in which the stream last changed, and in which everything
+	// was checked.
 	active, checked int
 	failure         string // error of the last visit
 	temporary, over bool   // the failure is temporary; no further pass is needed for it
@@ -95,7 +96,8 @@ func (s *schedule) add(name string) error {
 	return err
 }
 
-// beginListing reports whether a listing is needed. If so, the caller calls listed for each stream, and then endListing.
+// beginListing reports whether a listing is needed. If so, the caller calls listed for each stream,
+// and then endListing.
 func (s *schedule) beginListing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +141,8 @@ func (s *schedule) endListing(complete, growing bool) {
 	}
 }
 
-// setWatching says whether changes are reported. One more listing finds the deletions before the first report.
+// setWatching says whether changes are reported. One more listing finds the deletions before the
+// first report.
 func (s *schedule) setWatching(watching bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,7 +221,8 @@ func (s *schedule) drop(e *entry) bool {
 	return e.dropped
 }
 
-// count returns how many streams have not caught up yet but are expected to, how many others fail, and how many need more passes.
+// count returns how many streams have not caught up yet but are expected to, how many others fail,
+// and how many need more passes.
 func (s *schedule) count() (pending, failing, open int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -412,7 +412,8 @@ func TestAppendsToADocumentEndBetweenFrames(t *testing.T) {
 	}
 }
 
-// Earlier releases stored the offsets of another server with the messages, and counted them in its checkpoints.
+// Earlier releases stored the offsets of another server with the messages, and counted them in its
+// checkpoints.
 func TestAReleasedCopyWithTheSourcesOffsetsResumes(t *testing.T) {
 	for _, target := range []release{current, release02} {
 		from, to := newSites(t)

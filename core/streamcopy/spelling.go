@@ -21,8 +21,9 @@ func spell(path string) string {
 	return b.String()
 }
 
-// spelling sends the requests for one path in a given spelling. Package url encodes a whole path anew if it has a character
-// such as |, and servers that compare paths as they are sent then see another stream.
+// spelling sends the requests for one path in a given spelling. Package url encodes a whole path
+// anew if it has a character such as |, and servers that compare paths as they are sent then see
+// another stream.
 type spelling struct {
 	next            http.RoundTripper
 	path, spelledAs string

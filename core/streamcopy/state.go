@@ -5,11 +5,13 @@ import (
 	"slices"
 )
 
-// state is where the copy of one stream stands. Only status.enter changes it, and every write passes status.permit.
+// state is where the copy of one stream stands. Only status.enter changes it, and every write
+// passes status.permit.
 type state string
 
 const (
-	// unaligned means that it is not known where the destination continues the source. A run begins here.
+	// unaligned means that it is not known where the destination continues the source. A run begins
+	// here.
 	unaligned state = "unaligned"
 	copying   state = "copying" // a cursor knows that
 	synced    state = "synced"  // the destination was read back, and matched the source
@@ -21,7 +23,8 @@ const (
 	gone      state = "gone"     // source and destination are confirmed to be gone
 )
 
-// write is a kind of request that changes the destination. The appends that read its checkpoints are none, since it refuses them.
+// write is a kind of request that changes the destination. The appends that read its checkpoints
+// are none, since it refuses them.
 type write string
 
 const (
@@ -52,7 +55,8 @@ var rules = map[state]struct {
 func (s state) aligned() bool    { return s == copying || s == synced }
 func (s state) sourceless() bool { return s == orphaned || s == kept || s == gone }
 
-// status is a state with its data. A step against the rules is a bug, and panics: a run may be killed at any time.
+// status is a state with its data. A step against the rules is a bug, and panics: a run may be
+// killed at any time.
 type status struct {
 	state  state
 	cursor *cursor     // set in copying and synced; otherwise nil

@@ -1,16 +1,20 @@
-// Package streamcopy copies streams from one Durable Streams server to another, for `ursula stream copy`.
+// Package streamcopy copies streams from one Durable Streams server to another, for `ursula stream
+// copy`.
 //
-// A Job decides when each stream is polled, and a transfer then reconciles the destination with the source. It inspects
-// both, and does what is missing. Any request may fail, so a failure needs no handling but another reconciliation. state.go has
-// the states of a transfer, and the writes that each allows.
+// A Job decides when each stream is polled, and a transfer then reconciles the destination with the
+// source. It inspects both, and does what is missing. Any request may fail, so a failure needs no
+// handling but another reconciliation. state.go has the states of a transfer, and the writes that
+// each allows.
 //
 // Invariants:
 //
-//   - A stream counts as copied only after it was read back, and found to match a state of the source.
-//   - Each append is conditional on its position, so runs may overlap, and may be killed at any time.
+//   - A stream counts as copied only after it was read back, and found to match a state of the
+//     source.
+//   - Each append is conditional on its position, so runs may overlap, and may be killed at any
+//     time.
 //   - The only state outside the process is the destination, with its checkpoints.
-//   - A destination is deleted only with Job.Delete, if this copy created it and wrote all its data, and if the source
-//     is another stream, on a server that has not lost its data.
+//   - A destination is deleted only with Job.Delete, if this copy created it and wrote all its
+//     data, and if the source is another stream, on a server that has not lost its data.
 //
 // DESIGN.md has the reasons. The package knows streams through core/client, and no flags.
 package streamcopy
@@ -39,10 +43,12 @@ type Job struct {
 	Names []string
 	// Prefix copies all streams whose URLs begin with From, in place of Names.
 	Prefix bool
-	// Delete passes deletions on, and replaces the copies of sources that were recreated or restored.
+	// Delete passes deletions on, and replaces the copies of sources that were recreated or
+	// restored.
 	Delete bool
-	// Follow is the pause between two passes; 0 means one pass. A job that follows ends when no stream can change any more, which
-	// is never with Prefix. When its context ends, it makes a last pass.
+	// Follow is the pause between two passes; 0 means one pass. A job that follows ends when no
+	// stream can change any more, which is never with Prefix. When its context ends, it makes a
+	// last pass.
 	Follow time.Duration
 
 	// Out gets a line for each copied stream: name, the source's last offset, the destination's.
@@ -108,7 +114,8 @@ func (j *Job) newTransfer(name string) (t *transfer, err error) {
 	return t, err
 }
 
-// follow makes passes until the last one is due. An interrupt before all streams were visited once is an error.
+// follow makes passes until the last one is due. An interrupt before all streams were visited once
+// is an error.
 func (j *Job) follow(interrupt context.Context) error {
 	ctx, stop := context.WithCancel(interrupt)
 	var watching sync.WaitGroup
@@ -163,7 +170,8 @@ func (j *Job) sayCaughtUp(failing int) {
 	j.summary.printf("caught up%s; following. For a cut-over, stop the source's writers, then interrupt this command once", except)
 }
 
-// pass starts to reconcile the streams that are due. It does not wait for them, so a slow one delays no others.
+// pass starts to reconcile the streams that are due. It does not wait for them, so a slow one
+// delays no others.
 func (j *Job) pass(ctx context.Context) error {
 	if j.Delete && j.passes%checkEvery == 0 {
 		// A deletion takes a reading of its own, and reports the error.
@@ -203,7 +211,8 @@ func (j *Job) visit(ctx context.Context, v visit) {
 
 func (j *Job) wait() { _ = j.workers.Wait() } // workers report their errors
 
-// lastPass reconciles every stream, and counts the results. It keeps no streams in memory that were not there before.
+// lastPass reconciles every stream, and counts the results. It keeps no streams in memory that were
+// not there before.
 func (j *Job) lastPass(ctx context.Context) error {
 	scanErr := j.findOrphans(ctx)
 	finish := func(t *transfer) {

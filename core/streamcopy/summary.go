@@ -16,7 +16,8 @@ import (
 const (
 	progressEvery = time.Second
 
-	// maxListed bounds the streams that the summary lists for each event. All are reported when it happens.
+	// maxListed bounds the streams that the summary lists for each event. All are reported when it
+	// happens.
 	maxListed = 1000
 )
 
@@ -33,7 +34,8 @@ const (
 	failed    event = "not copied"
 )
 
-// summary prints the messages of a job, and counts what it does. Its methods may be called concurrently.
+// summary prints the messages of a job, and counts what it does. Its methods may be called
+// concurrently.
 type summary struct {
 	out, messages io.Writer
 

@@ -18,7 +18,8 @@ type depth int
 const (
 	changes    depth = iota // what HEAD of the source shows to be new
 	everything              // changes, plus the attributes and the destination
-	// final checks everything, plus conflicts again, changes to the destination's history, and all data on servers other than Ursula.
+	// final checks everything, plus conflicts again, changes to the destination's history, and all
+	// data on servers other than Ursula.
 	final
 )
 
@@ -39,19 +40,22 @@ func (t *task) writer(w write) *client.Stream {
 	return t.to.Stream
 }
 
-// transfer reconciles one destination with its source, and so takes the copy through its states. It is for one goroutine at a
-// time. Any request may fail: the next reconciliation continues where the last one stopped.
+// transfer reconciles one destination with its source, and so takes the copy through its states. It
+// is for one goroutine at a time. Any request may fail: the next reconciliation continues where the
+// last one stopped.
 type transfer struct {
 	task
 	dest    destination
 	nesting *nesting
-	// settled is the version of the source that the destination was last confirmed to match; empty after an error.
+	// settled is the version of the source that the destination was last confirmed to match; empty
+	// after an error.
 	settled string
 	seen    bool // the source is known to have existed
 	begun   bool // source and destination are known to have existed
 }
 
-// reconcile brings the destination up to date. Without an error the copy is synced with a version that the source had during the call, or gone.
+// reconcile brings the destination up to date. Without an error the copy is synced with a version
+// that the source had during the call, or gone.
 func (t *transfer) reconcile(ctx context.Context, d depth) (err error) {
 	for range maxRestarts {
 		if err = t.step(ctx, d); err == nil {
@@ -72,8 +76,8 @@ func (t *transfer) reconcile(ctx context.Context, d depth) (err error) {
 	return err
 }
 
-// ended reports whether further passes cannot change the result of reconcile. A refusal of a stream whose copy has begun does not
-// count, because permissions and quotas come back.
+// ended reports whether further passes cannot change the result of reconcile. A refusal of a stream
+// whose copy has begun does not count, because permissions and quotas come back.
 func (t *transfer) ended(err error) bool {
 	closed := t.state.aligned() && t.cursor.closed
 	if err == nil {
@@ -95,7 +99,8 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 	case err != nil:
 		return t.from.explain(ctx, err)
 	case t.state.sourceless():
-		// If the incarnation is known, checkHistory can tell a recreated source from a restored one.
+		// If the incarnation is known, checkHistory can tell a recreated source from a restored
+		// one.
 		if t.dest.origin.incarnation == 0 {
 			t.dest.noteReplaced(recreated)
 		}
@@ -224,7 +229,8 @@ func (t *transfer) passOnDeletion(ctx context.Context, refusal error) error {
 // restoreGap is the least that a restore adds to incarnations.
 const restoreGap = 1 << 28
 
-// resolve deletes a destination that is in conflict with its source, if the source has caused that, so that it is copied again.
+// resolve deletes a destination that is in conflict with its source, if the source has caused that,
+// so that it is copied again.
 func (t *transfer) resolve(ctx context.Context, c *conflict, source, target head) error {
 	now, err := source.refresh(ctx)
 	if err != nil {

@@ -17,16 +17,18 @@ import (
 
 // buckets checks that a subscription's bucket still exists, and has the bucket's keys.
 //
-// A subscription outside the built-in bucket records when its bucket was created. That time distinguishes the bucket from
-// earlier and later ones of the same name, so the one commit that deletes a bucket also ends its subscriptions and
-// invalidates its keys. Such a subscription is an orphan: no request finds it, and any read erases it.
+// A subscription outside the built-in bucket records when its bucket was created. That time
+// distinguishes the bucket from earlier and later ones of the same name, so the one commit that
+// deletes a bucket also ends its subscriptions and invalidates its keys. Such a subscription is an
+// orphan: no request finds it, and any read erases it.
 type buckets struct {
 	metadata Metadata
 	keys     *keys.Ring
 	options  *Options
 }
 
-// bucketCreated returns the creation time of a bucket, or 0 for the built-in one. Errors wrap stream.ErrNoBucket.
+// bucketCreated returns the creation time of a bucket, or 0 for the built-in one. Errors wrap
+// stream.ErrNoBucket.
 func (b *buckets) bucketCreated(ctx context.Context, bucket string) (int64, error) {
 	switch {
 	case bucket == stream.DefaultBucket:
@@ -46,7 +48,8 @@ func (b *buckets) isOrphan(ctx context.Context, head wake.Subscription) (bool, e
 	return err == nil && created != head.BucketCreated, err
 }
 
-// confirmBucket returns ErrNotFound for an orphan. It must come between reading streams and showing them, because they may be those of a later bucket.
+// confirmBucket returns ErrNotFound for an orphan. It must come between reading streams and showing
+// them, because they may be those of a later bucket.
 func (b *buckets) confirmBucket(ctx context.Context, head wake.Subscription) error {
 	orphan, err := b.isOrphan(ctx, head)
 	if orphan {
@@ -55,7 +58,8 @@ func (b *buckets) confirmBucket(ctx context.Context, head wake.Subscription) err
 	return err
 }
 
-// currentKeys returns the keys of the bucket that has this name now. Errors wrap stream.ErrNoBucket.
+// currentKeys returns the keys of the bucket that has this name now. Errors wrap
+// stream.ErrNoBucket.
 func (b *buckets) currentKeys(ctx context.Context, bucket string) (*keys.Ring, error) {
 	created, err := b.bucketCreated(ctx, bucket)
 	return b.keys.Of(bucket, created), err
@@ -84,7 +88,8 @@ func (b *buckets) verify(ctx context.Context, id, token string) (keys.Grant, err
 	return ring.Verify(ctx, token, b.options.Now())
 }
 
-// findOrphans reconciles the subscriptions whose bucket seems to be deleted, which erases and drops them.
+// findOrphans reconciles the subscriptions whose bucket seems to be deleted, which erases and drops
+// them.
 func (s *scheduler) findOrphans() {
 	for _, e := range s.entries {
 		if e.bucketCreated == 0 || e.busy || e.stalled {
@@ -99,8 +104,9 @@ func (s *scheduler) findOrphans() {
 // sweepAtOnce is the number of subscriptions that Sweep erases concurrently.
 const sweepAtOnce = 32
 
-// Sweep erases the subscriptions of a deleted bucket, which was created at the given time, so that they do not count in
-// the usage of a new bucket of that name. Their drivers erase those that it misses.
+// Sweep erases the subscriptions of a deleted bucket, which was created at the given time, so that
+// they do not count in the usage of a new bucket of that name. Their drivers erase those that it
+// misses.
 func Sweep(ctx context.Context, metadata Metadata, bucket string, created int64) error {
 	versions := make(map[string]uint64)
 	err := metadata.ListCluster(ctx, state.HeadKey(stream.SubscriptionID(bucket, "")), func(key string, value []byte, version uint64) bool {
@@ -122,7 +128,8 @@ func Sweep(ctx context.Context, metadata Metadata, bucket string, created int64)
 	return errors.Join(wrap("sweep", err), all.Wait())
 }
 
-// nameOf returns the name of the stream that has a path in a subscription's bucket. Errors wrap wake.ErrInvalid.
+// nameOf returns the name of the stream that has a path in a subscription's bucket. Errors wrap
+// wake.ErrInvalid.
 func nameOf(head wake.Subscription, path string) (stream.Name, error) {
 	name, err := stream.MakeName(head.Bucket(), path)
 	if err != nil {

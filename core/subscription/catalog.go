@@ -21,10 +21,12 @@ type catalog struct {
 	creations *creations
 }
 
-// Create makes a subscription, or confirms one that has the same configuration (created is then false). Streams that exist are linked at their tails,
-// unless the configuration says otherwise. The base is the absolute URL of the control root, for callbacks; confirming with another one replaces it.
-// A creation that lists its pattern goes on listing for a while after ctx has ended, but only a call that repeats it completes it.
-// scope is the client's Scope. Errors wrap wake.ErrInvalid, webhook.ErrRejected, stream.ErrNoBucket, ErrExists or ErrLimit.
+// Create makes a subscription, or confirms one that has the same configuration (created is then
+// false). Streams that exist are linked at their tails, unless the configuration says otherwise.
+// The base is the absolute URL of the control root, for callbacks; confirming with another one
+// replaces it. A creation that lists its pattern goes on listing for a while after ctx has ended,
+// but only a call that repeats it completes it. scope is the client's Scope. Errors wrap
+// wake.ErrInvalid, webhook.ErrRejected, stream.ErrNoBucket, ErrExists or ErrLimit.
 func (c catalog) Create(ctx context.Context, id, base string, config wake.Config, scope ...string) (d Description, created bool, err error) {
 	config, err = c.admit(id, config)
 	if err != nil {
@@ -95,7 +97,8 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 func (c catalog) create(
 	ctx context.Context, head wake.Subscription, explicit []string, scope Scope, awaitRequest func(context.Context) error,
 ) error {
-	// Reconcile the subscription whatever the outcome: streams may be created before the commit, and an unknown outcome may have been a success.
+	// Reconcile the subscription whatever the outcome: streams may be created before the commit,
+	// and an unknown outcome may have been a success.
 	defer c.inbox.changed(head.ID)
 	a := &allowance{memory: c.memory}
 	defer a.release()
@@ -179,7 +182,8 @@ type Work struct {
 	Since   int64 // some of it is at least so old; Unix milliseconds, 0 without work
 }
 
-// workTimeout limits the reading of tails for a Description, which must not wait for the groups of all streams.
+// workTimeout limits the reading of tails for a Description, which must not wait for the groups of
+// all streams.
 const workTimeout = time.Second
 
 // work sums up the pending streams, with new ones that the next claim would link.
@@ -211,7 +215,8 @@ func (d Description) Failure() wake.Failure {
 	return d.Subscription.Failure()
 }
 
-// Describe returns a subscription. Its skipped bytes include those that the next wake will find. Errors wrap ErrNotFound.
+// Describe returns a subscription. Its skipped bytes include those that the next wake will find.
+// Errors wrap ErrNotFound.
 func (c catalog) Describe(ctx context.Context, id string) (Description, error) {
 	a := &allowance{memory: c.memory}
 	defer a.release()
@@ -245,8 +250,9 @@ type Query struct {
 	Limit  int    // positive
 }
 
-// Select returns a page of a bucket's subscriptions in the order of their ids, and whether there are more. One that
-// exists throughout the call is listed; the groups are not read at one instant. Errors wrap stream.ErrNoBucket.
+// Select returns a page of a bucket's subscriptions in the order of their ids, and whether there
+// are more. One that exists throughout the call is listed; the groups are not read at one instant.
+// Errors wrap stream.ErrNoBucket.
 func (c catalog) Select(ctx context.Context, q Query) (found []wake.Subscription, more bool, err error) {
 	created, err := c.buckets.bucketCreated(ctx, q.Bucket)
 	if err != nil {
@@ -288,7 +294,8 @@ func (c catalog) Select(ctx context.Context, q Query) (found []wake.Subscription
 	return found, false, nil
 }
 
-// AddStreams links streams explicitly; those that are linked already keep their cursors. Errors wrap ErrNotFound, wake.ErrInvalid or ErrLimit.
+// AddStreams links streams explicitly; those that are linked already keep their cursors. Errors
+// wrap ErrNotFound, wake.ErrInvalid or ErrLimit.
 func (c catalog) AddStreams(ctx context.Context, id string, paths []string) error {
 	for i := range paths {
 		paths[i] = wake.NormalisePath(paths[i])
@@ -306,7 +313,8 @@ func (c catalog) AddStreams(ctx context.Context, id string, paths []string) erro
 	})
 }
 
-// RemoveStream removes an explicit link; a link by the pattern stays. Removing one that does not exist is no error. Errors wrap ErrNotFound.
+// RemoveStream removes an explicit link; a link by the pattern stays. Removing one that does not
+// exist is no error. Errors wrap ErrNotFound.
 func (c catalog) RemoveStream(ctx context.Context, id, path string) error {
 	path = wake.NormalisePath(path)
 	return c.change(ctx, id, func(d *draft) error {
@@ -327,8 +335,9 @@ func (c catalog) RemoveStream(ctx context.Context, id, path string) error {
 	})
 }
 
-// Delete removes a subscription and all its entries in one commit, even if they are unreadable. A missing subscription is no error. All tokens of the
-// subscription become invalid, even if its id is used again, because wake ids are unique.
+// Delete removes a subscription and all its entries in one commit, even if they are unreadable. A
+// missing subscription is no error. All tokens of the subscription become invalid, even if its id
+// is used again, because wake ids are unique.
 func (c catalog) Delete(ctx context.Context, id string) error {
 	if err := c.creations.discard(ctx, id); err != nil {
 		return err

@@ -11,7 +11,8 @@ import (
 	"ursula/core/subscription/subscriptiontest"
 )
 
-// acknowledgeBusily makes commits and the reads of links and marks take time, and sends one report after another until it is stopped.
+// acknowledgeBusily makes commits and the reads of links and marks take time, and sends one report
+// after another until it is stopped.
 func acknowledgeBusily(h *subscriptiontest.Holder) (stop func()) {
 	h.Metadata.Fail(func(operation, key string) error {
 		if operation == "commit" || strings.HasPrefix(key, "link/") || strings.HasPrefix(key, "finished/") {

@@ -11,9 +11,10 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// creations runs the creations that list a pattern. That may take longer than a client waits, so they outlast their
-// requests, and a retry waits for the one under way. They commit only while a request waits, because only a request
-// shows that a client still has the permission. Methods may be called concurrently.
+// creations runs the creations that list a pattern. That may take longer than a client waits, so
+// they outlast their requests, and a retry waits for the one under way. They commit only while a
+// request waits, because only a request shows that a client still has the permission. Methods may
+// be called concurrently.
 type creations struct {
 	ctx      context.Context // ends when the manager closes
 	metadata Metadata
@@ -40,17 +41,21 @@ type creation struct {
 }
 
 const (
-	// retryWindow is how long a creation goes on, or its refusal is kept, while no request waits for it.
+	// retryWindow is how long a creation goes on, or its refusal is kept, while no request waits
+	// for it.
 	retryWindow = 2 * time.Minute
-	// maxCreations limits the creations that can outlast their requests. Further ones end with them.
+	// maxCreations limits the creations that can outlast their requests. Further ones end with
+	// them.
 	maxCreations = 256
 )
 
-// createFunc creates a subscription. It calls awaitRequest just before the commit, and gives up if that fails.
+// createFunc creates a subscription. It calls awaitRequest just before the commit, and gives up if
+// that fails.
 type createFunc func(ctx context.Context, awaitRequest func(context.Context) error) error
 
-// run calls create for a subscription that does not exist, or waits for an earlier call with the same configuration. It
-// returns stream.ErrMetadataConflict if another request has created the subscription.
+// run calls create for a subscription that does not exist, or waits for an earlier call with the
+// same configuration. It returns stream.ErrMetadataConflict if another request has created the
+// subscription.
 func (c *creations) run(ctx context.Context, head wake.Subscription, create createFunc) error {
 	x := c.join(head, create)
 	if x == nil {
@@ -77,7 +82,8 @@ func (c *creations) run(ctx context.Context, head wake.Subscription, create crea
 	return nil
 }
 
-// join returns the creation for which a request waits, or nil if the request has to do the work itself.
+// join returns the creation for which a request waits, or nil if the request has to do the work
+// itself.
 func (c *creations) join(head wake.Subscription, create createFunc) *creation {
 	term := c.metadata.Term(Home(head.ID))
 	c.mu.Lock()
@@ -115,7 +121,8 @@ func (c *creations) join(head wake.Subscription, create createFunc) *creation {
 	return x
 }
 
-// awaitRequest returns nil once a request waits for a creation, or an error when the creation's ctx has ended.
+// awaitRequest returns nil once a request waits for a creation, or an error when the creation's ctx
+// has ended.
 func (c *creations) awaitRequest(ctx context.Context, x *creation) error {
 	for {
 		c.mu.Lock()
@@ -160,8 +167,8 @@ func (c *creations) forget(x *creation) {
 	}
 }
 
-// discard ends the creation of an id, so that it does not undo a deletion. A waiting request is no reason to go on:
-// its client may have given up, which looks like a half-closed connection.
+// discard ends the creation of an id, so that it does not undo a deletion. A waiting request is no
+// reason to go on: its client may have given up, which looks like a half-closed connection.
 func (c *creations) discard(ctx context.Context, id string) error {
 	c.mu.Lock()
 	x := c.byID[id]

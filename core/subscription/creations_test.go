@@ -63,7 +63,8 @@ func TestCreationSucceedsForAClientThatRetries(t *testing.T) {
 	})
 }
 
-// The client may have lost its permission, and the operator who revoked it would find nothing to delete.
+// The client may have lost its permission, and the operator who revoked it would find nothing to
+// delete.
 func TestACreationCommitsOnlyForARequest(t *testing.T) {
 	for _, retries := range []bool{false, true} {
 		subscriptiontest.WithHistory(t, 1100, subscription.Limits{}, func(j *subscriptiontest.Jobs) {

@@ -27,8 +27,9 @@ type delivery struct {
 	again   time.Time // monotonic time to write the event again, unless the wake is claimed
 }
 
-// linksPerSlot returns the number of links for which a delivery takes one slot: the request may list up to mostShown of them,
-// and stays in memory until the reply. First attempts and retries together then take about l.Work.
+// linksPerSlot returns the number of links for which a delivery takes one slot: the request may
+// list up to mostShown of them, and stays in memory until the reply. First attempts and retries
+// together then take about l.Work.
 func (l Limits) linksPerSlot() int {
 	const perLink = streamWork + stream.MaxNameBytes
 	return int(min(256, 1+l.Work/int64(2*l.Deliveries*perLink)))
@@ -143,8 +144,9 @@ func (dl deliverer) send(ctx context.Context, d *delivery) (sent, error) {
 	return dl.request(ctx, current.Head, views)
 }
 
-// attempt records the beginning of a delivery. It also links new streams and skips trimmed bytes, because the wake may have waited for a slot, a
-// retry or a worker. It returns the streams of a webhook's request, and ends the wake if there are none any more.
+// attempt records the beginning of a delivery. It also links new streams and skips trimmed bytes,
+// because the wake may have waited for a slot, a retry or a worker. It returns the streams of a
+// webhook's request, and ends the wake if there are none any more.
 func (dl deliverer) attempt(ctx context.Context, head wake.Subscription, repeated bool) (current *draft, views []wake.View, err error) {
 	err = dl.change(ctx, head.ID, func(d *draft) (err error) {
 		current = d

@@ -14,7 +14,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// draft loads a state.Machine with what its rules need, within the memory allowance of one operation. It reads each link, tail and block once.
+// draft loads a state.Machine with what its rules need, within the memory allowance of one
+// operation. It reads each link, tail and block once.
 type draft struct {
 	state.Machine
 	store     *store
@@ -46,7 +47,8 @@ func (d *draft) read(ctx context.Context, in state.Dirty) (links []wake.Link, er
 	return links, d.readTails(ctx, paths)
 }
 
-// readLinks reads the links of paths that the draft lacks. For more than a batch that may be most links, it reads all.
+// readLinks reads the links of paths that the draft lacks. For more than a batch that may be most
+// links, it reads all.
 func (d *draft) readLinks(ctx context.Context, paths []string) error {
 	if _, all := d.Links.Loaded(); all || len(paths) > max(state.LinkBatch, d.Head.Links/2) {
 		return d.readAll(ctx)
@@ -109,7 +111,8 @@ func (d *draft) readAll(ctx context.Context) error {
 	return wrap("list links", err)
 }
 
-// readTails reads the tails of streams in one call, because each call may ask other nodes. The draft keeps the result; later appends are reported.
+// readTails reads the tails of streams in one call, because each call may ask other nodes. The
+// draft keeps the result; later appends are reported.
 func (d *draft) readTails(ctx context.Context, paths []string) error {
 	var names []stream.Name
 	var work int64
@@ -136,8 +139,8 @@ func (d *draft) readTails(ctx context.Context, paths []string) error {
 	return wrap("read tails", err)
 }
 
-// readUnlinked reads the links of paths, and the tails and marks of those without one. Marks are read after links, so
-// a stream is found in one of them even if a mark replaces its link meanwhile.
+// readUnlinked reads the links of paths, and the tails and marks of those without one. Marks are
+// read after links, so a stream is found in one of them even if a mark replaces its link meanwhile.
 func (d *draft) readUnlinked(ctx context.Context, paths []string) error {
 	if err := d.readLinks(ctx, paths); err != nil {
 		return err
@@ -217,7 +220,8 @@ func (d *draft) allBlocks(ctx context.Context) (wake.Blocks, error) {
 	return blocks, wrap("list marks", errors.Join(err, decodeErr))
 }
 
-// bookmark returns the stored bookmark. It is zero if there is none that can be read, and all streams are then listed.
+// bookmark returns the stored bookmark. It is zero if there is none that can be read, and all
+// streams are then listed.
 func (d *draft) bookmark(ctx context.Context) (wake.Bookmark, error) {
 	record, _, err := d.store.metadata.Get(ctx, Home(d.Head.ID), state.BookmarkKey(d.Head.ID))
 	b, _ := wake.DecodeBookmark(record)
@@ -230,8 +234,8 @@ func (d *draft) list(ctx context.Context, from Cursor) ([]stream.Info, Cursor, e
 	return infos, next, wrap("list streams", err)
 }
 
-// torn reports whether links may have been read after another change. A commit notices that by itself, but a refusal
-// could be based on an old head and newer links.
+// torn reports whether links may have been read after another change. A commit notices that by
+// itself, but a refusal could be based on an old head and newer links.
 func (d *draft) torn(ctx context.Context) bool {
 	if some, _ := d.Links.Loaded(); !some {
 		return false

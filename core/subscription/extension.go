@@ -9,8 +9,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// Extension names the worker extension in a claim. With it, the holder of a lease records its attempts, acknowledges closes,
-// and asks for further work.
+// Extension names the worker extension in a claim. With it, the holder of a lease records its
+// attempts, acknowledges closes, and asks for further work.
 const Extension = "worker-v1"
 
 // Terms are the fields of a claim that belong to the extension.
@@ -20,8 +20,9 @@ type Terms struct {
 	WakeID   string // wake id of the worker's lease, if it only asks for a fresh token
 }
 
-// reissue returns the worker's current lease with a fresh token. Only a claim does so, because it needs the client's
-// credential: if a token could get the next one, its holder would outlast any revocation.
+// reissue returns the worker's current lease with a fresh token. Only a claim does so, because it
+// needs the client's credential: if a token could get the next one, its holder would outlast any
+// revocation.
 func (l leases) reissue(ctx context.Context, head wake.Subscription, worker, wakeID string) (Claim, error) {
 	if head.Phase != wake.Leased || !head.Extended() || head.Holder != worker || head.WakeID != wakeID {
 		return Claim{}, wake.ErrFenced
@@ -84,8 +85,8 @@ type List struct {
 	Failure wake.Failure
 }
 
-// listWork does for all streams that are not running what otherwise waits for the end of the lease, and returns those that are
-// due. The caller runs committed after the commit.
+// listWork does for all streams that are not running what otherwise waits for the end of the lease,
+// and returns those that are due. The caller runs committed after the commit.
 func (l leases) listWork(ctx context.Context, d *draft, v survey, attempts []AttemptAt) (list *List, committed func(), err error) {
 	keep := make(map[string]state.Rank)
 	for _, a := range attempts {

@@ -188,7 +188,8 @@ func TestAListCostsTheSameHoweverManyStreamsArePending(t *testing.T) {
 	})
 }
 
-// slowScans makes each read of a stream take a time and then return an error, and counts these reads.
+// slowScans makes each read of a stream take a time and then return an error, and counts these
+// reads.
 func slowScans(w *subscriptiontest.World, path string, took time.Duration, err error) *atomic.Int64 {
 	scans := new(atomic.Int64)
 	w.Streams.Fail(func(operation, read string) error {
@@ -260,8 +261,9 @@ func TestABusyWorkerLinksTheStreamsThatAListingFinds(t *testing.T) {
 	})
 }
 
-// One lease serves many more jobs than there is room for links, some of them empty, while reads and commits fail, reports are
-// lost and the driver restarts. Each is listed, and none is after its ack was confirmed.
+// One lease serves many more jobs than there is room for links, some of them empty, while reads and
+// commits fail, reports are lost and the driver restarts. Each is listed, and none is after its ack
+// was confirmed.
 func TestOneLeaseServesAllJobsWhateverFails(t *testing.T) {
 	for seed := range scenario.Seeds(30) {
 		limits := subscription.Limits{Links: 6, Hints: 5}

@@ -148,7 +148,8 @@ func TestAnUnreadableSubscriptionCountsUntilItIsDeleted(t *testing.T) {
 	})
 }
 
-// The creator gives up while its commit waits for the log, so the reconciliation that follows would find no subscription.
+// The creator gives up while its commit waits for the log, so the reconciliation that follows would
+// find no subscription.
 func TestASubscriptionWhoseCreationIsAppliedLateIsDriven(t *testing.T) {
 	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		w.Streams.Create("wake/pool")

@@ -28,12 +28,14 @@ func (x *inbox) call(do func(*scheduler)) {
 	}
 }
 
-// markUnsettled records that a commit may still change a subscription. The caller schedules a reconciliation.
+// markUnsettled records that a commit may still change a subscription. The caller schedules a
+// reconciliation.
 func (x *inbox) markUnsettled(id string) {
 	x.call(func(s *scheduler) { s.entry(id).unsettled = true })
 }
 
-// changed schedules the reconciliation of a subscription that a request or a delivery has, or may have, changed.
+// changed schedules the reconciliation of a subscription that a request or a delivery has, or may
+// have, changed.
 func (x *inbox) changed(id string) {
 	x.call(func(s *scheduler) {
 		e := s.entry(id)
@@ -42,8 +44,8 @@ func (x *inbox) changed(id string) {
 	})
 }
 
-// renewed replaces changed after a request that has left the lease with its worker. A driver that knows of the lease has a timer for its
-// earlier deadline, and checks all links when it ends.
+// renewed replaces changed after a request that has left the lease with its worker. A driver that
+// knows of the lease has a timer for its earlier deadline, and checks all links when it ends.
 func (x *inbox) renewed(id string) {
 	x.call(func(s *scheduler) {
 		if e := s.entry(id); !e.leased {
@@ -52,8 +54,8 @@ func (x *inbox) renewed(id string) {
 	})
 }
 
-// unchecked returns a subscription's backlog and dirty streams, including all reports before the call. The backlog's listing
-// belongs to the reconciliations.
+// unchecked returns a subscription's backlog and dirty streams, including all reports before the
+// call. The backlog's listing belongs to the reconciliations.
 func (x *inbox) unchecked(id string) (b state.Backlog, all state.Dirty) {
 	x.call(func(s *scheduler) {
 		s.collect()
@@ -66,7 +68,8 @@ func (x *inbox) unchecked(id string) (b state.Backlog, all state.Dirty) {
 	return b, all
 }
 
-// reserveReport counts a report toward its subscription's limit, and returns how long it must wait. An urgent one neither waits nor is refused.
+// reserveReport counts a report toward its subscription's limit, and returns how long it must wait.
+// An urgent one neither waits nor is refused.
 func (x *inbox) reserveReport(id string, urgent bool) (wait time.Duration, err error) {
 	x.call(func(s *scheduler) {
 		e := s.entries[id]

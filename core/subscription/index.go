@@ -5,10 +5,12 @@ import (
 	"strings"
 )
 
-// index maps a stream's name to the entries whose patterns may match it. It is a tree of path segments, so a lookup takes time by the length of the
-// path and not by the number of subscriptions. It may find too many entries, never too few.
+// index maps a stream's name to the entries whose patterns may match it. It is a tree of path
+// segments, so a lookup takes time by the length of the path and not by the number of
+// subscriptions. It may find too many entries, never too few.
 //
-// A pattern takes few nodes, however many segments it has: those before its first wildcard share one.
+// A pattern takes few nodes, however many segments it has: those before its first wildcard share
+// one.
 type index struct {
 	root  node
 	steps uint64 // step count of all lookups; marks the nodes reached by the current step
@@ -21,7 +23,8 @@ type node struct {
 	reached uint64
 }
 
-// maxWildDepth is the number of segments, from its first wildcard on, by which the index tells a pattern from others.
+// maxWildDepth is the number of segments, from its first wildcard on, by which the index tells a
+// pattern from others.
 const maxWildDepth = 5
 
 // cutLiteral cuts a pattern before its first wildcard.
@@ -36,7 +39,8 @@ func cutLiteral(pattern string) (literal, rest string) {
 	return pattern, ""
 }
 
-// covering returns a pattern that selects a stream, and has at most one wildcard even if the name seems to have many.
+// covering returns a pattern that selects a stream, and has at most one wildcard even if the name
+// seems to have many.
 func covering(name string) string {
 	if literal, rest := cutLiteral(name); rest != "" {
 		return literal + "/**"
@@ -128,7 +132,8 @@ func step(at []*node, segment string, now uint64) (then []*node) {
 	return then
 }
 
-// reach adds n, and the node behind its "**", which may match no segment, unless they were reached already.
+// reach adds n, and the node behind its "**", which may match no segment, unless they were reached
+// already.
 func (n *node) reach(nodes []*node, now uint64) []*node {
 	if n.reached == now {
 		return nodes

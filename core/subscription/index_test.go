@@ -12,7 +12,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// Random patterns come and go. The index finds those that match a path. Only deep ones are found for other paths too.
+// Random patterns come and go. The index finds those that match a path. Only deep ones are found
+// for other paths too.
 func TestIndexAgreesWithMatch(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	path := func(segments ...string) string {

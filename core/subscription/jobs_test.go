@@ -11,8 +11,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// Jobs arrive faster than they are done while reads and commits fail, reports are lost and the driver restarts. Each is
-// delivered, and none is pending after its ack was confirmed.
+// Jobs arrive faster than they are done while reads and commits fail, reports are lost and the
+// driver restarts. Each is delivered, and none is pending after its ack was confirmed.
 func TestNoJobIsLostOrRepeatedWhateverFails(t *testing.T) {
 	for seed := range scenario.Seeds(30) {
 		subscriptiontest.InJobs(t, subscription.Limits{Links: 6, Hints: 5}, func(j *subscriptiontest.Jobs) {

@@ -136,9 +136,11 @@ type Report struct {
 
 	// These and Ack.Closed are ignored unless the claim has named the Extension.
 	Attempts []AttemptAt // applied after the acks
-	// List asks for more work, and says that the running attempts are all that the worker handles. It is ignored with Done.
+	// List asks for more work, and says that the running attempts are all that the worker handles.
+	// It is ignored with Done.
 	List bool
-	// KeepSkipped keeps Done from ending reports of skipped bytes, because the worker acknowledges those that it has handled.
+	// KeepSkipped keeps Done from ending reports of skipped bytes, because the worker acknowledges
+	// those that it has handled.
 	KeepSkipped bool
 }
 
@@ -156,8 +158,9 @@ type Ack struct {
 	Closed bool // the stream's close is processed too
 }
 
-// Ack applies a pull-wake worker's acks, and extends its lease or, if it is done, ends it. Errors wrap ErrNotFound, ErrTooFast, keys.ErrTokenInvalid,
-// keys.ErrTokenExpired, wake.ErrFenced, wake.ErrInvalidOffset or wake.ErrInvalid; none of them moves a cursor.
+// Ack applies a pull-wake worker's acks, and extends its lease or, if it is done, ends it. Errors
+// wrap ErrNotFound, ErrTooFast, keys.ErrTokenInvalid, keys.ErrTokenExpired, wake.ErrFenced,
+// wake.ErrInvalidOffset or wake.ErrInvalid; none of them moves a cursor.
 func (l leases) Ack(ctx context.Context, id string, r Report) (Progress, error) {
 	return l.report(ctx, id, wake.PullWake, r, r.Done)
 }
@@ -177,8 +180,8 @@ func (l leases) Release(ctx context.Context, id string, r Report) error {
 // errWait ends a change whose report must wait for the limit.
 var errWait = errors.New("the report waits for its turn")
 
-// report checks the token first: without one, nobody learns which subscriptions exist. Only the holder of the lease counts
-// toward the limit, with each commit that it attempts.
+// report checks the token first: without one, nobody learns which subscriptions exist. Only the
+// holder of the lease counts toward the limit, with each commit that it attempts.
 func (l leases) report(ctx context.Context, id string, kind wake.Kind, r Report, urgent bool) (p Progress, err error) {
 	grant, err := l.buckets.verify(ctx, id, r.Token)
 	if err != nil {
@@ -275,8 +278,9 @@ func (r Report) streams() (in state.Dirty) {
 	return in
 }
 
-// wakeForUnlinked stages a wake for streams that have waited for room or were created during the lease. The next
-// reconciliation would do so too, but after the worker was told that no wake follows.
+// wakeForUnlinked stages a wake for streams that have waited for room or were created during the
+// lease. The next reconciliation would do so too, but after the worker was told that no wake
+// follows.
 func (l leases) wakeForUnlinked(ctx context.Context, d *draft) error {
 	before := d.Head.Links
 	if err := catchUp(ctx, d); err != nil || d.Head.Links == before {
@@ -295,7 +299,8 @@ func authorize(head wake.Subscription, grant keys.Grant, r Report) error {
 	return cmp.Or(head.Fence(grant.Generation, grant.WakeID), head.Fence(r.Generation, r.WakeID))
 }
 
-// stageAcks stages acks whose links and tails have been read. It returns the error of the first one that is refused.
+// stageAcks stages acks whose links and tails have been read. It returns the error of the first one
+// that is refused.
 func stageAcks(ctx context.Context, d *draft, acks []Ack) error {
 	var unlinked []string
 	for _, ack := range acks {
@@ -327,10 +332,12 @@ func stageAcks(ctx context.Context, d *draft, acks []Ack) error {
 	return cmp.Or(cmp.Or(errs...), refusal)
 }
 
-// checksAtOnce limits the concurrent calls of Streams.Check for one report. Each may hold a piece of a page.
+// checksAtOnce limits the concurrent calls of Streams.Check for one report. Each may hold a piece
+// of a page.
 const checksAtOnce = 256
 
-// stageAck stages an ack. If its offset may lie inside a message, it returns a check, which does not use the draft.
+// stageAck stages an ack. If its offset may lie inside a message, it returns a check, which does
+// not use the draft.
 func stageAck(ctx context.Context, d *draft, ack Ack) (check func() error, err error) {
 	offset, err := stream.ParseOffset(ack.Offset)
 	if err != nil {
@@ -354,7 +361,8 @@ func stageAck(ctx context.Context, d *draft, ack Ack) (check func() error, err e
 func checkOffset(ctx context.Context, streams Streams, name stream.Name, offset stream.Offset) error {
 	switch err := streams.Check(ctx, name, offset); {
 	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone), errors.Is(err, stream.ErrForeignOffset):
-		// The stream was deleted after its tail was read. The cursor is that of the deleted stream, so moving it does no harm.
+		// The stream was deleted after its tail was read. The cursor is that of the deleted stream,
+		// so moving it does no harm.
 		return nil
 	case errors.Is(err, stream.ErrTrimmed):
 		return nil // since the worker read it; the next wake skips to a message that is left

@@ -1,10 +1,12 @@
-// Package subscription wakes workers when subscribed streams have unacknowledged bytes: by a webhook, or by an event in a wake stream that workers
-// read before they claim the wake.
+// Package subscription wakes workers when subscribed streams have unacknowledged bytes: by a
+// webhook, or by an event in a wake stream that workers read before they claim the wake.
 //
-// The state is in replicated metadata entries: one for the configuration, wake and lease of a subscription, one for each of its cursors, and bitmaps
-// of its finished streams. Every change is one compare-and-set that checks and writes the subscription's record. So its changes are serial, whichever
-// node or request makes them, and an outdated lease changes nothing. The Manager keeps in memory only which streams changed, the timers, and the
-// deliveries under way. One goroutine owns that. After a crash the next process reads the metadata entries and continues.
+// The state is in replicated metadata entries: one for the configuration, wake and lease of a
+// subscription, one for each of its cursors, and bitmaps of its finished streams. Every change is
+// one compare-and-set that checks and writes the subscription's record. So its changes are serial,
+// whichever node or request makes them, and an outdated lease changes nothing. The Manager keeps in
+// memory only which streams changed, the timers, and the deliveries under way. One goroutine owns
+// that. After a crash the next process reads the metadata entries and continues.
 //
 // Invariants:
 //   - no wake is lost: a stream that changed is dirty until it was checked, and all
@@ -34,8 +36,9 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// Manager serves the requests about all subscriptions, and drives those whose metadata entries
-// this node leads. Methods may be called concurrently. The ids that they take come from stream.SubscriptionID.
+// Manager serves the requests about all subscriptions, and drives those whose metadata entries this
+// node leads. Methods may be called concurrently. The ids that they take come from
+// stream.SubscriptionID.
 type Manager struct {
 	catalog
 	leases
@@ -44,7 +47,8 @@ type Manager struct {
 	tasks  sync.WaitGroup
 }
 
-// Open returns a manager without subscriptions: call Reload once the node leads groups. Close it before metadata entries and streams.
+// Open returns a manager without subscriptions: call Reload once the node leads groups. Close it
+// before metadata entries and streams.
 func Open(metadata Metadata, streams Streams, options Options) (*Manager, error) {
 	if options.Sender == nil || options.Feed == nil {
 		return nil, errors.New("subscription: open: no sender or no feed")
@@ -63,7 +67,8 @@ func Open(metadata Metadata, streams Streams, options Options) (*Manager, error)
 	return m, nil
 }
 
-// Close stops all background work, deliveries included, and waits for it. The next Manager resumes the work.
+// Close stops all background work, deliveries included, and waits for it. The next Manager resumes
+// the work.
 func (m *Manager) Close() {
 	m.cancel()
 	m.creations.wait()
@@ -83,8 +88,8 @@ var (
 // ErrNotCommitted marks an error of Metadata.Commit after which there is nothing to settle.
 var ErrNotCommitted = errors.New("nothing was changed")
 
-// Reload reconciles the subscriptions whose metadata entries this node leads, and those that it drives. Call it at start and whenever the node gains
-// or loses the leadership of a group.
+// Reload reconciles the subscriptions whose metadata entries this node leads, and those that it
+// drives. Call it at start and whenever the node gains or loses the leadership of a group.
 func (m *Manager) Reload(ctx context.Context) error {
 	tenants := make(map[string]string) // by id
 	err := m.store.metadata.ListAll(ctx, state.HeadPrefix, func(key string, value []byte, _ uint64) bool {
@@ -106,8 +111,8 @@ func (m *Manager) Reload(ctx context.Context) error {
 	return nil
 }
 
-// patrol finds the subscriptions that another node has created, changed or deleted without handing them over. An idle
-// subscription has no timer, and the driver would not follow its new streams.
+// patrol finds the subscriptions that another node has created, changed or deleted without handing
+// them over. An idle subscription has no timer, and the driver would not follow its new streams.
 func (m *Manager) patrol() {
 	for backoff.Sleep(m.store.inbox.ctx, patrol) == nil {
 		versions := make(map[string]uint64) // by id
@@ -135,7 +140,8 @@ func (m *Manager) Stats() Stats {
 	return Stats{Driven: m.store.inbox.driven.Load(), Failed: m.store.inbox.failed.Load(), Skipped: m.store.skipped.Load()}
 }
 
-// Keys returns the public keys that verify the signatures of a bucket's webhooks. Errors wrap stream.ErrNoBucket.
+// Keys returns the public keys that verify the signatures of a bucket's webhooks. Errors wrap
+// stream.ErrNoBucket.
 func (m *Manager) Keys(ctx context.Context, bucket string) (jose.JSONWebKeySet, error) {
 	ring, err := m.store.buckets.currentKeys(ctx, bucket)
 	if err != nil {
@@ -144,9 +150,10 @@ func (m *Manager) Keys(ctx context.Context, bucket string) (jose.JSONWebKeySet, 
 	return ring.Public(ctx, m.store.options.Now())
 }
 
-// TakeOver reconciles a subscription that another node has changed and does not drive. It returns ErrElsewhere, wrapped, if this node does not drive
-// it either; the caller then asks the next leader. If this node loses the leadership before the reconciliation, it hands the subscription over
-// itself.
+// TakeOver reconciles a subscription that another node has changed and does not drive. It returns
+// ErrElsewhere, wrapped, if this node does not drive it either; the caller then asks the next
+// leader. If this node loses the leadership before the reconciliation, it hands the subscription
+// over itself.
 func (m *Manager) TakeOver(_ context.Context, id string) error {
 	if m.store.metadata.Term(Home(id)) == 0 {
 		return ErrElsewhere
@@ -156,6 +163,7 @@ func (m *Manager) TakeOver(_ context.Context, id string) error {
 	return nil
 }
 
-// Inherit tells the manager how much memory the metadata entries took when the node started. They may have been admitted
-// under a higher limit, or none. So that their subscriptions go on, they may grow by half of Limits.Memory, up to twice that limit.
+// Inherit tells the manager how much memory the metadata entries took when the node started. They
+// may have been admitted under a higher limit, or none. So that their subscriptions go on, they may
+// grow by half of Limits.Memory, up to twice that limit.
 func (m *Manager) Inherit(bytes int64) { m.store.memory.inherited.Store(bytes) }

@@ -29,7 +29,8 @@ func newMemory(l Limits) *memory {
 	return &memory{limit: l.Memory, workLimit: l.Work, work: semaphore.NewWeighted(l.Work / 2), overdraft: make(chan struct{}, 1)}
 }
 
-// RequestShare returns how much of Limits.Memory requests may fill. The rest is for the streams that patterns find later.
+// RequestShare returns how much of Limits.Memory requests may fill. The rest is for the streams
+// that patterns find later.
 func RequestShare(limit int64) int64 { return limit - limit/4 }
 
 // unlimited is the default of Limits.Memory. Sums of a few such amounts do not overflow.
@@ -51,8 +52,9 @@ const workWait = 10 * time.Second
 
 // allowance is the memory of one operation. It belongs to one goroutine, which calls release.
 //
-// An operation waits for memory.work only while it holds nothing. If it later needs more than is free, it waits for the
-// overdraft, whose holder waits for no memory. So operations cannot deadlock, and at most one exceeds the budget.
+// An operation waits for memory.work only while it holds nothing. If it later needs more than is
+// free, it waits for the overdraft, whose holder waits for no memory. So operations cannot
+// deadlock, and at most one exceeds the budget.
 type allowance struct {
 	memory        *memory
 	granted, used int64
@@ -106,7 +108,8 @@ func (a *allowance) blocksOthers() bool {
 	return a.granted > 0 && m.awaitWork.Load() > 0 || a.overdrawn && m.awaitOverdraft.Load() > 0
 }
 
-// reset forgets a draft. The operation keeps its grant, so that it does not queue again after a conflict.
+// reset forgets a draft. The operation keeps its grant, so that it does not queue again after a
+// conflict.
 func (a *allowance) reset() {
 	a.memory.reserved.Add(-a.reserved)
 	a.used, a.reserved = 0, 0
@@ -122,7 +125,8 @@ func (a *allowance) release() {
 	}
 }
 
-// Reserve reserves memory for metadata entries that the draft adds, provided that so many spare bytes stay free. The error wraps ErrLimit.
+// Reserve reserves memory for metadata entries that the draft adds, provided that so many spare
+// bytes stay free. The error wraps ErrLimit.
 func (d *draft) Reserve(bytes, spare int64) error {
 	a := d.allowance
 	// Reserve first, so that a commit which ends meanwhile is counted at least once.
@@ -144,8 +148,8 @@ func (d *draft) Reserve(bytes, spare int64) error {
 // fewWaiting is the memory of dirty paths, and of a backlog, that a subscription may always have.
 const fewWaiting = 2 << 10
 
-// limitWaiting counts the paths that wait in an entry. If those of all entries take too much memory, the entry drops its own,
-// and a listing finds them again.
+// limitWaiting counts the paths that wait in an entry. If those of all entries take too much
+// memory, the entry drops its own, and a listing finds them again.
 func (s *scheduler) limitWaiting(e *entry) {
 	s.countWaiting(e)
 	if s.waiting <= s.options.Limits.Work/4 {

@@ -119,7 +119,8 @@ func (s *site) work() (pending int) {
 	return len(acks)
 }
 
-// The end of a lease cannot be committed, and is tried again and again. That must leave the journal's reserve to deletions.
+// The end of a lease cannot be committed, and is tried again and again. That must leave the
+// journal's reserve to deletions.
 func TestRetriesWriteNothingToAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
@@ -188,8 +189,8 @@ func TestFinishedStreamsStayFinishedAfterARestore(t *testing.T) {
 	})
 }
 
-// BenchmarkJobs creates, claims and acknowledges one stream for each job, 1,000 at a time, on a standalone node with a disk. It logs
-// the cost of each fifth of the run. Use -benchtime=200000x.
+// BenchmarkJobs creates, claims and acknowledges one stream for each job, 1,000 at a time, on a
+// standalone node with a disk. It logs the cost of each fifth of the run. Use -benchtime=200000x.
 func BenchmarkJobs(b *testing.B) {
 	s := newSite(b, vfs.OS{}, b.TempDir(), subscription.Limits{})
 	defer s.close()

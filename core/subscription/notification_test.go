@@ -145,7 +145,8 @@ func TestARetryWithoutWorkIsNotSent(t *testing.T) {
 	})
 }
 
-// wantLastError checks the status, the listing and the metric of the only subscription, and the text of its message.
+// wantLastError checks the status, the listing and the metric of the only subscription, and the
+// text of its message.
 func wantLastError(w *subscriptiontest.World, want wake.WebhookError, text string) {
 	w.T.Helper()
 	w.WantFailure(wake.WebhookFailed)

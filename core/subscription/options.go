@@ -21,14 +21,17 @@ type Options struct {
 	Log    *slog.Logger     // nil discards
 	Now    func() time.Time // the clock of leases, retries, tokens and signatures; time.Now
 
-	// HandOver asks the node that drives a subscription to reconcile it, by its TakeOver, because this node may have changed it. It returns nil only
-	// if that node has agreed. Nil is for a standalone node.
+	// HandOver asks the node that drives a subscription to reconcile it, by its TakeOver, because
+	// this node may have changed it. It returns nil only if that node has agreed. Nil is for a
+	// standalone node.
 	HandOver func(ctx context.Context, id string) error
 
-	// Rebase returns the current URL of a bucket's control root, given the one with which a subscription was created. Nil keeps that one.
+	// Rebase returns the current URL of a bucket's control root, given the one with which a
+	// subscription was created. Nil keeps that one.
 	Rebase func(base, bucket string) string
 
-	// Paused stops all deliveries: no webhook is called, and no wake event is written. The work stays pending.
+	// Paused stops all deliveries: no webhook is called, and no wake event is written. The work
+	// stays pending.
 	Paused bool
 
 	TokenTTL time.Duration // lifetime of callback and claim tokens; 24 h
@@ -41,9 +44,11 @@ type Limits struct {
 	Deliveries    int // concurrent webhook requests, and as many again that failed before; 192
 	Hints         int // streams with unexamined appends; 65,536, or as many as Work allows
 
-	// Memory limits the metadata entries of all replicas, in bytes of stream.MetadataMemory. The default is no limit. See also Manager.Inherit.
+	// Memory limits the metadata entries of all replicas, in bytes of stream.MetadataMemory. The
+	// default is no limit. See also Manager.Inherit.
 	Memory int64
-	// Work is the number of bytes to which the other uses of memory are in proportion. The default is Memory.
+	// Work is the number of bytes to which the other uses of memory are in proportion. The default
+	// is Memory.
 	Work int64
 }
 
@@ -61,27 +66,32 @@ const (
 	maxReportWait    = time.Second // a worker that reports serially is slowed, but never refused
 )
 
-// workers is the number of concurrent reconciliations, and of concurrent handovers. They wait for commits, not for the CPU.
+// workers is the number of concurrent reconciliations, and of concurrent handovers. They wait for
+// commits, not for the CPU.
 const workers = 8
 
-// retryDelay is the pause before the next reconciliation after an error of metadata entries or streams.
+// retryDelay is the pause before the next reconciliation after an error of metadata entries or
+// streams.
 const retryDelay = time.Second
 
-// patrol is the time after which a subscription is reconciled that waits for a worker and has no deadline: another node may have changed it and died
-// before its handover, or its wake event may have been trimmed. It is also the interval of Manager.patrol.
+// patrol is the time after which a subscription is reconciled that waits for a worker and has no
+// deadline: another node may have changed it and died before its handover, or its wake event may
+// have been trimmed. It is also the interval of Manager.patrol.
 const patrol = time.Minute
 
-// versionPoll is the interval at which the scheduler checks the feature version, until that is state.MarksVersion.
+// versionPoll is the interval at which the scheduler checks the feature version, until that is
+// state.MarksVersion.
 const versionPoll = time.Second
 
-// A subscription renews its bookmark after so many reports of changed streams, but not more often than each bookmarkPause.
-// That bounds what the next driver has to list.
+// A subscription renews its bookmark after so many reports of changed streams, but not more often
+// than each bookmarkPause. That bounds what the next driver has to list.
 const (
 	bookmarkReports = 1024
 	bookmarkPause   = 30 * time.Second
 )
 
-// orphanPoll is the interval at which the scheduler looks for subscriptions whose bucket is deleted, or whose bookmark is old.
+// orphanPoll is the interval at which the scheduler looks for subscriptions whose bucket is
+// deleted, or whose bookmark is old.
 const orphanPoll = 5 * time.Second
 
 // now returns the time of records: Unix milliseconds.
@@ -109,19 +119,22 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Metadata is the cluster's versioned metadata entries. A home is a routing key: all metadata entries of one home live in one group. Methods may be
-// called concurrently and keep no argument.
+// Metadata is the cluster's versioned metadata entries. A home is a routing key: all metadata
+// entries of one home live in one group. Methods may be called concurrently and keep no argument.
 type Metadata interface {
-	// Get returns a record and its version, linearizably; version 0 means that there is none. The value is not modified afterwards.
+	// Get returns a record and its version, linearizably; version 0 means that there is none. The
+	// value is not modified afterwards.
 	Get(ctx context.Context, home, key string) (value []byte, version uint64, err error)
 
 	// GetAll returns the values of entries, linearizably; nil for those that do not exist.
 	GetAll(ctx context.Context, home string, keys []string) ([][]byte, error)
 
-	// List visits the metadata entries of home's group whose key starts with prefix, in the order of their keys, until visit returns false.
+	// List visits the metadata entries of home's group whose key starts with prefix, in the order
+	// of their keys, until visit returns false.
 	List(ctx context.Context, home, prefix string, visit Visit) error
 
-	// Term is the term in which this node leads home's group, 0 when it does not. No two nodes lead in one term. It does not wait.
+	// Term is the term in which this node leads home's group, 0 when it does not. No two nodes lead
+	// in one term. It does not wait.
 	Term(home string) uint64
 
 	// FeatureVersion is the feature version that all members support. It does not wait.
@@ -134,25 +147,28 @@ type Metadata interface {
 	// split moves meanwhile may be visited twice. The calls of visit do not overlap.
 	ListCluster(ctx context.Context, prefix string, visit Visit) error
 
-	// Admit returns an error that wraps stream.ErrBucketFull if a bucket has no room for so many more bytes of entries.
+	// Admit returns an error that wraps stream.ErrBucketFull if a bucket has no room for so many
+	// more bytes of entries.
 	Admit(ctx context.Context, bucket string, bytes int64) error
 
-	// Memory returns the sum of stream.MetadataMemory over this node's replicas, and the most that the other replicas of
-	// home's group can hold. It does not wait.
+	// Memory returns the sum of stream.MetadataMemory over this node's replicas, and the most that
+	// the other replicas of home's group can hold. It does not wait.
 	Memory(home string) (used, limit int64)
 
-	// BucketCreated returns when a bucket was created, linearizably, or an error that wraps stream.ErrNoBucket.
+	// BucketCreated returns when a bucket was created, linearizably, or an error that wraps
+	// stream.ErrNoBucket.
 	BucketCreated(ctx context.Context, bucket string) (int64, error)
 
 	// CachedBucketCreated is BucketCreated as this node last heard it, or 0. It does not wait.
 	CachedBucketCreated(bucket string) int64
 
-	// Commit applies the batch to home's group as a whole, or returns an error that wraps stream.ErrMetadataConflict or ErrNotCommitted and changes
-	// nothing. Other errors leave the outcome open.
+	// Commit applies the batch to home's group as a whole, or returns an error that wraps
+	// stream.ErrMetadataConflict or ErrNotCommitted and changes nothing. Other errors leave the
+	// outcome open.
 	Commit(ctx context.Context, home string, batch stream.MetadataBatch) error
 
-	// Settle returns nil once every commit that has reached the leader of home's group is applied, or never will be.
-	// Until then, a read may miss a commit whose outcome is open.
+	// Settle returns nil once every commit that has reached the leader of home's group is applied,
+	// or never will be. Until then, a read may miss a commit whose outcome is open.
 	Settle(ctx context.Context, home string) error
 }
 
@@ -161,18 +177,22 @@ type Visit func(key string, value []byte, version uint64) bool
 
 // Streams are the streams of all buckets.
 type Streams interface {
-	// Tails returns the state of each stream, linearizably; the zero Info when clients cannot read it.
+	// Tails returns the state of each stream, linearizably; the zero Info when clients cannot read
+	// it.
 	Tails(ctx context.Context, names []stream.Name) ([]stream.Info, error)
 
-	// List takes a step of bounded size through the live streams whose names, bucket included, begin with prefix, in any
-	// order. It finds each stream that lives throughout the listing, unless that has not changed after from.After. The
-	// first cursor has no groups, and neither has the result of the last step. from is not changed, so a step can be repeated.
+	// List takes a step of bounded size through the live streams whose names, bucket included,
+	// begin with prefix, in any order. It finds each stream that lives throughout the listing,
+	// unless that has not changed after from.After. The first cursor has no groups, and neither has
+	// the result of the last step. from is not changed, so a step can be repeated.
 	List(ctx context.Context, prefix string, from Cursor) (found []stream.Info, next Cursor, err error)
 
-	// Check returns an error that wraps stream.ErrOffset when an offset lies inside a JSON message: no reader could go on there.
+	// Check returns an error that wraps stream.ErrOffset when an offset lies inside a JSON message:
+	// no reader could go on there.
 	Check(ctx context.Context, name stream.Name, offset stream.Offset) error
 
-	// ReplacesTrimmed reports whether a read of a stream's trimmed bytes gets its snapshot in their place. It does not wait.
+	// ReplacesTrimmed reports whether a read of a stream's trimmed bytes gets its snapshot in their
+	// place. It does not wait.
 	ReplacesTrimmed(info *stream.Info) bool
 
 	// Append adds one JSON message to a stream, and returns the offset after it.

@@ -103,7 +103,8 @@ func TestOneOfManyClaimsWins(t *testing.T) {
 	})
 }
 
-// A worker must learn that it lost its lease, also if its successor moves the cursor while the ack is being validated.
+// A worker must learn that it lost its lease, also if its successor moves the cursor while the ack
+// is being validated.
 func TestAnOvertakenAckIsFenced(t *testing.T) {
 	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		ctx := context.Background()

@@ -13,7 +13,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// reconciler commits the steps that no request causes: it links new streams, issues wakes and expires leases.
+// reconciler commits the steps that no request causes: it links new streams, issues wakes and
+// expires leases.
 type reconciler struct {
 	*store
 	follower *feed.Follower
@@ -70,8 +71,8 @@ func (r reconciler) reconcile(j job) (o outcome, err error) {
 	return o, err
 }
 
-// stage applies a step to the draft. New streams are linked in every phase if there are many, so that a subscription which is never idle
-// need not list its pattern to find them.
+// stage applies a step to the draft. New streams are linked in every phase if there are many, so
+// that a subscription which is never idle need not list its pattern to find them.
 func (r reconciler) stage(ctx context.Context, d *draft, j *job, o *outcome) (err error) {
 	idle := o.step.Do == wake.Examine
 	o.backlog = j.backlog
@@ -129,7 +130,8 @@ func (r reconciler) stage(ctx context.Context, d *draft, j *job, o *outcome) (er
 	return nil
 }
 
-// prepare updates the index before streams are read, so that later appends are reported, and takes a step of a listing.
+// prepare updates the index before streams are read, so that later appends are reported, and takes
+// a step of a listing.
 func (r reconciler) prepare(ctx context.Context, d *draft, j *job, idle bool) (err error) {
 	fresh := !j.backlog.BelongsTo(d.Head)
 	if j.listed && !fresh {
@@ -162,7 +164,8 @@ func (r reconciler) prepare(ctx context.Context, d *draft, j *job, idle bool) (e
 	return err
 }
 
-// patternsOf returns the subscription's pattern and the paths of its explicit links, each after its bucket.
+// patternsOf returns the subscription's pattern and the paths of its explicit links, each after its
+// bucket.
 func patternsOf(d *draft) (all []string) {
 	if d.Head.Config.Pattern != "" {
 		all = append(all, inBucket(d.Head, d.Head.Config.Pattern))

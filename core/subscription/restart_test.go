@@ -181,7 +181,8 @@ func TestReloadForgetsWhatOthersDrive(t *testing.T) {
 	})
 }
 
-// On a full disk neither the attempt nor its failure can be recorded, so nothing says when to try again.
+// On a full disk neither the attempt nor its failure can be recorded, so nothing says when to try
+// again.
 func TestAWakeThatCannotBeRecordedIsNotRepeatedAtOnce(t *testing.T) {
 	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		w.Webhook("s", "events/*")
@@ -207,7 +208,8 @@ func TestAWakeThatCannotBeRecordedIsNotRepeatedAtOnce(t *testing.T) {
 }
 
 func TestAClockThatWasAheadDelaysNoWake(t *testing.T) {
-	// backdate makes the record look as if the clock had been set back by a day since its last change.
+	// backdate makes the record look as if the clock had been set back by a day since its last
+	// change.
 	backdate := func(w *subscriptiontest.World) {
 		synctest.Wait()
 		head := w.MustDescribe("s").Subscription
@@ -246,7 +248,8 @@ func TestAClockThatWasAheadDelaysNoWake(t *testing.T) {
 	})
 }
 
-// TestNoDeadlineOutlastsItsRuleAfterTheClockIsSetBack also sets it back by less than the clocks of two nodes may differ.
+// TestNoDeadlineOutlastsItsRuleAfterTheClockIsSetBack also sets it back by less than the clocks of
+// two nodes may differ.
 func TestNoDeadlineOutlastsItsRuleAfterTheClockIsSetBack(t *testing.T) {
 	const lease, longestFirstRetry = 10 * time.Second, 1200 * time.Millisecond
 	for _, ahead := range []time.Duration{50 * time.Second, 24 * time.Hour} {

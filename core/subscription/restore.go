@@ -9,11 +9,13 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// LostInRestore reports whether a restore must delete a metadata entry. A bookmark has log indexes of the old cluster.
+// LostInRestore reports whether a restore must delete a metadata entry. A bookmark has log indexes
+// of the old cluster.
 func LostInRestore(key string) bool { return state.IsBookmarkKey(key) }
 
-// Restore returns a metadata entry as it must be after its store was restored, or nil if it stays as it is. A cursor in lost data goes back to where
-// the loss begins. The streams have been renewed.
+// Restore returns a metadata entry as it must be after its store was restored, or nil if it stays
+// as it is. A cursor in lost data goes back to where the loss begins. The streams have been
+// renewed.
 func Restore(key string, value []byte, find func(stream.Name) (stream.Info, error)) ([]byte, error) {
 	rest, ok := strings.CutPrefix(key, state.LinkPrefix)
 	if !ok {
@@ -41,8 +43,9 @@ func Restore(key string, value []byte, find func(stream.Name) (stream.Info, erro
 	return moved.Encode(), nil
 }
 
-// BucketCreated returns the newest creation time of a bucket that its subscriptions in these groups record, or 0. A
-// restore that has lost the bucket's own entry gives it this time, so that it keeps its subscriptions and keys.
+// BucketCreated returns the newest creation time of a bucket that its subscriptions in these groups
+// record, or 0. A restore that has lost the bucket's own entry gives it this time, so that it keeps
+// its subscriptions and keys.
 func BucketCreated(groups []*stream.Machine, bucket string) (created int64) {
 	for _, m := range groups {
 		m.EachMetadata(state.HeadKey(stream.SubscriptionID(bucket, "")), func(_ string, value []byte, _ uint64) bool {

@@ -14,8 +14,9 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// scheduler decides when each subscription is reconciled, and which deliveries run. It belongs to one goroutine; others access it through its inbox.
-// It never waits: reads, commits and deliveries run in the background and report their end.
+// scheduler decides when each subscription is reconciled, and which deliveries run. It belongs to
+// one goroutine; others access it through its inbox. It never waits: reads, commits and deliveries
+// run in the background and report their end.
 type scheduler struct {
 	inbox      *inbox
 	metadata   Metadata
@@ -58,7 +59,8 @@ type entry struct {
 	reported int       // changes of its streams since it was last made to list them
 	listedAt time.Time // when a listing of the streams was last requested
 
-	// shortlist is nil unless the holder of the lease asks for work. It is dropped whenever it may be incomplete.
+	// shortlist is nil unless the holder of the lease asks for work. It is dropped whenever it may
+	// be incomplete.
 	shortlist     *shortlist
 	stalePatterns bool // the shortlist needs the patterns to be read before the lease ends
 	leased        bool // a lease was held at the last reconciliation
@@ -91,8 +93,9 @@ func (e *entry) sent() string {
 	return e.delivery.head.WakeID
 }
 
-// wantsLinks reports whether the dirty streams are linked without waiting for the end of the wake: because there are many, or
-// because they may exceed the limit, which the status must then show. A request for work finds that out by itself.
+// wantsLinks reports whether the dirty streams are linked without waiting for the end of the wake:
+// because there are many, or because they may exceed the limit, which the status must then show. A
+// request for work finds that out by itself.
 func (e *entry) wantsLinks() bool {
 	return e.dirty.Large() || len(e.dirty.Paths) > e.freeLinks && len(e.backlog.Paths) == 0 && e.shortlist == nil
 }
@@ -164,7 +167,8 @@ func (s *scheduler) run() {
 	}
 }
 
-// resumeFull reconciles the subscriptions whose streams may wait for room, because marks can now replace links.
+// resumeFull reconciles the subscriptions whose streams may wait for room, because marks can now
+// replace links.
 func (s *scheduler) resumeFull() {
 	for _, e := range s.entries {
 		if e.busy || !e.backlog.Empty() {
@@ -173,7 +177,8 @@ func (s *scheduler) resumeFull() {
 	}
 }
 
-// renewBookmarks begins a listing of the subscriptions whose streams have changed much since the last one.
+// renewBookmarks begins a listing of the subscriptions whose streams have changed much since the
+// last one.
 func (s *scheduler) renewBookmarks() {
 	if s.metadata.FeatureVersion() < state.BookmarkVersion {
 		return
@@ -187,8 +192,8 @@ func (s *scheduler) renewBookmarks() {
 	}
 }
 
-// findChanged reconciles the subscriptions that are unknown, or idle and changed since their patterns were read. versions has
-// those of all records that this node leads.
+// findChanged reconciles the subscriptions that are unknown, or idle and changed since their
+// patterns were read. versions has those of all records that this node leads.
 func (s *scheduler) findChanged(versions map[string]uint64) {
 	for id, e := range s.entries {
 		if e.idle && e.patternsVersion != versions[id] {
@@ -212,7 +217,8 @@ func (s *scheduler) background(task func() (then func())) {
 }
 
 // collect takes the reports of changed streams and marks these dirty. It schedules the
-// reconciliation of idle subscriptions, and of those with many dirty streams. Streams without an idle subscription are muted.
+// reconciliation of idle subscriptions, and of those with many dirty streams. Streams without an
+// idle subscription are muted.
 func (s *scheduler) collect() {
 	changes, gap := s.hints.Take()
 	due := make(map[*entry]struct{})
@@ -246,8 +252,9 @@ func (s *scheduler) collect() {
 	}
 }
 
-// enqueueThrottled is enqueue for changed streams. While streams wait for room, each reconciliation of an idle subscription reads all links.
-// So it pauses for as long as the last one took, or appends to those streams would keep it running without a pause.
+// enqueueThrottled is enqueue for changed streams. While streams wait for room, each reconciliation
+// of an idle subscription reads all links. So it pauses for as long as the last one took, or
+// appends to those streams would keep it running without a pause.
 func (s *scheduler) enqueueThrottled(e *entry) {
 	if rest := time.Until(e.throttled); rest > 0 && e.idle && len(e.backlog.Paths) > 0 {
 		s.enqueueAt(e, s.options.now()+rest.Milliseconds()+1)
@@ -329,8 +336,9 @@ func (s *scheduler) enqueue(e *entry) {
 	}
 }
 
-// enqueueAt schedules a reconciliation at a time in Unix milliseconds, 0 for never. It
-// replaces the time set before. It waits for patrol at most, because the clock may have been set since at was computed.
+// enqueueAt schedules a reconciliation at a time in Unix milliseconds, 0 for never. It replaces the
+// time set before. It waits for patrol at most, because the clock may have been set since at was
+// computed.
 func (s *scheduler) enqueueAt(e *entry, at int64) {
 	if e.timer != nil {
 		e.timer.Stop()
@@ -343,7 +351,8 @@ func (s *scheduler) enqueueAt(e *entry, at int64) {
 	}
 }
 
-// begin reconciles a subscription as soon as there is a slot, or leaves it to the node that drives it.
+// begin reconciles a subscription as soon as there is a slot, or leaves it to the node that drives
+// it.
 func (s *scheduler) begin(e *entry) {
 	if !s.leads(e) {
 		s.handOver(e)
@@ -469,8 +478,9 @@ func (s *scheduler) countFailed(e *entry) {
 	}
 }
 
-// handOver forgets a subscription that another node drives. If this node has changed it since, by a request or by a delivery from before the change
-// of leader, the other node must reconcile it. handOver asks it to, until it agrees.
+// handOver forgets a subscription that another node drives. If this node has changed it since, by a
+// request or by a delivery from before the change of leader, the other node must reconcile it.
+// handOver asks it to, until it agrees.
 func (s *scheduler) handOver(e *entry) {
 	e.cancel()
 	if !e.changed {

@@ -13,13 +13,15 @@ import (
 	"ursula/core/subscription/state"
 )
 
-// Scope is the ids that a client may use: whole ids, and prefixes followed by "*". An empty scope is every id.
-// Clients with the same scope can delete each other's subscriptions, so limits treat them as one tenant.
+// Scope is the ids that a client may use: whole ids, and prefixes followed by "*". An empty scope
+// is every id. Clients with the same scope can delete each other's subscriptions, so limits treat
+// them as one tenant.
 type Scope []string
 
 func (s Scope) isAll() bool { return len(s) == 0 || slices.Contains(s, "*") }
 
-// share returns the scope by which the client's subscriptions in a bucket are limited. A bucket other than the built-in one is one tenant.
+// share returns the scope by which the client's subscriptions in a bucket are limited. A bucket
+// other than the built-in one is one tenant.
 func (s Scope) share(bucket string) Scope {
 	if bucket == stream.DefaultBucket {
 		return s
@@ -43,10 +45,12 @@ func (s Scope) covers(id string) bool {
 	})
 }
 
-// checkRoom enforces the node's limit of subscriptions. A tenant whose scope is not every id gets one more only while it has
-// fewer than are free, so it takes at most half of what the others leave.
+// checkRoom enforces the node's limit of subscriptions. A tenant whose scope is not every id gets
+// one more only while it has fewer than are free, so it takes at most half of what the others
+// leave.
 //
-// The scheduler may still count deleted subscriptions, so near a limit the metadata entries are counted.
+// The scheduler may still count deleted subscriptions, so near a limit the metadata entries are
+// counted.
 func (c catalog) checkRoom(ctx context.Context, bucket string, scope Scope) error {
 	limit, driven := c.options.Limits.Subscriptions, int(c.inbox.driven.Load())
 	if 2*driven < limit || scope.isAll() && driven < limit {
@@ -73,8 +77,9 @@ func (c catalog) checkRoom(ctx context.Context, bucket string, scope Scope) erro
 	return nil
 }
 
-// checkQuota asks whether the bucket has room for the entries that a client's request adds. Links that a pattern
-// finds later are never refused for the quota, because a worker must be woken to drain a full bucket.
+// checkQuota asks whether the bucket has room for the entries that a client's request adds. Links
+// that a pattern finds later are never refused for the quota, because a worker must be woken to
+// drain a full bucket.
 func checkQuota(ctx context.Context, d *draft, linksBefore int) error {
 	if d.Version != 0 && d.Head.Links <= linksBefore {
 		return nil

@@ -8,8 +8,9 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// shortlist is the streams that matter when the holder of a lease asks for work: those that were pending, running or finished
-// the last time, and those whose stream or link has changed since. It belongs to the scheduler's goroutine.
+// shortlist is the streams that matter when the holder of a lease asks for work: those that were
+// pending, running or finished the last time, and those whose stream or link has changed since. It
+// belongs to the scheduler's goroutine.
 type shortlist struct {
 	wakeID  string
 	paths   map[string]candidate
@@ -25,8 +26,9 @@ type candidate struct {
 	rank   state.Rank // zero unless it was pending when it was read, and has not changed since
 }
 
-// rescanAfter returns the pause after a scan of all links, which finds the changes that another node has made and not handed over.
-// It grows with the scan's time, so that a slow server is not kept busy by scans.
+// rescanAfter returns the pause after a scan of all links, which finds the changes that another
+// node has made and not handed over. It grows with the scan's time, so that a slow server is not
+// kept busy by scans.
 func rescanAfter(took time.Duration) time.Duration { return min(max(10*time.Second, 10*took), patrol) }
 
 func (l *shortlist) memory() int64 {
@@ -113,8 +115,9 @@ func (x *inbox) survey(head wake.Subscription) (v survey) {
 	return v
 }
 
-// narrow leaves out the unchanged streams that cannot be in the list, because enough others come first. So a list costs the
-// same however many streams are pending. The request may change the rank of those that it names.
+// narrow leaves out the unchanged streams that cannot be in the list, because enough others come
+// first. So a list costs the same however many streams are pending. The request may change the rank
+// of those that it names.
 func (v *survey) narrow(named state.Dirty, now int64) {
 	if v.all || len(v.paths) <= MaxListed {
 		return
@@ -135,8 +138,9 @@ func (v *survey) narrow(named state.Dirty, now int64) {
 	v.paths = needed
 }
 
-// endSurvey ends a request for work that was committed. Of the streams that it has read and that have not changed meanwhile, only those in keep stay
-// on the shortlist. Unless streams may wait for a link, none stays dirty by name, so the next request need not read them.
+// endSurvey ends a request for work that was committed. Of the streams that it has read and that
+// have not changed meanwhile, only those in keep stay on the shortlist. Unless streams may wait for
+// a link, none stays dirty by name, so the next request need not read them.
 func (x *inbox) endSurvey(id string, v survey, keep map[string]state.Rank, waiting bool) {
 	x.call(func(s *scheduler) {
 		e := s.entry(id)

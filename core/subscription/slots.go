@@ -2,9 +2,10 @@ package subscription
 
 import "slices"
 
-// slots bounds the number of concurrent tasks. A tenant, and each name of a tenant, gets a slot only while it has fewer than
-// are free, so that others find one: endpoints that hang delay mostly their own tenant's deliveries. The tenant "" stands
-// for clients that may use every id. Only its names are limited.
+// slots bounds the number of concurrent tasks. A tenant, and each name of a tenant, gets a slot
+// only while it has fewer than are free, so that others find one: endpoints that hang delay mostly
+// their own tenant's deliveries. The tenant "" stands for clients that may use every id. Only its
+// names are limited.
 type slots struct {
 	free    int
 	tenants map[string]*share // tenants that have or want slots
@@ -48,7 +49,8 @@ func (s *slots) admits(tenant string) bool {
 
 func (s *slots) fits(c waiter) bool { return s.tenants[c.tenant].byName[c.name] < s.free }
 
-// begin may take more slots than are free, for a large task. The next one then starts when enough slots are back.
+// begin may take more slots than are free, for a large task. The next one then starts when enough
+// slots are back.
 func (s *slots) begin(c waiter) {
 	t := s.tenants[c.tenant]
 	s.free -= c.size
@@ -76,7 +78,8 @@ func (s *slots) release(c waiter) {
 	}
 }
 
-// next returns the waiting task to start: of the tenant with the fewest slots, and among equals the oldest one.
+// next returns the waiting task to start: of the tenant with the fewest slots, and among equals the
+// oldest one.
 func (s *slots) next() (best *share, at int) {
 	for tenant, t := range s.tenants {
 		if !s.admits(tenant) {

@@ -11,7 +11,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// The steps in this file alternate between reading into a draft and applying rules, where one rule decides what the next needs.
+// The steps in this file alternate between reading into a draft and applying rules, where one rule
+// decides what the next needs.
 
 // readViews returns the views of the links in the set. See state.Machine.Views.
 func readViews(ctx context.Context, d *draft, in state.Dirty) ([]wake.View, error) {
@@ -59,11 +60,12 @@ func endWake(ctx context.Context, d *draft) error {
 	return err
 }
 
-// lists reports whether the creation of a subscription lists its pattern. If the subscription starts at the beginning,
-// existing streams are left to be found like newer ones.
+// lists reports whether the creation of a subscription lists its pattern. If the subscription
+// starts at the beginning, existing streams are left to be found like newer ones.
 func lists(config wake.Config) bool { return config.Pattern != "" && !config.FromBeginning }
 
-// backfillRetries is how often in a row a backfill repeats a step that has failed, rather than lose the earlier ones.
+// backfillRetries is how often in a row a backfill repeats a step that has failed, rather than lose
+// the earlier ones.
 const backfillRetries = 10
 
 // backfill runs state.Backfill.
@@ -105,10 +107,12 @@ func backfill(ctx context.Context, d *draft) error {
 // listStep is the number of streams after which a listing lets other reconciliations run.
 const listStep = 4096
 
-// minListed is what a call of Streams.List counts toward listStep at least, since it may pass over many unchanged streams.
+// minListed is what a call of Streams.List counts toward listStep at least, since it may pass over
+// many unchanged streams.
 const minListed = 64
 
-// listStreams takes one step of a listing, and adds the streams that need a link to the backlog. See state.Backlog.EndStep.
+// listStreams takes one step of a listing, and adds the streams that need a link to the backlog.
+// See state.Backlog.EndStep.
 func listStreams(ctx context.Context, d *draft, b state.Backlog) (next state.Backlog, deleted wake.Blocks, err error) {
 	if b.Begins() {
 		since, err := d.bookmark(ctx)
@@ -146,7 +150,8 @@ func listStreams(ctx context.Context, d *draft, b state.Backlog) (next state.Bac
 	return next, deleted, nil
 }
 
-// discover links the streams of the backlog and then the dirty ones, as far as there is room. It returns the others.
+// discover links the streams of the backlog and then the dirty ones, as far as there is room. It
+// returns the others.
 func discover(ctx context.Context, d *draft, b state.Backlog, in state.Dirty) (_ state.Backlog, err error) {
 	var waiting []string
 	for paths := range slices.Chunk(b.Paths, state.LinkBatch) {
@@ -179,8 +184,9 @@ func linkNew(ctx context.Context, d *draft, paths []string) (refused []string, e
 	return d.LinkNew(paths), nil
 }
 
-// catchUp links the new streams that the scheduler knows of and has not linked yet, for a claim or a webhook request. If a listing
-// has not begun, it takes the first step, which is all of it for most patterns.
+// catchUp links the new streams that the scheduler knows of and has not linked yet, for a claim or
+// a webhook request. If a listing has not begun, it takes the first step, which is all of it for
+// most patterns.
 func catchUp(ctx context.Context, d *draft) (err error) {
 	b, in := d.store.inbox.unchecked(d.Head.ID)
 	b = b.Adopt(d.Head, in)

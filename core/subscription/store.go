@@ -13,7 +13,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// store loads subscriptions, commits their changes, and notifies the scheduler of these. Methods may be called concurrently.
+// store loads subscriptions, commits their changes, and notifies the scheduler of these. Methods
+// may be called concurrently.
 type store struct {
 	metadata Metadata
 	streams  Streams
@@ -24,7 +25,8 @@ type store struct {
 	skipped  atomic.Int64 // see Stats
 }
 
-// Home is the routing key of a subscription's metadata entries. The leader of its group drives the subscription.
+// Home is the routing key of a subscription's metadata entries. The leader of its group drives the
+// subscription.
 func Home(id string) string { return state.HeadPrefix + id }
 
 func wrap(operation string, err error) error {
@@ -34,11 +36,12 @@ func wrap(operation string, err error) error {
 	return fmt.Errorf("subscription: %s: %w", operation, err)
 }
 
-// maxConflicts bounds the retries of a change after conflicts. Each conflict means that another change succeeded.
+// maxConflicts bounds the retries of a change after conflicts. Each conflict means that another
+// change succeeded.
 const maxConflicts = 64
 
-// load reads a subscription. It returns ErrNotFound if there is none, or if it is an orphan, which it erases.
-// The draft replaces the allowance's previous one.
+// load reads a subscription. It returns ErrNotFound if there is none, or if it is an orphan, which
+// it erases. The draft replaces the allowance's previous one.
 func (st *store) load(ctx context.Context, id string, a *allowance) (*draft, error) {
 	for range maxConflicts {
 		a.reset()
@@ -66,8 +69,9 @@ func (st *store) newDraft(head wake.Subscription, version uint64, a *allowance) 
 	return d
 }
 
-// change reads a subscription, calls stage to change the draft, and commits that; after a conflict it begins again. Then it schedules a
-// reconciliation. If stage returns an error, nothing is committed.
+// change reads a subscription, calls stage to change the draft, and commits that; after a conflict
+// it begins again. Then it schedules a reconciliation. If stage returns an error, nothing is
+// committed.
 func (st *store) change(ctx context.Context, id string, stage func(*draft) error) error {
 	committed, err := st.update(ctx, id, st.withPriority(id, stage))
 	if committed {
@@ -76,7 +80,8 @@ func (st *store) change(ctx context.Context, id string, stage func(*draft) error
 	return err
 }
 
-// update is change without the reconciliation. With an error, committed means that the outcome is unknown.
+// update is change without the reconciliation. With an error, committed means that the outcome is
+// unknown.
 func (st *store) update(ctx context.Context, id string, stage func(*draft) error) (committed bool, err error) {
 	a := &allowance{memory: st.memory}
 	defer a.release()
@@ -132,11 +137,12 @@ func erase(ctx context.Context, metadata Metadata, id string, version uint64) er
 	return wrap("delete", metadata.Commit(ctx, Home(id), batch))
 }
 
-// priorityAfter is the number of conflicts after which a change makes the subscription's reports wait.
+// priorityAfter is the number of conflicts after which a change makes the subscription's reports
+// wait.
 const priorityAfter = 2
 
-// contender is a change other than a report. A worker's commits may follow each other without a pause, so a change that
-// takes longer to prepare would never succeed.
+// contender is a change other than a report. A worker's commits may follow each other without a
+// pause, so a change that takes longer to prepare would never succeed.
 type contender struct {
 	inbox *inbox
 	id    string
@@ -144,7 +150,8 @@ type contender struct {
 	began time.Time // the last try
 }
 
-// begin is called once in each try. A report may be under way already, so the others wait for as long as three tries take.
+// begin is called once in each try. A report may be under way already, so the others wait for as
+// long as three tries take.
 func (c *contender) begin() {
 	c.tries++
 	if c.tries > priorityAfter {

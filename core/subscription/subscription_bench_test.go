@@ -58,7 +58,8 @@ func BenchmarkClaimAndAck(b *testing.B) {
 	}
 }
 
-// A request for work that finds one changed stream. The first of every ten seconds reads all links, as a claim does.
+// A request for work that finds one changed stream. The first of every ten seconds reads all links,
+// as a claim does.
 func BenchmarkList(b *testing.B) {
 	for _, links := range []int{1, 10_000} {
 		b.Run(fmt.Sprint("links=", links), func(b *testing.B) {

@@ -23,7 +23,8 @@ func pullTo(wakeStream, pattern string) wake.Config {
 	return wake.Config{Type: wake.PullWake, Pattern: pattern, WakeStream: wakeStream}
 }
 
-// One tenant takes all that it can of a shared budget. Another one's wake event, webhook and retry wait for nothing.
+// One tenant takes all that it can of a shared budget. Another one's wake event, webhook and retry
+// wait for nothing.
 func TestATenantLeavesSlotsForOthers(t *testing.T) {
 	const shared = "https://shared.example/hook"
 	for name, c := range map[string]struct {

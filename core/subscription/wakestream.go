@@ -9,8 +9,9 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// needsEvent reports whether the event of an unclaimed wake must be written now: because the wake stream no longer has it,
-// or because the stream was replaced by one that can take it. After an error the next patrol or retry decides.
+// needsEvent reports whether the event of an unclaimed wake must be written now: because the wake
+// stream no longer has it, or because the stream was replaced by one that can take it. After an
+// error the next patrol or retry decides.
 func (r reconciler) needsEvent(ctx context.Context, d *draft, j *job, written bool) bool {
 	cause := d.Head.Failure()
 	unusable := cause == wake.WakeStreamMissing || cause == wake.WakeStreamClosed || cause == wake.WakeStreamNotJSON
@@ -45,8 +46,9 @@ func causeOf(err error) wake.Failure {
 	return wake.WakeStreamUnavailable
 }
 
-// wakeStream is a stream that takes the wake events of some entries. The scheduler follows it to learn that it is deleted or
-// created. Appends do not reach the entries, because thousands may share the stream.
+// wakeStream is a stream that takes the wake events of some entries. The scheduler follows it to
+// learn that it is deleted or created. Appends do not reach the entries, because thousands may
+// share the stream.
 type wakeStream struct {
 	incarnation uint64 // last reported incarnation; 0 if unknown or if the stream is gone
 	entries     map[*entry]struct{}
@@ -84,7 +86,8 @@ func wakeStreamOf(head wake.Subscription) stream.Name {
 	return stream.Name(inBucket(head, head.Config.WakeStream))
 }
 
-// replaced records a report, and reports whether the stream may be another one than before, or gone.
+// replaced records a report, and reports whether the stream may be another one than before, or
+// gone.
 func (w *wakeStream) replaced(change feed.Change) bool {
 	before := w.incarnation
 	w.incarnation = change.ID

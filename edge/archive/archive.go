@@ -1,12 +1,15 @@
 // Package archive reads streams directly from the object store, without any node.
 //
-// It relies on the manifest, which describes each stream at its group's last checkpoint, and on the heartbeat, which
-// names the streams that were deleted or have expired since. It builds pages with the same code as nodes.
+// It relies on the manifest, which describes each stream at its group's last checkpoint, and on the
+// heartbeat, which names the streams that were deleted or have expired since. It builds pages with
+// the same code as nodes.
 //
-// Invariants: bytes are verified and belong to the requested stream; no response mixes two incarnations of a name; a
-// stream is never reported as missing if the store does not answer, or if the stream may be new.
+// Invariants: bytes are verified and belong to the requested stream; no response mixes two
+// incarnations of a name; a stream is never reported as missing if the store does not answer, or if
+// the stream may be new.
 //
-// The package does not see appends since the last checkpoint. DESIGN.md explains why its results are still correct.
+// The package does not see appends since the last checkpoint. DESIGN.md explains why its results
+// are still correct.
 package archive
 
 import (
@@ -65,7 +68,8 @@ func Open(ctx context.Context, o Options) (*Reader, error) {
 	return r, nil
 }
 
-// FeatureVersion returns the cluster's feature version as of the newest heartbeat that a read has seen, or 0. It does not block.
+// FeatureVersion returns the cluster's feature version as of the newest heartbeat that a read has
+// seen, or 0. It does not block.
 func (r *Reader) FeatureVersion() uint64 {
 	if h := r.heartbeats.newest.Load(); h != nil {
 		return h.FeatureVersion
@@ -79,8 +83,9 @@ func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error
 	return info, err
 }
 
-// Read implements store.Reader, as of the last checkpoint. It returns store.ErrUnavailable if only a node can answer:
-// for data after the last checkpoint of an open stream, and for a stream that may have been created since.
+// Read implements store.Reader, as of the last checkpoint. It returns store.ErrUnavailable if only
+// a node can answer: for data after the last checkpoint of an open stream, and for a stream that
+// may have been created since.
 func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
 	return r.folds.Read(ctx, name, request)
 }
@@ -140,7 +145,8 @@ func (w unfolded) Read(ctx context.Context, name stream.Name, request store.Read
 	return answer, nil
 }
 
-// StaleReads selects the behaviour while no node renews the heartbeat. A reader cannot distinguish a stopped cluster from a partitioned one.
+// StaleReads selects the behaviour while no node renews the heartbeat. A reader cannot distinguish
+// a stopped cluster from a partitioned one.
 type StaleReads int
 
 const (
@@ -150,15 +156,16 @@ const (
 	Serve
 )
 
-// origin tells a store.CatchUp which sources can replace each other. A source knows its stream only up to one tail.
+// origin tells a store.CatchUp which sources can replace each other. A source knows its stream only
+// up to one tail.
 type origin struct {
 	reader      *Reader
 	store       string
 	epoch, tail uint64
 }
 
-// source reads a page's pieces from a stream and from those that it was forked from. It looks each of them up once, and
-// again when one of its objects is gone.
+// source reads a page's pieces from a stream and from those that it was forked from. It looks each
+// of them up once, and again when one of its objects is gone.
 type source struct {
 	reader *Reader
 	info   stream.Info
@@ -193,8 +200,8 @@ func withLookUp[T any](s *source, read func() (T, error)) (T, error) {
 // Close implements store.Source.
 func (s *source) Close() { s.pages.Close() }
 
-// Plan implements page.Planner. If the object store lacks a part of the range, only a node has it: the source of a fork
-// may be in another group, whose last checkpoint is older than the fork.
+// Plan implements page.Planner. If the object store lacks a part of the range, only a node has it:
+// the source of a fork may be in another group, whose last checkpoint is older than the fork.
 func (s *source) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 	f, ok := s.known[r.Name]
 	if !ok {

@@ -131,8 +131,8 @@ func TestStreamsAreReadWithoutTheirNode(t *testing.T) {
 }
 
 // The first byte of any stream is three round trips away from a reader that knows nothing but whose
-// bucket it is: the heartbeat with the root, the table, the bytes. The next read of the group needs the last
-// two only, and a cache has the table.
+// bucket it is: the heartbeat with the root, the table, the bytes. The next read of the group needs
+// the last two only, and a cache has the table.
 func TestTheFirstByteIsNear(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := written(t, func(n *node.Node) { create(t, n, &stream.Command{Name: "v1/a", Data: data(9)}) })
@@ -214,7 +214,8 @@ func TestTheSourceOfAForkIsAway(t *testing.T) {
 	})
 }
 
-// An edge drops the age of a limited page that ends below the checkpoint's tail. Such a page may still be extended.
+// An edge drops the age of a limited page that ends below the checkpoint's tail. Such a page may
+// still be extended.
 func TestAPageOfAnOpenStreamDoesNotGrowIntoTheTail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := written(t, func(n *node.Node) {

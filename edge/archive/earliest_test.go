@@ -14,7 +14,8 @@ import (
 	"ursula/edge/reads"
 )
 
-// Edges and Lambda functions do not answer offset -1 from a checkpoint whose start may have moved since.
+// Edges and Lambda functions do not answer offset -1 from a checkpoint whose start may have moved
+// since.
 func TestTheEarliestMessageIsNotReadFromAnOldCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const checkpoints = 5 * time.Minute

@@ -24,11 +24,13 @@ const StaleAfter = time.Minute
 var (
 	errStale  = store.Unavailable("no node has confirmed the streams of the bucket for a minute")
 	errNotYet = store.Unavailable("the bucket does not have this yet")
-	// A restored stream keeps its ID, but may have other bytes at the positions that the restore has lost.
+	// A restored stream keeps its ID, but may have other bytes at the positions that the restore
+	// has lost.
 	errRestored = store.Unavailable("the cluster was restored during the read")
 )
 
-// confirmed is a group's status as its leader reported it in a heartbeat, with a root that is at least as new.
+// confirmed is a group's status as its leader reported it in a heartbeat, with a root that is at
+// least as new.
 type confirmed struct {
 	*heartbeat
 	group  uint32
@@ -57,7 +59,8 @@ func (r *Reader) confirm(ctx context.Context, h *heartbeat, slot uint32) (c conf
 	return c, err
 }
 
-// Confirmed returns a lower bound of the time at which the group's leader confirmed the reader's view of a stream. ok is false if it is unknown.
+// Confirmed returns a lower bound of the time at which the group's leader confirmed the reader's
+// view of a stream. ok is false if it is unknown.
 func (r *Reader) Confirmed(ctx context.Context, name stream.Name) (at time.Time, ok bool) {
 	ctx = forManifest(ctx)
 	now, of := time.Now(), slot.Of(name.Affinity(), uint32(r.store.Groups))
@@ -96,7 +99,8 @@ func (r *Reader) find(ctx context.Context, name stream.Name) (f found, info stre
 	return f, info, nil
 }
 
-// missing returns the error for a stream that the root lacks: err, unless the stream may have been created since.
+// missing returns the error for a stream that the root lacks: err, unless the stream may have been
+// created since.
 func (c *confirmed) missing(err error) error {
 	if c.status.New || c.stale() {
 		return errNotYet
@@ -104,8 +108,8 @@ func (c *confirmed) missing(err error) error {
 	return err
 }
 
-// check returns an error if a stream in the root has been deleted or has expired since. It ignores a sliding TTL,
-// because only the leader knows whether that was renewed.
+// check returns an error if a stream in the root has been deleted or has expired since. It ignores
+// a sliding TTL, because only the leader knows whether that was renewed.
 func (c *confirmed) check(info *stream.Info, now int64) error {
 	ended, ok := c.ended[info.Name]
 	switch {
@@ -143,7 +147,8 @@ func checkCovered(info *stream.Info, r *store.ReadRequest) error {
 	return nil
 }
 
-// unavailable wraps failures of the object store, and errors about newer formats, in store.ErrUnavailable.
+// unavailable wraps failures of the object store, and errors about newer formats, in
+// store.ErrUnavailable.
 func unavailable(err error) error {
 	if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, formats.ErrNewer) {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
@@ -157,8 +162,9 @@ type found struct {
 	entry stream.Entry
 }
 
-// lookUp finds a stream in the root of its group. If the stream's slot has moved since the cached heartbeat, a newer
-// heartbeat exists: a group writes no root without a slot before the heartbeat names the slot's new owner.
+// lookUp finds a stream in the root of its group. If the stream's slot has moved since the cached
+// heartbeat, a newer heartbeat exists: a group writes no root without a slot before the heartbeat
+// names the slot's new owner.
 func (r *Reader) lookUp(ctx context.Context, name stream.Name) (f found, err error) {
 	ctx = forManifest(ctx)
 	of := slot.Of(name.Affinity(), uint32(r.store.Groups))
@@ -187,7 +193,8 @@ func (r *Reader) lookUp(ctx context.Context, name stream.Name) (f found, err err
 	return f, err
 }
 
-// heartbeatWithRoot returns the current heartbeat, and concurrently prefetches the root that a slot probably needs.
+// heartbeatWithRoot returns the current heartbeat, and concurrently prefetches the root that a slot
+// probably needs.
 func (r *Reader) heartbeatWithRoot(ctx context.Context, of uint32) (*heartbeat, error) {
 	group := of % uint32(r.store.Groups) // if it was never split
 	if known := r.heartbeats.newest.Load(); known != nil {

@@ -52,7 +52,8 @@ func TestACachingReaderFollowsRestores(t *testing.T) {
 	})
 }
 
-// A page whose object is gone looks its stream up again. After a restore, the same positions may hold other bytes.
+// A page whose object is gone looks its stream up again. After a restore, the same positions may
+// hold other bytes.
 func TestAPageDoesNotContinueInARestoredStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b := living(t, time.Second)

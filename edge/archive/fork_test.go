@@ -12,7 +12,8 @@ import (
 	"ursula/edge/archive"
 )
 
-// TestAForkIsInTheBucketBeforeItsSource because the checkpoint of the source's group comes later. Until then a node has to answer.
+// TestAForkIsInTheBucketBeforeItsSource because the checkpoint of the source's group comes later.
+// Until then a node has to answer.
 func TestAForkIsInTheBucketBeforeItsSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b := living(t, 2*time.Minute)

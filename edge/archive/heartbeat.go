@@ -25,8 +25,8 @@ type heartbeat struct {
 	ended   map[stream.Name]manifest.Ended
 }
 
-// heartbeats caches the newest heartbeat. It is refreshed on demand, not by a timer, so that a process that was
-// suspended does not use a stale one, and an idle one makes no requests.
+// heartbeats caches the newest heartbeat. It is refreshed on demand, not by a timer, so that a
+// process that was suspended does not use a stale one, and an idle one makes no requests.
 type heartbeats struct {
 	objects objstore.Conditional
 	store   string        // guarded by lock
@@ -57,7 +57,8 @@ func (h *heartbeats) after(ctx context.Context, old *heartbeat) (*heartbeat, err
 
 // refresh reads the heartbeat, unless the cached one suffices.
 func (h *heartbeats) refresh(ctx context.Context, suffices func(known *heartbeat) bool) (*heartbeat, error) {
-	// The second load keeps a poll that has just ended from vouching for the heartbeat that it replaced.
+	// The second load keeps a poll that has just ended from vouching for the heartbeat that it
+	// replaced.
 	if known := h.newest.Load(); known != nil && suffices(known) && h.newest.Load() == known {
 		return known, nil
 	}
@@ -125,7 +126,8 @@ func (h *heartbeats) follow(ctx context.Context, found *manifest.Heartbeat) erro
 	return nil
 }
 
-// since is like time.Since, but uses both clocks: the monotonic one may stop while a machine is suspended, and the wall clock may be set back.
+// since is like time.Since, but uses both clocks: the monotonic one may stop while a machine is
+// suspended, and the wall clock may be set back.
 func since(t time.Time) time.Duration { return max(time.Since(t), time.Since(t.Round(0))) }
 
 // covers reports whether a root is at least as new as the one that the heartbeat names.

@@ -74,8 +74,9 @@ type lives struct {
 
 func (l *lives) content() string { return fmt.Sprintf("%s is number %d\n", l.name, l.number) }
 
-// TestAReaderSeesWhatWasThereAMomentAgo makes and deletes streams for an hour, and splits their groups. What a reader of the
-// bucket says of a name was true within the last 30 seconds, and "not there yet" ends with the next checkpoint.
+// TestAReaderSeesWhatWasThereAMomentAgo makes and deletes streams for an hour, and splits their
+// groups. What a reader of the bucket says of a name was true within the last 30 seconds, and "not
+// there yet" ends with the next checkpoint.
 func TestAReaderSeesWhatWasThereAMomentAgo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const late, checkpoints = 30 * time.Second, 2 * time.Minute
@@ -221,7 +222,8 @@ func TestOffsetsThatTheBucketDoesNotKnow(t *testing.T) {
 	})
 }
 
-// TestManyDeletions deletes more streams than a heartbeat can name, long before the next checkpoint is due.
+// TestManyDeletions deletes more streams than a heartbeat can name, long before the next checkpoint
+// is due.
 func TestManyDeletions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b := living(t, time.Hour)
@@ -342,7 +344,8 @@ func TestAnIdleNodeWritesHeartbeatsOnly(t *testing.T) {
 		if puts := after[observed.Put].Count - before[observed.Put].Count; puts != 60 {
 			t.Errorf("%d PUTs in ten minutes", puts)
 		}
-		// The node reads identity.json every 10 s, and checks the heartbeat and one root every minute.
+		// The node reads identity.json every 10 s, and checks the heartbeat and one root every
+		// minute.
 		for op, want := range map[observed.Operation]int64{observed.Get: 60 + 20, observed.Stat: 0, observed.List: 0} {
 			if asked := after[op].Count - before[op].Count; int64(asked) != want {
 				t.Errorf("%d times %v in ten minutes", asked, op)

@@ -11,7 +11,8 @@ import (
 	"ursula/edge/archive"
 )
 
-// The first offset of a stream that was created after the last heartbeat does not get its predecessor's bytes.
+// The first offset of a stream that was created after the last heartbeat does not get its
+// predecessor's bytes.
 func TestTheStartOfALaterStreamNeedsANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b := living(t, time.Second)

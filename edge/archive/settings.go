@@ -9,8 +9,8 @@ import (
 	"ursula/core/store/namespace"
 )
 
-// Settings returns those settings of a bucket that change what reads return, as of the heartbeat. For a bucket that is newer
-// than the heartbeat, it returns store.ErrUnavailable.
+// Settings returns those settings of a bucket that change what reads return, as of the heartbeat.
+// For a bucket that is newer than the heartbeat, it returns store.ErrUnavailable.
 func (r *Reader) Settings(ctx context.Context, bucket string) (namespace.Settings, error) {
 	h, err := r.heartbeats.current(ctx)
 	if err == nil && !h.knows(bucket) {
@@ -25,7 +25,8 @@ func (r *Reader) Settings(ctx context.Context, bucket string) (namespace.Setting
 	return namespace.Reading(h.Buckets[bucket]).Settings(), nil
 }
 
-// knows reports whether the heartbeat has a bucket's read settings. Below feature.Applications there are none to know.
+// knows reports whether the heartbeat has a bucket's read settings. Below feature.Applications
+// there are none to know.
 func (h *heartbeat) knows(bucket string) bool {
 	_, listed := h.Buckets[bucket]
 	return listed || h.FeatureVersion < feature.Applications

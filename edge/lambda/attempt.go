@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// attempt is one run of a handler for a buffered response. The client has received nothing yet, so a node can still
-// answer if the object store fails or hangs in the middle of a page.
+// attempt is one run of a handler for a buffered response. The client has received nothing yet, so
+// a node can still answer if the object store fails or hangs in the middle of a page.
 type attempt struct {
 	skipArchive bool
 	cancel      context.CancelFunc

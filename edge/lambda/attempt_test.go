@@ -21,7 +21,8 @@ import (
 	"ursula/core/stream"
 )
 
-// faulty is an archive that sends a stream of two bytes one by one, and has a fault at one position.
+// faulty is an archive that sends a stream of two bytes one by one, and has a fault at one
+// position.
 type faulty struct {
 	known
 	at    uint64

@@ -1,4 +1,5 @@
-// Package lambda adapts HTTP handlers to the AWS Lambda events of an Application Load Balancer or a function URL.
+// Package lambda adapts HTTP handlers to the AWS Lambda events of an Application Load Balancer or a
+// function URL.
 //
 // A load balancer takes at most 1 MB of JSON as a response, so the whole response is in memory. A
 // function URL streams, in its invoke mode RESPONSE_STREAM.
@@ -40,7 +41,8 @@ type Handler struct {
 // errEvent refuses an event of any other service.
 var errEvent = errors.New("the event is neither of a load balancer nor of a function URL")
 
-// Handle answers one event, for lambda.Start. It returns an error only for an invalid event. A failed request gets an HTTP response.
+// Handle answers one event, for lambda.Start. It returns an error only for an invalid event. A
+// failed request gets an HTTP response.
 func (h *Handler) Handle(ctx context.Context, event json.RawMessage) (any, error) {
 	var source struct {
 		RequestContext struct{ ELB, HTTP json.RawMessage }
@@ -89,7 +91,8 @@ var errBroken = errors.New("the response cannot be completed")
 
 // stream returns a response as soon as the handler has begun it. Its body follows.
 //
-// Package lambdaurl of aws-lambda-go does the same, but crashes the process when a handler aborts its response.
+// Package lambdaurl of aws-lambda-go does the same, but crashes the process when a handler aborts
+// its response.
 func (h *Handler) stream(ctx context.Context, e *events.LambdaFunctionURLRequest) *events.LambdaFunctionURLStreamingResponse {
 	from, to := io.Pipe()
 	w := &streamed{header: make(http.Header), body: to, begun: make(chan responseHead, 1)}
@@ -137,7 +140,8 @@ func (s *streamed) Write(p []byte) (int, error) {
 	return s.body.Write(p)
 }
 
-// end finishes the response, or aborts it if the handler has not completed it. observed writes to s.
+// end finishes the response, or aborts it if the handler has not completed it. observed writes to
+// s.
 func (s *streamed) end(whole bool, observed http.ResponseWriter) {
 	switch {
 	case whole:
@@ -151,26 +155,29 @@ func (s *streamed) end(whole bool, observed http.ResponseWriter) {
 	_ = s.body.Close()
 }
 
-// Reader answers the reads for which the object store suffices: those of closed streams, and those with a limit. All others
-// fail with store.ErrElsewhere, because only a node knows an open stream's tail and new streams, and can renew a TTL.
+// Reader answers the reads for which the object store suffices: those of closed streams, and those
+// with a limit. All others fail with store.ErrElsewhere, because only a node knows an open stream's
+// tail and new streams, and can renew a TTL.
 type Reader struct {
 	Archive store.Reader
 	// Limited refuses reads without a limit: the response may be too small for all of the stream.
 	Limited bool
-	// Alone means that there is no other server to ask, so offset -1 begins where the last checkpoint does.
+	// Alone means that there is no other server to ask, so offset -1 begins where the last
+	// checkpoint does.
 	Alone      bool
 	ServeStale bool // no node answers, so serve what the object store has, even if it is stale
 }
 
 var _ store.Reader = Reader{}
 
-// archiveTimeout is how long after its arrival a request stops waiting for the object store's first bytes, and goes to a
-// node. A buffered response waits as long again for the rest.
+// archiveTimeout is how long after its arrival a request stops waiting for the object store's first
+// bytes, and goes to a node. A buffered response waits as long again for the rest.
 const archiveTimeout = 3 * time.Second
 
 type arrivalKey struct{}
 
-// Arrived returns the context of a request that begins now. All its calls to the object store share one deadline.
+// Arrived returns the context of a request that begins now. All its calls to the object store share
+// one deadline.
 func Arrived(ctx context.Context) context.Context {
 	return context.WithValue(ctx, arrivalKey{}, time.Now())
 }
@@ -236,8 +243,8 @@ func (r Reader) read(ctx context.Context, name stream.Name, request store.ReadRe
 	return page, elsewhere(err)
 }
 
-// mayBeReplaced reports whether the archive's page, or its refusal of the offset, may be about the predecessor of the
-// stream that the client reads.
+// mayBeReplaced reports whether the archive's page, or its refusal of the offset, may be about the
+// predecessor of the stream that the client reads.
 func (r Reader) mayBeReplaced(ctx context.Context, name stream.Name, request *store.ReadRequest, page *store.Page, err error) bool {
 	switch {
 	case err == nil:
@@ -254,7 +261,8 @@ func needsNode(info *stream.Info) bool {
 	return info.Expiry.TTL >= 0 || info.Age > int64(archive.StaleAfter/time.Second)
 }
 
-// elsewhere converts inconclusive errors of the archive to store.ErrElsewhere. Only nodes report that a stream does not exist.
+// elsewhere converts inconclusive errors of the archive to store.ErrElsewhere. Only nodes report
+// that a stream does not exist.
 func elsewhere(err error) error {
 	for _, unsure := range []error{store.ErrUnavailable, context.DeadlineExceeded, stream.ErrNotFound, stream.ErrGone} {
 		if errors.Is(err, unsure) {

@@ -38,7 +38,8 @@ func TestWhoAnswers(t *testing.T) {
 		what    string
 		archive known
 		request store.ReadRequest
-		// url, last and read say whether the request is answered at the function URL, at that URL without nodes, and through a load balancer.
+		// url, last and read say whether the request is answered at the function URL, at that URL
+		// without nodes, and through a load balancer.
 		url, last, read bool
 	}{
 		{"an open stream", known{info: open}, whole, false, true, false},

@@ -13,16 +13,19 @@ import (
 	"ursula/core/httpapi/problem"
 )
 
-// bypass does not change what a read means, but the load balancer sends no request with a live parameter to the function.
+// bypass does not change what a read means, but the load balancer sends no request with a live
+// parameter to the function.
 const bypass = "live=false"
 
-// mayRedirect is false for a request that has reached the function despite a live parameter, so redirects never loop.
+// mayRedirect is false for a request that has reached the function despite a live parameter, so
+// redirects never loop.
 func mayRedirect(r *http.Request) bool {
 	return r.Method == http.MethodGet && !r.URL.Query().Has("live")
 }
 
-// writeTooLarge answers a request whose response a load balancer would not take. The Location is only a query, so the
-// client keeps its origin, and with it its credentials, and the path that it uses behind a proxy.
+// writeTooLarge answers a request whose response a load balancer would not take. The Location is
+// only a query, so the client keeps its origin, and with it its credentials, and the path that it
+// uses behind a proxy.
 func writeTooLarge(w http.ResponseWriter, r *http.Request) {
 	p := problem.Problem{Status: http.StatusBadGateway, Code: "response-too-large",
 		Detail: "a load balancer takes at most 1 MB from a Lambda function: "}
@@ -36,8 +39,9 @@ func writeTooLarge(w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, p)
 }
 
-// cutsLine reports whether MaxBalanced, rather than the client's limit, has ended a page inside its first line. The
-// SDK's worker raises max_bytes until it gets a whole line, and would take that part for a job.
+// cutsLine reports whether MaxBalanced, rather than the client's limit, has ended a page inside its
+// first line. The SDK's worker raises max_bytes until it gets a whole line, and would take that
+// part for a job.
 func (b *buffered) cutsLine(r *http.Request) bool {
 	asked, _ := strconv.ParseInt(r.URL.Query().Get("max_bytes"), 10, 64) // 0 if absent
 	if asked <= MaxBalanced || b.status != http.StatusOK || !hasLines(b.header.Get("Content-Type")) {

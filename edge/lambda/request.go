@@ -13,7 +13,8 @@ import (
 	"github.com/aws/aws-lambda-go/events"
 )
 
-// request holds the fields that both kinds of events have. Path and query are as the client sent them, with percent-encoding.
+// request holds the fields that both kinds of events have. Path and query are as the client sent
+// them, with percent-encoding.
 type request struct {
 	method, path, query string
 
@@ -32,7 +33,8 @@ func (e *request) http(ctx context.Context) (*http.Request, error) {
 			return nil, fmt.Errorf("body: %w", err)
 		}
 	}
-	// httputil.ReverseProxy aborts a response only if it runs under a server. It does so with a panic, which Handler recovers.
+	// httputil.ReverseProxy aborts a response only if it runs under a server. It does so with a
+	// panic, which Handler recovers.
 	ctx = context.WithValue(ctx, http.ServerContextKey, new(http.Server))
 	r, err := http.NewRequestWithContext(ctx, e.method, "/", bytes.NewReader(body))
 	if err != nil {
@@ -51,7 +53,8 @@ func (e *request) http(ctx context.Context) (*http.Request, error) {
 	return r, nil
 }
 
-// fromBalancer converts an event. Depending on the target group's settings, that has all values of a header or parameter, or only the last.
+// fromBalancer converts an event. Depending on the target group's settings, that has all values of
+// a header or parameter, or only the last.
 func fromBalancer(e *events.ALBTargetGroupRequest) *request {
 	r := &request{method: e.HTTPMethod, path: e.Path, body: e.Body, encoded: e.IsBase64Encoded, header: make(http.Header)}
 	add(r.header, e.Headers)
@@ -79,7 +82,8 @@ func rawQuery(e *events.ALBTargetGroupRequest) string {
 	return strings.Join(pairs, "&")
 }
 
-// fromURL converts an event. It drops Accept-Encoding, because Lambda would decompress the response.
+// fromURL converts an event. It drops Accept-Encoding, because Lambda would decompress the
+// response.
 func fromURL(e *events.LambdaFunctionURLRequest) *request {
 	r := &request{
 		method: e.RequestContext.HTTP.Method, path: e.RawPath, query: e.RawQueryString, header: make(http.Header),

@@ -1,9 +1,11 @@
 // Package proxy forwards HTTP requests to edges or nodes.
 //
-// Invariants: a request that may have reached a server is retried only if it is a read; a request that returns to a
-// proxy is refused, which prevents loops; a truncated response never looks complete.
+// Invariants: a request that may have reached a server is retried only if it is a read; a request
+// that returns to a proxy is refused, which prevents loops; a truncated response never looks
+// complete.
 //
-// The package does not decide which requests are forwarded. Of the protocol, it knows only which reads are live.
+// The package does not decide which requests are forwarded. Of the protocol, it knows only which
+// reads are live.
 package proxy
 
 import (
@@ -25,8 +27,9 @@ const (
 	Name = "ursula-lambda"
 	// dialTimeout is short, because the servers are nearby.
 	dialTimeout = time.Second
-	// maxIdle is below the idle timeouts of servers and load balancers, because a write on a closed connection must not be
-	// retried. A suspended process does not notice when its connections close.
+	// maxIdle is below the idle timeouts of servers and load balancers, because a write on a closed
+	// connection must not be retried. A suspended process does not notice when its connections
+	// close.
 	maxIdle = 30 * time.Second
 )
 
@@ -60,8 +63,9 @@ func Within(r *http.Request, timeout time.Duration) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), withinKey{}, timeout))
 }
 
-// Pass forwards a request and writes the response. If no server has answered, it writes nothing and returns an error
-// that wraps store.ErrUnavailable. For a read, the statuses 502, 503 and 504 do not count as answers.
+// Pass forwards a request and writes the response. If no server has answered, it writes nothing and
+// returns an error that wraps store.ErrUnavailable. For a read, the statuses 502, 503 and 504 do
+// not count as answers.
 //
 // It panics with http.ErrAbortHandler if the response is truncated.
 func (p *Proxy) Pass(w http.ResponseWriter, r *http.Request) error {
@@ -98,7 +102,8 @@ func (p *Proxy) PassIf(w http.ResponseWriter, r *http.Request, fits func(*http.R
 	return err
 }
 
-// joinLines merges repeated header lines. Servers up to release 0.6 send several Vary lines, and some caches read only the last.
+// joinLines merges repeated header lines. Servers up to release 0.6 send several Vary lines, and
+// some caches read only the last.
 func joinLines(header http.Header) {
 	for name, lines := range header {
 		if len(lines) > 1 && name != "Set-Cookie" { // Set-Cookie is not a list
@@ -107,14 +112,16 @@ func joinLines(header http.Header) {
 	}
 }
 
-// rewrite prepares a request for the next server. It keeps the client's address and scheme as earlier proxies reported them.
+// rewrite prepares a request for the next server. It keeps the client's address and scheme as
+// earlier proxies reported them.
 func rewrite(r *httputil.ProxyRequest) {
 	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Proto"} {
 		if values := r.In.Header[name]; values != nil {
 			r.Out.Header[name] = values
 		}
 	}
-	// ReverseProxy drops malformed parameters. The server has to refuse them, because the request means something else without them.
+	// ReverseProxy drops malformed parameters. The server has to refuse them, because the request
+	// means something else without them.
 	r.Out.URL.RawQuery = r.In.URL.RawQuery
 	r.Out.Header.Set("X-Forwarded-Host", r.In.Host)
 	r.Out.Header.Add("Via", "1.1 "+Name)
@@ -122,7 +129,8 @@ func rewrite(r *httputil.ProxyRequest) {
 	// The whole body is here, and a Lambda function has one response only.
 	r.Out.Header.Del("Expect")
 
-	// With one of these, net/http sends a write again after its connection broke. No server knows them.
+	// With one of these, net/http sends a write again after its connection broke. No server knows
+	// them.
 	r.Out.Header.Del("Idempotency-Key")
 	r.Out.Header.Del("X-Idempotency-Key")
 }

@@ -93,7 +93,8 @@ func TestOnlyReadsAreSentAgain(t *testing.T) {
 	}
 }
 
-// TestAServerThatIsCutOffGetsNoMoreRequests while another one may answer. The request itself may be a write that it carried out.
+// TestAServerThatIsCutOffGetsNoMoreRequests while another one may answer. The request itself may be
+// a write that it carried out.
 func TestAServerThatIsCutOffGetsNoMoreRequests(t *testing.T) {
 	cutOff := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	defer cutOff.Close()
@@ -127,7 +128,8 @@ func TestARequestThatComesBackIsRefused(t *testing.T) {
 	}
 }
 
-// TestThereIsOneResponse to a client that waits for leave to send its body, as curl does with large ones.
+// TestThereIsOneResponse to a client that waits for leave to send its body, as curl does with large
+// ones.
 func TestThereIsOneResponse(t *testing.T) {
 	s := newServer(t, 0)
 	base, err := url.Parse(s.URL)
@@ -142,8 +144,8 @@ func TestThereIsOneResponse(t *testing.T) {
 	}
 }
 
-// TestAWriteWithAnIdempotencyKeyIsSentOnce breaks a reused connection after the server has read the request. net/http takes
-// such a key as leave to send the request again.
+// TestAWriteWithAnIdempotencyKeyIsSentOnce breaks a reused connection after the server has read the
+// request. net/http takes such a key as leave to send the request again.
 func TestAWriteWithAnIdempotencyKeyIsSentOnce(t *testing.T) {
 	for _, key := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		s := newServer(t, 0)

@@ -16,8 +16,8 @@ import (
 
 var errNone = errors.New("no other server is known")
 
-// servers is a RoundTripper that asks servers in turn, beginning with the one that answered last. A read goes on to the next
-// if one fails or is late, and a write only if it was not sent.
+// servers is a RoundTripper that asks servers in turn, beginning with the one that answered last. A
+// read goes on to the next if one fails or is late, and a write only if it was not sent.
 type servers struct {
 	bases     []*url.URL
 	transport http.RoundTripper
@@ -25,7 +25,8 @@ type servers struct {
 	last atomic.Int32
 }
 
-// RoundTrip implements http.RoundTripper. The context of r must end once the caller is done, to free responses that came second.
+// RoundTrip implements http.RoundTripper. The context of r must end once the caller is done, to
+// free responses that came second.
 func (s *servers) RoundTrip(r *http.Request) (*http.Response, error) {
 	within, _ := r.Context().Value(withinKey{}).(time.Duration)
 	ctx := r.Context()
@@ -62,7 +63,8 @@ func (s *servers) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, cmp.Or(context.Cause(ctx), errors.Join(failures...), errNone)
 }
 
-// send sends a copy of the request, because the transport consumes the body. Canceling waiting aborts only the wait for the header.
+// send sends a copy of the request, because the transport consumes the body. Canceling waiting
+// aborts only the wait for the header.
 func (s *servers) send(waiting context.Context, r *http.Request, to *url.URL) (_ *http.Response, err error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	keep := context.AfterFunc(waiting, func() { cancel(context.Cause(waiting)) })
@@ -94,13 +96,15 @@ func (s *servers) send(waiting context.Context, r *http.Request, to *url.URL) (_
 	return nil, fmt.Errorf("%s: %w", to.Host, err)
 }
 
-// isUnavailable reports whether a status is that of a load balancer without servers, or of a node that is cut off from the others.
+// isUnavailable reports whether a status is that of a load balancer without servers, or of a node
+// that is cut off from the others.
 func isUnavailable(status int) bool {
 	return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
 }
 
-// maySendAgain reports whether another server may get a request: it changes nothing, or no server has seen it. Producer headers
-// are no exception, because the proxy does not know which requests they deduplicate.
+// maySendAgain reports whether another server may get a request: it changes nothing, or no server
+// has seen it. Producer headers are no exception, because the proxy does not know which requests
+// they deduplicate.
 func maySendAgain(r *http.Request, err error) bool {
 	connecting := new(net.OpError)
 	return isRead(r) || errors.As(err, &connecting) && connecting.Op == "dial"

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxSilence is how long a server may take to begin a response, or to continue it. It is longer than the slowest write
-	// takes, and shorter than a load balancer waits.
+	// maxSilence is how long a server may take to begin a response, or to continue it. It is longer
+	// than the slowest write takes, and shorter than a load balancer waits.
 	maxSilence = 50 * time.Second
 	// probeTimeout is how long a silent server may take to answer a probe.
 	probeTimeout = 3 * time.Second
@@ -22,8 +22,8 @@ const (
 // IsLive reports whether a query is that of a live read.
 func IsLive(query url.Values) bool { return cmp.Or(query.Get("live"), "false") != "false" }
 
-// watchdog cancels a request whose server is silent. The server's settings decide how long a live read is silent, so that
-// goes on while the server answers probes.
+// watchdog cancels a request whose server is silent. The server's settings decide how long a live
+// read is silent, so that goes on while the server answers probes.
 type watchdog struct {
 	request   *http.Request
 	cancel    context.CancelCauseFunc // cancels the request

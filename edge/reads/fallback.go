@@ -2,8 +2,8 @@ package reads
 
 import "context"
 
-// CanFallBack reports whether the archive can answer reads in place of the nodes: it responds, and is recent enough or may
-// be stale. It checks one group.
+// CanFallBack reports whether the archive can answer reads in place of the nodes: it responds, and
+// is recent enough or may be stale. It checks one group.
 func (r *Reader) CanFallBack(ctx context.Context) bool {
 	b := r.archive.Load()
 	if b == nil {

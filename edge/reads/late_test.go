@@ -39,7 +39,8 @@ func (b slowHeartbeat) Replace(ctx context.Context, key string, old objects.Vers
 	return b.shared.Replace(ctx, key, old, parts...)
 }
 
-// A heartbeat that reaches the store after a gap may have been made before the deletion that the edge has missed.
+// A heartbeat that reaches the store after a gap may have been made before the deletion that the
+// edge has missed.
 func TestASlowHeartbeatDoesNotBringBackADeletedStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "bucket"})

@@ -35,7 +35,8 @@ const anyIncarnation = math.MaxUint64
 // Changed implements feed.Consumer.
 func (e *deletions) Changed(change *stream.Event) { e.add(change.Name, change.ID) }
 
-// Gap implements feed.Consumer: the object store is not used until leaders have confirmed its contents again.
+// Gap implements feed.Consumer: the object store is not used until leaders have confirmed its
+// contents again.
 func (e *deletions) Gap() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -69,7 +70,8 @@ func (e *deletions) forget(now time.Time) {
 	}
 }
 
-// has reports whether an incarnation is known to be deleted. ago is the age of the caller's evidence that it existed.
+// has reports whether an incarnation is known to be deleted. ago is the age of the caller's
+// evidence that it existed.
 func (e *deletions) has(name stream.Name, id uint64, ago time.Duration) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -77,7 +79,8 @@ func (e *deletions) has(name stream.Name, id uint64, ago time.Duration) bool {
 	return ok && id <= known.id && time.Since(known.at) <= max(deletionRetention, ago)
 }
 
-// since returns the time from which all deletions are known. It leaves a margin, so that none of them expires during a read.
+// since returns the time from which all deletions are known. It leaves a margin, so that none of
+// them expires during a read.
 func (e *deletions) since() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -87,7 +90,8 @@ func (e *deletions) since() time.Time {
 	return e.forgot
 }
 
-// openStreams tracks the streams that were open at their last read. The archive cannot answer most reads of them.
+// openStreams tracks the streams that were open at their last read. The archive cannot answer most
+// reads of them.
 type openStreams struct {
 	mu    sync.Mutex
 	names map[stream.Name]uint64 // incarnation, or 0 if it has a sliding TTL
@@ -124,8 +128,9 @@ func (o *openStreams) note(name stream.Name, info *stream.Info) {
 	o.names[name] = id
 }
 
-// recentChanges tracks the streams that this edge's clients have changed, by hash of the name, because the archive may
-// still have an earlier incarnation. A hash collision causes extra requests to nodes, but never a wrong answer.
+// recentChanges tracks the streams that this edge's clients have changed, by hash of the name,
+// because the archive may still have an earlier incarnation. A hash collision causes extra requests
+// to nodes, but never a wrong answer.
 type recentChanges struct {
 	seed maphash.Seed
 	last [1 << 16]atomic.Pointer[change]
@@ -137,8 +142,8 @@ type change struct {
 	id   uint64    // incarnation of the name, or a later one
 	at   time.Time // other names with this hash may have changed until then
 
-	// unknown is the time of the last change without a known incarnation. It may have been a trim, which the archive lacks
-	// although a later append finds the same incarnation.
+	// unknown is the time of the last change without a known incarnation. It may have been a trim,
+	// which the archive lacks although a later append finds the same incarnation.
 	unknown time.Time
 }
 
@@ -167,7 +172,8 @@ func (c *recentChanges) note(name stream.Name, id uint64) {
 	}
 }
 
-// allows reports whether an incarnation that was confirmed at the given time can be served without hiding a client's own change.
+// allows reports whether an incarnation that was confirmed at the given time can be served without
+// hiding a client's own change.
 func (c *recentChanges) allows(name stream.Name, id uint64, at time.Time) bool {
 	last := c.of(name).Load()
 	return last == nil || last.name == name && last.id <= id && !at.Before(last.unknown) || !at.Before(last.at)

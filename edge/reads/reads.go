@@ -1,15 +1,17 @@
-// Package reads routes an edge's reads: to the archive (the object store) if its answer is equivalent to a node's, and otherwise to the nodes.
+// Package reads routes an edge's reads: to the archive (the object store) if its answer is
+// equivalent to a node's, and otherwise to the nodes.
 //
-// Two kinds of answers are equivalent: a closed stream, and a page with a limit that ends before the archive's tail. Only
-// deletion or expiry can change them. So the archive answers only if the edge has seen all deletions since the group's
-// leader confirmed the archive's state, and none was of this stream. In all other cases the nodes answer. If they cannot,
-// the archive answers and states the age of its data, but only where no client would mistake that for the current state.
+// Two kinds of answers are equivalent: a closed stream, and a page with a limit that ends before
+// the archive's tail. Only deletion or expiry can change them. So the archive answers only if the
+// edge has seen all deletions since the group's leader confirmed the archive's state, and none was
+// of this stream. In all other cases the nodes answer. If they cannot, the archive answers and
+// states the age of its data, but only where no client would mistake that for the current state.
 //
-// While a node answers, no read begins by waiting for the manifest: if the part that it needs is not cached, it asks
-// the node, and Run loads that part for later reads.
+// While a node answers, no read begins by waiting for the manifest: if the part that it needs is
+// not cached, it asks the node, and Run loads that part for later reads.
 //
-// Invariants: a page belongs to one incarnation; only nodes report that a stream does not exist. The package does not
-// know how nodes are reached, or the layout of the object store.
+// Invariants: a page belongs to one incarnation; only nodes report that a stream does not exist.
+// The package does not know how nodes are reached, or the layout of the object store.
 package reads
 
 import (
@@ -30,7 +32,8 @@ import (
 // archive.CachedManifest.
 type Archive interface {
 	store.Reader
-	// Confirmed returns when the group's leader last confirmed the archive's view of a stream. ok is false if that is unknown.
+	// Confirmed returns when the group's leader last confirmed the archive's view of a stream. ok
+	// is false if that is unknown.
 	Confirmed(ctx context.Context, name stream.Name) (at time.Time, ok bool)
 	// ReadIf is like Read, but fails before it fetches any bytes if wanted refuses the stream.
 	ReadIf(ctx context.Context, name stream.Name, request store.ReadRequest, wanted func(*stream.Info) bool) (*store.Page, error)
@@ -45,7 +48,8 @@ type Options struct {
 	Current func() bool
 	// Reachable reports whether any node is connected. Without one, the archive is asked first.
 	Reachable func() bool
-	// ServeStale allows the fallback to the archive even where clients would mistake stale data for the current state.
+	// ServeStale allows the fallback to the archive even where clients would mistake stale data for
+	// the current state.
 	ServeStale bool
 }
 
@@ -88,14 +92,15 @@ func (r *Reader) Deletions() feed.Consumer { return &r.deletions }
 // Deleted notes that a client of this edge has deleted a stream.
 func (r *Reader) Deleted(name stream.Name) { r.deletions.add(name, anyIncarnation) }
 
-// Changed notes that a client of this edge has created or changed a stream. id is its incarnation, 0 if that is not
-// known.
+// Changed notes that a client of this edge has created or changed a stream. id is its incarnation,
+// 0 if that is not known.
 func (r *Reader) Changed(name stream.Name, id uint64) {
 	r.changed.note(name, cmp.Or(id, anyIncarnation))
 }
 
-// MayWait reports whether a reader may wait at the tail of an incarnation before it reads: the stream was open at
-// its last read, has not been deleted as far as the edge has heard, and reads do not renew it.
+// MayWait reports whether a reader may wait at the tail of an incarnation before it reads: the
+// stream was open at its last read, has not been deleted as far as the edge has heard, and reads do
+// not renew it.
 func (r *Reader) MayWait(name stream.Name, id uint64) bool {
 	return r.open.hasWithoutTTL(name, id) && !r.deletions.has(name, id, 0)
 }
@@ -179,8 +184,9 @@ func (r *Reader) read(ctx context.Context, name stream.Name, request store.ReadR
 // archiveTimeout is how long a read waits for the archive before it asks a node.
 const archiveTimeout = time.Second
 
-// trustedArchive returns the archive, and when its view of a stream was confirmed. It returns nil if a deletion may have
-// been missed since, if that time is unknown, or if the archive is unlikely to have the answer.
+// trustedArchive returns the archive, and when its view of a stream was confirmed. It returns nil
+// if a deletion may have been missed since, if that time is unknown, or if the archive is unlikely
+// to have the answer.
 func (r *Reader) trustedArchive(ctx context.Context, name stream.Name, limited bool) (b Archive, at time.Time) {
 	known := r.archive.Load()
 	if known == nil || !limited && r.open.has(name) {
@@ -201,13 +207,15 @@ func (r *Reader) trustedArchive(ctx context.Context, name stream.Name, limited b
 	return *known, at
 }
 
-// stillValid reports whether the edge knows of no deletion or change that invalidates a stream confirmed at the given
-// time. It is false for a stream with a sliding TTL, which a node must renew.
+// stillValid reports whether the edge knows of no deletion or change that invalidates a stream
+// confirmed at the given time. It is false for a stream with a sliding TTL, which a node must
+// renew.
 func (r *Reader) stillValid(info *stream.Info, at time.Time) bool {
 	return info.Expiry.TTL < 0 && !r.deletions.has(info.Name, info.CurrentIncarnation(), 0) && r.changed.allows(info.Name, info.CurrentIncarnation(), at)
 }
 
-// fallback reads from the archive while no node answers. It refuses streams that the edge knows to be deleted.
+// fallback reads from the archive while no node answers. It refuses streams that the edge knows to
+// be deleted.
 type fallback struct {
 	Archive
 	deletions *deletions
@@ -233,16 +241,18 @@ func (s fallback) Read(ctx context.Context, name stream.Name, request store.Read
 	return page, err
 }
 
-// mayServe reports whether the fallback may answer for a stream. A client that makes no further read treats one response
-// as the whole stream, even without Stream-Up-To-Date, so it needs a node if the stream is open.
+// mayServe reports whether the fallback may answer for a stream. A client that makes no further
+// read treats one response as the whole stream, even without Stream-Up-To-Date, so it needs a node
+// if the stream is open.
 func (s fallback) mayServe(info *stream.Info, readsOn bool) bool {
 	return !s.deletions.has(info.Name, info.CurrentIncarnation(), time.Duration(info.Age)*time.Second) && (info.Closed || readsOn || s.stale)
 }
 
 var errUnreachable = errors.New("no node can be reached")
 
-// withFallback asks the nodes, and the archive if they are unavailable. While no node is connected, it asks the archive
-// first, and waits for the nodes only if that fails. It never returns the archive's errors, which are not authoritative.
+// withFallback asks the nodes, and the archive if they are unavailable. While no node is connected,
+// it asks the archive first, and waits for the nodes only if that fails. It never returns the
+// archive's errors, which are not authoritative.
 func withFallback[T any](ctx context.Context, r *Reader, ask func(context.Context, store.Reader) (T, error)) (answer T, err error) {
 	b := r.archive.Load()
 	if b == nil {
@@ -271,7 +281,8 @@ func withFallback[T any](ctx context.Context, r *Reader, ask func(context.Contex
 // reachablePoll is how often a waiting read checks that some node is still connected.
 const reachablePoll = 500 * time.Millisecond
 
-// whileReachable returns a context that is canceled with errUnreachable when no node is connected any more.
+// whileReachable returns a context that is canceled with errUnreachable when no node is connected
+// any more.
 func (r *Reader) whileReachable(ctx context.Context) (asking context.Context, stop func()) {
 	asking, end := context.WithCancelCause(ctx)
 	late := time.AfterFunc(reachablePoll, func() {

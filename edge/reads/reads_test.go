@@ -115,7 +115,8 @@ func TestNodesAreAskedInDoubt(t *testing.T) {
 	}
 }
 
-// TestReadersMayWait at the tail of a stream that was open when it was read, and lasts without them.
+// TestReadersMayWait at the tail of a stream that was open when it was read, and lasts without
+// them.
 func TestReadersMayWait(t *testing.T) {
 	for name, row := range map[string]struct {
 		closed    bool
@@ -184,8 +185,8 @@ func TestTheBucketStandsIn(t *testing.T) {
 	}
 }
 
-// TestNoOldStateLooksWhole reads while no node answers: what clients take for the present state of a stream must be
-// that, unless the operator wants it otherwise.
+// TestNoOldStateLooksWhole reads while no node answers: what clients take for the present state of
+// a stream must be that, unless the operator wants it otherwise.
 func TestNoOldStateLooksWhole(t *testing.T) {
 	plain, limited, live := store.ReadRequest{Max: 99}, store.ReadRequest{Max: 99, Limited: true}, store.ReadRequest{Max: 99, Live: true}
 	for name, row := range map[string]struct {
@@ -224,7 +225,8 @@ func (hanging) Read(ctx context.Context, _ stream.Name, _ store.ReadRequest) (*s
 	return nil, ctx.Err()
 }
 
-// TestNodesThatGoAwayAreNotWaitedFor reads while the nodes are connected still, and do not answer any more.
+// TestNodesThatGoAwayAreNotWaitedFor reads while the nodes are connected still, and do not answer
+// any more.
 func TestNodesThatGoAwayAreNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -239,8 +241,8 @@ func TestNodesThatGoAwayAreNotWaitedFor(t *testing.T) {
 	})
 }
 
-// TestEndingsAreNotForgottenEarly deletes a stream here, and its successor elsewhere while the first ending is
-// still remembered.
+// TestEndingsAreNotForgottenEarly deletes a stream here, and its successor elsewhere while the
+// first ending is still remembered.
 func TestEndingsAreNotForgottenEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := &fake{err: stream.ErrNotFound}
@@ -258,7 +260,8 @@ func TestEndingsAreNotForgottenEarly(t *testing.T) {
 	})
 }
 
-// TestAStreamThatWasMadeAgainHere creates a stream, which the bucket has when the nodes have confirmed it.
+// TestAStreamThatWasMadeAgainHere creates a stream, which the bucket has when the nodes have
+// confirmed it.
 func TestAStreamThatWasMadeAgainHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := &fake{info: stream.Info{ID: 6}}
@@ -276,7 +279,8 @@ func TestAStreamThatWasMadeAgainHere(t *testing.T) {
 	})
 }
 
-// TestAnAppendDoesNotHideATrim trims a stream through the edge and appends to it. The bucket still has the trimmed bytes.
+// TestAnAppendDoesNotHideATrim trims a stream through the edge and appends to it. The bucket still
+// has the trimmed bytes.
 func TestAnAppendDoesNotHideATrim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := reads.New(reads.Options{
@@ -291,7 +295,8 @@ func TestAnAppendDoesNotHideATrim(t *testing.T) {
 	})
 }
 
-// TestADeletedStreamStaysAway while no node answers, however long that takes: what the bucket knows is from before.
+// TestADeletedStreamStaysAway while no node answers, however long that takes: what the bucket knows
+// is from before.
 func TestADeletedStreamStaysAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}}}

@@ -25,8 +25,8 @@ import (
 	"ursula/integration/scenario"
 )
 
-// rounds is one name whose stream is deleted and made again, over and over, and an edge that is cut off
-// from everything but cold objects at times.
+// rounds is one name whose stream is deleted and made again, over and over, and an edge that is cut
+// off from everything but cold objects at times.
 type rounds struct {
 	t    *testing.T
 	node *node.Node
@@ -47,9 +47,9 @@ const (
 // content of a round, whose records name it.
 func content(round int) []byte { return bytes.Repeat(fmt.Appendf(nil, "%04d\n", round), 200) }
 
-// TestStreamsAreMadeAgainUnderReaders reads page by page while the stream is deleted and made again. What a
-// reader gets until its offset is refused is from one incarnation, and that has not ended for longer than
-// the edge may be behind.
+// TestStreamsAreMadeAgainUnderReaders reads page by page while the stream is deleted and made
+// again. What a reader gets until its offset is refused is from one incarnation, and that has not
+// ended for longer than the edge may be behind.
 func TestStreamsAreMadeAgainUnderReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rounds{t: t}

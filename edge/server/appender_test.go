@@ -11,7 +11,8 @@ import (
 	"ursula/edge/reads"
 )
 
-// closedStream is a reads.Archive whose view is a second old, and has one incarnation of each stream.
+// closedStream is a reads.Archive whose view is a second old, and has one incarnation of each
+// stream.
 type closedStream struct {
 	reads.Archive
 	id uint64
@@ -33,7 +34,8 @@ type replyFunc func(stream.Result, error)
 
 func (f replyFunc) Appended(r stream.Result, err error) { f(r, err) }
 
-// The object store still has an earlier incarnation. Once a client has the outcome of its append, it must not get that one.
+// The object store still has an earlier incarnation. Once a client has the outcome of its append,
+// it must not get that one.
 func TestAnEdgeReadsItsOwnAsyncAppends(t *testing.T) {
 	const earlier, current = 5 * stream.MaxGroups, 6 * stream.MaxGroups
 	for _, outcome := range []error{nil, store.ErrUnavailable} {

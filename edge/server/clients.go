@@ -34,7 +34,8 @@ func (w writer) Append(ctx context.Context, c *stream.Command) (stream.Result, e
 	return result, err
 }
 
-// reportAppend reports an append to the reader. The offset after new data names the incarnation, unless it is a legacy one.
+// reportAppend reports an append to the reader. The offset after new data names the incarnation,
+// unless it is a legacy one.
 func reportAppend(to *reads.Reader, c *stream.Command, result *stream.Result, err error) {
 	if err == nil && len(c.Data) > 0 && !result.Next.Legacy() {
 		to.Changed(c.Name, result.Next.Incarnation)
@@ -92,7 +93,8 @@ func (r *reportingReply) Appended(result stream.Result, err error) {
 	r.next.Appended(result, err)
 }
 
-// Policy returns p, except that readers of a bucket that may no longer be public are told to retry instead of being refused.
+// Policy returns p, except that readers of a bucket that may no longer be public are told to retry
+// instead of being refused.
 func Policy(p access.Policy, wasPublic func(bucket string) bool) access.Policy {
 	return oncePublic{p, wasPublic}
 }

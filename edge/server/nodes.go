@@ -72,7 +72,8 @@ func (s scout) Visit(ctx context.Context, address, own string) (membership.Hello
 	return s.Hello(ctx, who.Node, 0)
 }
 
-// Reads implements view.Scout. An edge that reads from an object store needs that to be the cluster's.
+// Reads implements view.Scout. An edge that reads from an object store needs that to be the
+// cluster's.
 func (s scout) Reads(ctx context.Context, o membership.Origin) bool {
 	if s.roots == nil {
 		return true

@@ -1,7 +1,8 @@
 // Package view keeps an edge's copy of the cluster's member list and placement.
 //
-// It starts from seed addresses, and then polls one member a second, in turn. A stale list causes delays but no wrong results, because
-// a node says so if it does not lead or hold a group. The package does not know how nodes are reached, and keeps nothing on disk.
+// It starts from seed addresses, and then polls one member a second, in turn. A stale list causes
+// delays but no wrong results, because a node says so if it does not lead or hold a group. The
+// package does not know how nodes are reached, and keeps nothing on disk.
 package view
 
 import (
@@ -21,7 +22,8 @@ import (
 type Nodes interface {
 	// Find returns the id of the node at an address.
 	Find(ctx context.Context, address string) (id string, err error)
-	// Hello returns the hello of a node that was passed to Reach. It may omit the placement if that has version known.
+	// Hello returns the hello of a node that was passed to Reach. It may omit the placement if that
+	// has version known.
 	Hello(ctx context.Context, id string, known uint64) (membership.Hello, error)
 	// Reach sets the nodes to connect to, as addresses by id.
 	Reach(addresses map[string]string)
@@ -35,7 +37,8 @@ type Options struct {
 	Origin    membership.Origin // if set, Find accepts only this cluster and those that replace it
 }
 
-// View holds the newest member list and placement. It is safe for concurrent use, except that Find and Run must not overlap.
+// View holds the newest member list and placement. It is safe for concurrent use, except that Find
+// and Run must not overlap.
 type View struct {
 	options    Options
 	list       atomic.Pointer[membership.List]
@@ -65,10 +68,12 @@ func (v *View) IDs() (ids []string) {
 	return ids
 }
 
-// Replicas returns the ids of the members that are to have a replica of a group. The caller must not change the slice.
+// Replicas returns the ids of the members that are to have a replica of a group. The caller must
+// not change the slice.
 func (v *View) Replicas(group uint32) []string { return v.placed.Load().Of(group, v.IDs()) }
 
-// Age returns the time since a member last sent its list, even an outdated one. It is 0 before Find has returned.
+// Age returns the time since a member last sent its list, even an outdated one. It is 0 before Find
+// has returned.
 func (v *View) Age() time.Duration {
 	if reported := v.lastAnswer.Load(); reported != nil {
 		return time.Since(*reported)
@@ -181,7 +186,8 @@ func (v *View) ask(ctx context.Context, id string) error {
 	return nil
 }
 
-// learn adopts a newer list. It refuses that of another cluster, because the number of groups determines where a stream is.
+// learn adopts a newer list. It refuses that of another cluster, because the number of groups
+// determines where a stream is.
 func (v *View) learn(list membership.List) error {
 	known := v.List()
 	switch {
@@ -209,7 +215,8 @@ func (v *View) learnPlacement(encoded []byte) error {
 
 // Scout contacts nodes without identifying itself as part of a cluster.
 type Scout interface {
-	// Visit returns the hello of the node at an address. It may return an empty one if the node's cluster id equals own.
+	// Visit returns the hello of the node at an address. It may return an empty one if the node's
+	// cluster id equals own.
 	Visit(ctx context.Context, address, own string) (membership.Hello, error)
 	// Reads reports whether the edge can read the cold objects of a cluster with another store ID.
 	Reads(ctx context.Context, o membership.Origin) bool
@@ -218,7 +225,8 @@ type Scout interface {
 const (
 	// lostAfter is how long no member must have answered before the cluster counts as lost.
 	lostAfter = 3 * time.Second
-	// scoutEvery is the time between two polls for a successor while members answer. Members of a replaced cluster may still be running.
+	// scoutEvery is the time between two polls for a successor while members answer. Members of a
+	// replaced cluster may still be running.
 	scoutEvery = 10 * time.Second
 )
 

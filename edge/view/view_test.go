@@ -114,7 +114,8 @@ func TestAnotherClusterIsRefused(t *testing.T) {
 	settle(t, v, 1)
 }
 
-// TestTheViewKnowsWhereGroupsAre by the newest placement; without one every member may have all of them.
+// TestTheViewKnowsWhereGroupsAre by the newest placement; without one every member may have all of
+// them.
 func TestTheViewKnowsWhereGroupsAre(t *testing.T) {
 	c := &cluster{nodes: map[string]string{"a": "1", "b": "2"}, list: list(1, at("1", "a"), at("2", "b"))}
 	v := newView(t, c, "a")

@@ -42,7 +42,8 @@ func (a Append) Parameters() []Parameter {
 
 func (a Append) contentType() string { return cmp.Or(a.ContentType, octets) }
 
-// connections returns the number of connections: one per stream, or wanted if that is positive and smaller.
+// connections returns the number of connections: one per stream, or wanted if that is positive and
+// smaller.
 func connections(wanted, streams int) int {
 	if wanted <= 0 {
 		return streams
@@ -59,7 +60,8 @@ func (a Append) Run(ctx context.Context, t Target, opts Options) (r Result, err 
 	return r, err
 }
 
-// withStreams creates the streams of a run, calls use with a load that has not started, and deletes them.
+// withStreams creates the streams of a run, calls use with a load that has not started, and deletes
+// them.
 func (a Append) withStreams(ctx context.Context, t Target, run string, use func(*loop, [][]*call) error) error {
 	if a.Rate < 0 || a.Rate > 0 && a.Pause > 0 {
 		return errors.New("--rate cannot be negative, or combined with --pause")

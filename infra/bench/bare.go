@@ -11,7 +11,8 @@ import (
 	"strings"
 )
 
-// ServeBare answers every request on ln with 204 after reading its body, until ctx ends. It is the baseline for the cost of net/http.
+// ServeBare answers every request on ln with 204 after reading its body, until ctx ends. It is the
+// baseline for the cost of net/http.
 func ServeBare(ctx context.Context, ln net.Listener) error {
 	server := &http.Server{Handler: http.HandlerFunc(bareAnswer)}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()

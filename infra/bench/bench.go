@@ -1,8 +1,9 @@
 // Package bench is a load generator for any Durable Streams server.
 //
-// A Workload drives a Target by its URL and returns a Result: named measurements with units, and error counts by kind. The generator
-// is designed to be cheaper than the server: it keeps plain TCP connections alive, patches digits and payloads into prebuilt requests,
-// and parses only what it checks. It also reports its own CPU time, because it usually shares a machine with the server.
+// A Workload drives a Target by its URL and returns a Result: named measurements with units, and
+// error counts by kind. The generator is designed to be cheaper than the server: it keeps plain TCP
+// connections alive, patches digits and payloads into prebuilt requests, and parses only what it
+// checks. It also reports its own CPU time, because it usually shares a machine with the server.
 //
 // Correctness comes first: a workload checks statuses, lengths and sequence numbers,
 // and a Result with errors says so wherever it is printed. Times are measured here

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Bootstrap runs one client per stream, which repeatedly loads it as a new reader would: from the snapshot, or by reading the whole history.
+// Bootstrap runs one client per stream, which repeatedly loads it as a new reader would: from the
+// snapshot, or by reading the whole history.
 type Bootstrap struct {
 	Streams int
 	History int  // bytes of each stream; its snapshot at the tail has a hundredth of it
@@ -64,7 +65,8 @@ func subresource(name, path string) string {
 	return strings.Replace(path, "/v1/stream/", "/v1/stream/__ds/"+name+"/", 1)
 }
 
-// historyStreams are written before the first kill. Only their first page is read, which ends before the tail, so any replica may serve it.
+// historyStreams are written before the first kill. Only their first page is read, which ends
+// before the tail, so any replica may serve it.
 type historyStreams struct {
 	target Target
 	run    string

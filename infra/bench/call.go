@@ -120,7 +120,8 @@ func parseMessage(line []byte) (message, error) {
 	return message{kind: line[0], seq: seq, sentAt: time.Unix(0, nanos)}, nil
 }
 
-// message returns the next message. It skips the data of control events, and the empty line after a message's line feed.
+// message returns the next message. It skips the data of control events, and the empty line after a
+// message's line feed.
 func (s *subscriber) message() (message, error) {
 	for {
 		line, err := s.data()

@@ -15,8 +15,9 @@ const (
 	trafficWarmup   = 10   // uncounted appends: new connections acknowledge every packet
 )
 
-// ClientTraffic measures the traffic of one stream's writer and readers, over a number of appends. An append waits
-// until all readers have the last one, so each is an event of its own. It needs Linux, and a target at an IPv4 address.
+// ClientTraffic measures the traffic of one stream's writer and readers, over a number of appends.
+// An append waits until all readers have the last one, so each is an event of its own. It needs
+// Linux, and a target at an IPv4 address.
 func ClientTraffic(ctx context.Context, t Target, shape TokenShape, appends int) (traffic.Load, error) {
 	tokens, err := newPayloads(mediaJSON, shape.Size)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"text/tabwriter"
 )
 
-// Compare runs a workload on several targets in interleaved rounds, so that drift in the machine's speed affects all
-// alike. Every other round reverses the order, to cancel ordering effects.
+// Compare runs a workload on several targets in interleaved rounds, so that drift in the machine's
+// speed affects all alike. Every other round reverses the order, to cancel ordering effects.
 func Compare(ctx context.Context, w Workload, targets []Target, rounds int, opts Options) ([]Result, error) {
 	var results []Result
 	for round := range rounds {
@@ -34,7 +34,8 @@ func inTurn[T any](targets []T, round int) []T {
 	return backwards
 }
 
-// Medians merges the results of each target, in order of first appearance. It takes the median of each figure and the sum of errors.
+// Medians merges the results of each target, in order of first appearance. It takes the median of
+// each figure and the sum of errors.
 func Medians(results []Result) []Result {
 	var merged []Result
 	for _, r := range results {
@@ -56,8 +57,8 @@ func runsOf(results []Result, target string) (runs []Result) {
 	return runs
 }
 
-// Ratio returns the median of the per-round ratios of target to base, which cancels drift between rounds. found is false
-// if no round has both figures.
+// Ratio returns the median of the per-round ratios of target to base, which cancels drift between
+// rounds. found is false if no round has both figures.
 func Ratio(results []Result, target, base, figure string) (ratio float64, found bool) {
 	ratios := Ratios(results, target, base, figure)
 	if len(ratios) == 0 {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Datasync writes to a file and syncs each write, as a baseline for the cost of a durable append. The file is preallocated
-// and reused when it is full, like a journal segment.
+// Datasync writes to a file and syncs each write, as a baseline for the cost of a durable append.
+// The file is preallocated and reused when it is full, like a journal segment.
 type Datasync struct {
 	Dir     string // a directory on the disk to measure
 	Payload int    // bytes of one write

@@ -14,9 +14,11 @@ import (
 	"time"
 )
 
-// Failover kills the nodes of a cluster under load, one at a time, and measures how long writers and readers of history have to wait.
+// Failover kills the nodes of a cluster under load, one at a time, and measures how long writers
+// and readers of history have to wait.
 //
-// Clients retry on a random node after a connection error, a timeout or a 5xx. A retried append keeps its sequence number, so it is stored once.
+// Clients retry on a random node after a connection error, a timeout or a 5xx. A retried append
+// keeps its sequence number, so it is stored once.
 type Failover struct {
 	Streams int           // number of streams, each with one writer
 	Payload int           // bytes of one append
@@ -140,11 +142,13 @@ func (f Failover) killNode(ctx context.Context, node string, c *failoverLoad) (t
 	return took, nil
 }
 
-// restartLimit allows for a node that catches up in a thousand groups, one after another, on saturated cores.
+// restartLimit allows for a node that catches up in a thousand groups, one after another, on
+// saturated cores.
 const restartLimit = 2 * time.Minute
 
-// restartNode restarts the node and waits until it is ready, so that the next kill does not lose the quorum. It then waits
-// for leaderships to balance. If that times out, the run continues and the report has a note.
+// restartNode restarts the node and waits until it is ready, so that the next kill does not lose
+// the quorum. It then waits for leaderships to balance. If that times out, the run continues and
+// the report has a note.
 func (f Failover) restartNode(ctx context.Context, node string, c *failoverLoad) error {
 	if err := shell(ctx, f.Restart, node); err != nil {
 		return err
@@ -204,7 +208,8 @@ func (s clusterStatus) leaderless() (n int) {
 	return n
 }
 
-// balanced reports whether all nodes are reachable and their leadership counts differ by at most one.
+// balanced reports whether all nodes are reachable and their leadership counts differ by at most
+// one.
 func (s clusterStatus) balanced() bool {
 	least, most := math.MaxInt, 0
 	for _, m := range s.Members {
@@ -230,7 +235,8 @@ func (s clusterStatus) busiest() (id string) {
 // statusLimit bounds one request to an admin address.
 const statusLimit = 5 * time.Second
 
-// askStatus returns the status from the first admin address that responds, or errNoStatus if that responds with 404.
+// askStatus returns the status from the first admin address that responds, or errNoStatus if that
+// responds with 404.
 func askStatus(ctx context.Context, admin Target) (s clusterStatus, err error) {
 	for i := range admin.nodes {
 		if s, err = askNode(ctx, admin, i); err == nil || errors.Is(err, errNoStatus) {
@@ -270,7 +276,8 @@ type retryClient struct {
 	repeated *atomic.Int64
 }
 
-// Timing of a retryClient. The pause is short compared to an outage, but long enough that retries add little load.
+// Timing of a retryClient. The pause is short compared to an outage, but long enough that retries
+// add little load.
 const (
 	attemptLimit = 5 * time.Second
 	retryLimit   = 30 * time.Second
@@ -294,8 +301,8 @@ func (p *retryClient) drop(node int) {
 	}
 }
 
-// do tries random nodes until one responds with 2xx, and returns when that attempt began. Its error is final: a status
-// that is not retryable, wrong bytes, the end of ctx, or retryLimit.
+// do tries random nodes until one responds with 2xx, and returns when that attempt began. Its error
+// is final: a status that is not retryable, wrong bytes, the end of ctx, or retryLimit.
 func (p *retryClient) do(ctx context.Context, attempt func(c *conn, node int) (head, error)) (begun time.Time, err error) {
 	for start := time.Now(); ; p.repeated.Add(1) {
 		node := link(p.conns).randomNode()

@@ -61,7 +61,8 @@ func (f Fanout) Run(ctx context.Context, t Target, opts Options) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	// Closing the connections unblocks receivers that still lack messages, which then record an error.
+	// Closing the connections unblocks receivers that still lack messages, which then record an
+	// error.
 	late := time.AfterFunc(drainLimit, func() { closeAll(subs) })
 	defer late.Stop()
 	receivers.Wait()

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// follower reads a stream of JSON payloads by SSE from its start. A delivery is timed from when its append was due.
+// follower reads a stream of JSON payloads by SSE from its start. A delivery is timed from when its
+// append was due.
 type follower struct {
 	target Target
 	path   string

@@ -9,8 +9,8 @@ import (
 // Head asks for the tails of streams in a closed loop. A server that promises
 // linearizable answers must make sure, for each of them, that it still leads.
 //
-// Each stream is created on every node, which is idempotent in a cluster. So the nodes may also be independent servers, as
-// a baseline without replication.
+// Each stream is created on every node, which is idempotent in a cluster. So the nodes may also be
+// independent servers, as a baseline without replication.
 type Head struct {
 	Streams     int
 	Connections int // 0: one for each stream; fewer: a connection asks for its streams in turn

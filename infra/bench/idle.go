@@ -82,7 +82,8 @@ func drainAll(subs []*subscriber, rec *recorder) (stop func()) {
 	}
 }
 
-// failoverLoad runs the clients of Failover: one retrying writer per stream, and the readers of history.
+// failoverLoad runs the clients of Failover: one retrying writer per stream, and the readers of
+// history.
 type failoverLoad struct {
 	appends, reads, outages *recorder
 	repeated                atomic.Int64 // requests that were sent once more
@@ -137,7 +138,8 @@ func (c *failoverLoad) stop() {
 	c.wg.Wait()
 }
 
-// write appends until ctx ends. The first successful attempt that began after a kill marks this writer as recovered.
+// write appends until ctx ends. The first successful attempt that began after a kill marks this
+// writer as recovered.
 func (c *failoverLoad) write(ctx context.Context, p *retryClient, id int, call *call, pause time.Duration) {
 	defer p.close()
 	var last *kill

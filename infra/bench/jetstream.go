@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// NATS JetStream is the replicated system that append workloads are compared with. Its requests are prebuilt like those of
-// HTTP, so that the generator's overhead is the same for both.
+// NATS JetStream is the replicated system that append workloads are compared with. Its requests are
+// prebuilt like those of HTTP, so that the generator's overhead is the same for both.
 const (
 	defaultJetStreams = 3 // the writers' subjects are spread over them
 
@@ -23,7 +23,8 @@ const (
 
 var errOnlyAppend = errors.New("a nats:// target supports only the workload append, without --producer and --connections")
 
-// withJetStreams is withStreams on JetStream. Each writer has its own subject, and one connection to the nodes in turn.
+// withJetStreams is withStreams on JetStream. Each writer has its own subject, and one connection
+// to the nodes in turn.
 func (a Append) withJetStreams(ctx context.Context, t Target, run string, bodies *payloads, use func(*loop, [][]*call) error) error {
 	if a.Producer || a.Connections != 0 {
 		return errOnlyAppend
@@ -72,7 +73,8 @@ func deleteJetStreams(ctx context.Context, t Target, run string) {
 	}
 }
 
-// manageJetStream makes a request of JetStream's API, and repeats it while the cluster has no leader.
+// manageJetStream makes a request of JetStream's API, and repeats it while the cluster has no
+// leader.
 func manageJetStream(ctx context.Context, t Target, subject, body string) error {
 	attempt := func() (head, error) {
 		inbox := "_INBOX." + rand.Text()

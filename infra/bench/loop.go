@@ -155,8 +155,8 @@ func distribute(workers, n int, build func(stream int) *call) [][]*call {
 
 const progressEvery = time.Second
 
-// measure lets a running load warm up, records for opts.Duration in all given recorders, and returns the resources that
-// server and generator used meanwhile. It returns early when ctx ends.
+// measure lets a running load warm up, records for opts.Duration in all given recorders, and
+// returns the resources that server and generator used meanwhile. It returns early when ctx ends.
 func measure(ctx context.Context, target Target, opts Options, what string, rec *recorder, beside ...*recorder) usageDelta {
 	wait(ctx, opts.Warmup, func(time.Duration) { opts.progress("%s: warming up", what) })
 	m := startMeter(target)

@@ -20,7 +20,8 @@ type Many struct {
 	Streams     int
 	Payload     int // bytes of each stream
 	Connections int // connections that create the streams; 0: a few
-	// Revisit is how many streams then get two appends, one at a time: the first finds the stream idle, the second active.
+	// Revisit is how many streams then get two appends, one at a time: the first finds the stream
+	// idle, the second active.
 	Revisit int
 }
 

@@ -16,8 +16,8 @@ const (
 // poolSize is large enough that payloads in one block of a compressor rarely overlap.
 const poolSize = 4 << 20
 
-// payloads gives each append different bytes. A server that compresses would store almost nothing of a
-// repeated payload. The bytes are copied from a pool, which costs less than generating them.
+// payloads gives each append different bytes. A server that compresses would store almost nothing
+// of a repeated payload. The bytes are copied from a pool, which costs less than generating them.
 // It may be used concurrently.
 type payloads struct {
 	size           int

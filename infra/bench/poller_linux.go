@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// poller waits for sockets without Go's scheduler. Its system calls are raw, so that no other thread wakes up to take
-// over the processor.
+// poller waits for sockets without Go's scheduler. Its system calls are raw, so that no other
+// thread wakes up to take over the processor.
 type poller struct {
 	epoll   int
 	sockets []int
@@ -26,7 +26,8 @@ func newPoller() (*poller, error) {
 	return &poller{epoll: epoll}, os.NewSyscallError("epoll_create1", err)
 }
 
-// add returns a copy of a TCP connection's socket, which the poller owns. The caller closes the connection.
+// add returns a copy of a TCP connection's socket, which the poller owns. The caller closes the
+// connection.
 func (p *poller) add(c net.Conn, key int) (fd int, err error) {
 	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {
@@ -40,7 +41,8 @@ func (p *poller) add(c net.Conn, key int) (fd int, err error) {
 	return fd, os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(key)}))
 }
 
-// wait returns the keys of readable sockets, valid until the next call. It may return early with none.
+// wait returns the keys of readable sockets, valid until the next call. It may return early with
+// none.
 func (p *poller) wait(limit time.Duration) ([]int, error) {
 	timeout := unix.NsecToTimespec(int64(max(limit, 0)))
 	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT2, uintptr(p.epoll), uintptr(unsafe.Pointer(&p.events)), uintptr(len(p.events)), uintptr(unsafe.Pointer(&timeout)), 0, 0)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Polls has many clients wait for the same offset of a stream by long-poll, appends, and measures how
-// long after the append began each of them has its answer.
+// Polls has many clients wait for the same offset of a stream by long-poll, appends, and measures
+// how long after the append began each of them has its answer.
 type Polls struct {
 	Clients int
 	Payload int           // bytes of one append

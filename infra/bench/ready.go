@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Ready measures the time until all nodes of a cluster are ready and each group has a leader. Its target's URLs are admin addresses.
+// Ready measures the time until all nodes of a cluster are ready and each group has a leader. Its
+// target's URLs are admin addresses.
 type Ready struct {
 	Limit    time.Duration // longest wait before the run fails
 	Balanced bool          // wait also until the nodes lead equally many groups

@@ -8,8 +8,9 @@ import (
 	"ursula/infra/timerslack"
 )
 
-// Relay forwards the connections of ln to an address, and delays each direction by half of roundTrip. It stands in for
-// netem, which needs root and which many kernels lack. It returns when ln is closed.
+// Relay forwards the connections of ln to an address, and delays each direction by half of
+// roundTrip. It stands in for netem, which needs root and which many kernels lack. It returns when
+// ln is closed.
 func Relay(ln net.Listener, to string, roundTrip time.Duration) error {
 	for {
 		caller, err := ln.Accept()
@@ -26,7 +27,8 @@ func Relay(ln net.Listener, to string, roundTrip time.Duration) error {
 	}
 }
 
-// copyLate reads ahead, so that the delay does not limit throughput. It closes to, which ends the other direction.
+// copyLate reads ahead, so that the delay does not limit throughput. It closes to, which ends the
+// other direction.
 func copyLate(to, from net.Conn, delay time.Duration) {
 	type piece struct {
 		data []byte

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// Replay has each reader read a stream of its own from start to end, again and again, on a schedule.
+// Replay has each reader read a stream of its own from start to end, again and again, on a
+// schedule.
 type Replay struct {
 	Readers int
 	Rate    int // whole streams per second, of all readers

@@ -25,7 +25,8 @@ type Result struct {
 	Figures    []Figure         `json:"figures"`
 	Errors     map[string]int64 `json:"errors"` // by kind; empty when all went well
 	Notes      []string         `json:"notes,omitempty"`
-	// Timelines has the latencies of each second, by the first word of their figures, such as "latency".
+	// Timelines has the latencies of each second, by the first word of their figures, such as
+	// "latency".
 	Timelines map[string][]Interval `json:"timelines,omitempty"`
 }
 
@@ -101,7 +102,8 @@ func (r *Result) addLatencies(prefix string, h *hdrhistogram.Histogram) {
 	r.add(prefix+"max", float64(h.Max())/perMilli, unitMillis)
 }
 
-// addRecorded moves a recorder's latencies, timeline and errors to the result, and returns the number of operations.
+// addRecorded moves a recorder's latencies, timeline and errors to the result, and returns the
+// number of operations.
 func (r *Result) addRecorded(name string, rec *recorder) int64 {
 	hist, errors := rec.merge(true)
 	r.addLatencies(name+" ", hist)

@@ -8,9 +8,10 @@ import (
 	"ursula/infra/timerslack"
 )
 
-// schedule spaces requests evenly, and assigns them to the workers in turn. It does not depend on responses: a
-// worker that is behind sends at once, and its latency counts from the scheduled time. Otherwise a server that
-// stalls would hide the stall, by getting fewer requests during it (coordinated omission).
+// schedule spaces requests evenly, and assigns them to the workers in turn. It does not depend on
+// responses: a worker that is behind sends at once, and its latency counts from the scheduled time.
+// Otherwise a server that stalls would hide the stall, by getting fewer requests during it
+// (coordinated omission).
 type schedule struct {
 	start  time.Time
 	rate   int                // requests per second of all workers
@@ -31,7 +32,8 @@ func newSchedule(rate, workers int) (*schedule, error) {
 	return s, nil
 }
 
-// await waits until a worker's request number i is due, and returns that time. It fails when the schedule is closed.
+// await waits until a worker's request number i is due, and returns that time. It fails when the
+// schedule is closed.
 func (s *schedule) await(worker, i int) (due time.Time, err error) {
 	due = s.due(worker, i)
 	return due, s.timers[worker].SleepUntil(due)
@@ -48,7 +50,8 @@ func (s *schedule) close() {
 	}
 }
 
-// onSchedule has workers call do at a total rate until ctx ends, and records the latencies. A worker stops at its first error.
+// onSchedule has workers call do at a total rate until ctx ends, and records the latencies. A
+// worker stops at its first error.
 func onSchedule(ctx context.Context, rate, workers int, rec *recorder, do func(worker, i int) error) {
 	s, err := newSchedule(rate, workers)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// sender writes a request and waits until the socket is readable. A read straight after the write would nearly
-// always find nothing, and be one of the request's three system calls.
+// sender writes a request and waits until the socket is readable. A read straight after the write
+// would nearly always find nothing, and be one of the request's three system calls.
 type sender struct {
 	conn    net.Conn
 	raw     syscall.RawConn
@@ -31,14 +31,16 @@ func newSender(conn net.Conn) *sender {
 	return s
 }
 
-// send does not notice what the server sent before the request, until the server sends more or resets the connection.
+// send does not notice what the server sent before the request, until the server sends more or
+// resets the connection.
 func (s *sender) send(request []byte) error {
 	s.request, s.err = request, nil
 	err := s.raw.Read(s.step)
 	return cmp.Or(s.err, err)
 }
 
-// writeOnce runs inside Read, because Read first clears the socket's readiness, and could miss the response to an earlier write.
+// writeOnce runs inside Read, because Read first clears the socket's readiness, and could miss the
+// response to an earlier write.
 func (s *sender) writeOnce(uintptr) (done bool) {
 	if s.request == nil {
 		return true

@@ -9,18 +9,21 @@ import (
 	"time"
 )
 
-// Soak is one uninterrupted Append load at a fixed rate, measured in two windows: the first seconds, and the rest.
+// Soak is one uninterrupted Append load at a fixed rate, measured in two windows: the first
+// seconds, and the rest.
 type Soak struct {
 	Append
 	First     time.Duration
 	Dir       string // the probe's directory, on the servers' disk
 	Followers int    // number of streams with a live reader; they must be JSON
 	Replay    Replay // runs only in the second window
-	// Watch runs during the second window, which ends when it returns, or else after Options.Duration.
+	// Watch runs during the second window, which ends when it returns, or else after
+	// Options.Duration.
 	Watch func(ctx context.Context)
 }
 
-// The probe writes and syncs on the servers' disk. If its tail latency is as high as theirs, the disk or the CPU is the bottleneck.
+// The probe writes and syncs on the servers' disk. If its tail latency is as high as theirs, the
+// disk or the CPU is the bottleneck.
 const (
 	probeRate    = 50 // per second
 	probePayload = 4 << 10

@@ -134,7 +134,8 @@ func (t Target) dial(ctx context.Context, i int) (*conn, error) {
 // link is a connection to every node of a target, for one goroutine. The nodes of a
 // cluster act as one server, so each request may go to any of them.
 //
-// Clients do not share connections: a pool would add a lock to each request, and occasional dials during a measurement.
+// Clients do not share connections: a pool would add a lock to each request, and occasional dials
+// during a measurement.
 type link []*conn
 
 // link connects to all nodes.

@@ -2,7 +2,8 @@ package bench
 
 import "ursula/infra/bench/traffic"
 
-// tcpCounts is the traffic of TCP connections, as seen from one end. Bytes leave out the headers of packets.
+// tcpCounts is the traffic of TCP connections, as seen from one end. Bytes leave out the headers of
+// packets.
 type tcpCounts struct{ sent, received, packetsSent, packetsReceived int64 }
 
 // tcpReading has the counts of connections so far, by the kernel's cookie of each.

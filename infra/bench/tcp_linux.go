@@ -23,8 +23,9 @@ const (
 	tcpEstablished  = 1
 )
 
-// readTCP reads the counters of the established IPv4 connections that have one of these local ports. Like ss, it asks
-// the kernel by netlink, which needs no privileges and works for the sockets of other processes.
+// readTCP reads the counters of the established IPv4 connections that have one of these local
+// ports. Like ss, it asks the kernel by netlink, which needs no privileges and works for the
+// sockets of other processes.
 func readTCP(ports []int) (tcpReading, error) {
 	if len(ports) == 0 {
 		return nil, nil
@@ -41,8 +42,8 @@ func readTCP(ports []int) (tcpReading, error) {
 	return reading, nil
 }
 
-// readOwnTCP reads the counters of a connection that this process has dialed. Its local port would not identify it: the
-// kernel gives the same port to connections with other destinations.
+// readOwnTCP reads the counters of a connection that this process has dialed. Its local port would
+// not identify it: the kernel gives the same port to connections with other destinations.
 func readOwnTCP(c net.Conn) (tcpReading, error) {
 	if secured, ok := c.(*tls.Conn); ok {
 		c = secured.NetConn()

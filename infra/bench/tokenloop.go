@@ -13,9 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// tokenLoop drives all writers and readers from one goroutine, which makes one system call to send a token and one
-// for each reply. The generator shares the cores with the servers, and a goroutine and a timer for each client would
-// take enough of them to hide differences between the servers' peaks.
+// tokenLoop drives all writers and readers from one goroutine, which makes one system call to send
+// a token and one for each reply. The generator shares the cores with the servers, and a goroutine
+// and a timer for each client would take enough of them to hide differences between the servers'
+// peaks.
 type tokenLoop struct {
 	target  Target
 	nats    bool
@@ -136,8 +137,8 @@ func (l *tokenLoop) adopt(a answer, c tokenClients) error {
 	return l.deliver(reader, early)
 }
 
-// run measures one rate, and returns when every token has arrived. If limit is not 0, it stops sending as soon as
-// the p99 of deliveries must exceed that, and the result has no figures.
+// run measures one rate, and returns when every token has arrived. If limit is not 0, it stops
+// sending as soon as the p99 of deliveries must exceed that, and the result has no figures.
 func (l *tokenLoop) run(ctx context.Context, w Tokens, opts Options, limit time.Duration) (Result, error) {
 	n := w.streams(w.Rate)
 	if err := l.grow(ctx, n); err != nil {
@@ -177,7 +178,8 @@ func (l *tokenLoop) run(ctx context.Context, w Tokens, opts Options, limit time.
 	return r, nil
 }
 
-// write sends the appends that are due before a time. Those of a stream are a gap apart, give or take a fifth.
+// write sends the appends that are due before a time. Those of a stream are a gap apart, give or
+// take a fifth.
 func (l *tokenLoop) write(ctx context.Context, queue dueStreams, gap, until time.Duration) error {
 	for !l.window.missed() && (queue[0].next < until || l.now() < until) {
 		for now, i := min(l.now(), until), 0; queue[0].next < now && i < tokenBurst; i++ {
@@ -206,7 +208,8 @@ func (l *tokenLoop) drain(ctx context.Context) error {
 	return nil
 }
 
-// send picks any node, as a load balancer does. An append that must follow another uses the same connection.
+// send picks any node, as a load balancer does. An append that must follow another uses the same
+// connection.
 func (l *tokenLoop) send(s *tokenStream) error {
 	if s.acked == len(s.due) {
 		s.node = rand.IntN(len(s.writers))

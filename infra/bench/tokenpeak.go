@@ -8,10 +8,12 @@ import (
 	"time"
 )
 
-// TokenPeak finds the rate of Tokens at which the p99 of deliveries is under 50 ms in half of all trials.
+// TokenPeak finds the rate of Tokens at which the p99 of deliveries is under 50 ms in half of all
+// trials.
 //
-// Near that rate, chance decides a single trial, and a bisection never recovers from a wrong turn. So each target follows a
-// staircase, and the targets take turns after every trial, which exposes them to the same changes of the machine's speed.
+// Near that rate, chance decides a single trial, and a bisection never recovers from a wrong turn.
+// So each target follows a staircase, and the targets take turns after every trial, which exposes
+// them to the same changes of the machine's speed.
 type TokenPeak struct {
 	TokenShape
 	From   int // the first rate
@@ -27,8 +29,9 @@ const (
 	smallestStep, largestStep = 0.05, 0.2
 )
 
-// Compare returns a result for each round and target. It has the figure "peak", and the medians of the trials that passed.
-// Each trial has the warm-up and the duration of opts. An additional first round, which does not count, approaches the peaks.
+// Compare returns a result for each round and target. It has the figure "peak", and the medians of
+// the trials that passed. Each trial has the warm-up and the duration of opts. An additional first
+// round, which does not count, approaches the peaks.
 func (w TokenPeak) Compare(ctx context.Context, targets []Target, rounds int, opts Options) (results []Result, err error) {
 	searches := make([]*peakSearch, len(targets))
 	for i, t := range targets {
@@ -106,8 +109,9 @@ func (s *peakSearch) takeResult() Result {
 	return r
 }
 
-// staircase is the up-and-down method: the rate rises after a trial that passed, and falls after one that failed. The step
-// halves at each change of direction. It doubles from the third in one direction, to follow a machine whose speed has changed.
+// staircase is the up-and-down method: the rate rises after a trial that passed, and falls after
+// one that failed. The step halves at each change of direction. It doubles from the third in one
+// direction, to follow a machine whose speed has changed.
 type staircase struct {
 	rate float64
 	step float64 // the last one; negative if it went down

@@ -6,16 +6,18 @@ import (
 	"strconv"
 )
 
-// Tokens streams the answers of a model. Each stream has one idempotent producer and one live reader, which checks
-// that every token arrives once and in order. The loop is open: a writer sends when a token is due, also before its
-// last one is acknowledged, and latencies count from that time.
+// Tokens streams the answers of a model. Each stream has one idempotent producer and one live
+// reader, which checks that every token arrives once and in order. The loop is open: a writer sends
+// when a token is due, also before its last one is acknowledged, and latencies count from that
+// time.
 //
-// It needs Linux 5.11 and servers without TLS, and must end before they rotate SSE responses. Its streams stay.
+// It needs Linux 5.11 and servers without TLS, and must end before they rotate SSE responses. Its
+// streams stay.
 type Tokens struct {
 	TokenShape
 	Rate int // appends per second of all writers
-	// ClusterPorts are the ports on this machine at which the servers accept each other. With them, the traffic
-	// between the servers is measured.
+	// ClusterPorts are the ports on this machine at which the servers accept each other. With them,
+	// the traffic between the servers is measured.
 	ClusterPorts []int
 }
 
@@ -50,7 +52,8 @@ func (w Tokens) Parameters() []Parameter {
 	return append(w.parameters(), Parameter{"rate", strconv.Itoa(w.Rate)})
 }
 
-// Run implements Workload. A token that is refused, lost or out of place ends the run with an error.
+// Run implements Workload. A token that is refused, lost or out of place ends the run with an
+// error.
 func (w Tokens) Run(ctx context.Context, t Target, opts Options) (Result, error) {
 	l, err := newTokenLoop(ctx, t, w.TokenShape)
 	if err != nil {

@@ -10,14 +10,16 @@ import (
 	"strconv"
 )
 
-// answer is the content of one stream. Each token has the text at its own position in the pool, so a reader knows
-// what must come next, and tokens need no numbers, which a compressor would shrink more than text.
+// answer is the content of one stream. Each token has the text at its own position in the pool, so
+// a reader knows what must come next, and tokens need no numbers, which a compressor would shrink
+// more than text.
 type answer struct {
 	tokens *payloads
 	batch  int
 	start  int // position of the first token
 
-	// Names are as long and as random as an application's, because they are a large part of a token's traffic.
+	// Names are as long and as random as an application's, because they are a large part of a
+	// token's traffic.
 	path, producer string
 }
 
@@ -194,8 +196,9 @@ func (c *tokenClients) openHTTP(ctx context.Context, t Target, a answer, i int) 
 	return err
 }
 
-// openNATS gives stream i a subject, and a consumer with the settings of an ordered one. Message ids stand for the
-// producer's headers. The nodes of the writer and the reader, and the JetStream, occur in all combinations.
+// openNATS gives stream i a subject, and a consumer with the settings of an ordered one. Message
+// ids stand for the producer's headers. The nodes of the writer and the reader, and the JetStream,
+// occur in all combinations.
 func (c *tokenClients) openNATS(ctx context.Context, t Target, a answer, run string, i int) error {
 	n := len(t.nodes)
 	stream, acks, deliveries := t.jetStream(run, i/n), fmt.Sprintf("a.%s.%d", run, i), fmt.Sprintf("d.%s.%d", run, i)

@@ -12,10 +12,12 @@ type usage struct {
 	rss int64         // resident memory in bytes
 }
 
-// machineCPU is the time of all cores since the machine started, in clock ticks. It is zero where it is unknown.
+// machineCPU is the time of all cores since the machine started, in clock ticks. It is zero where
+// it is unknown.
 type machineCPU struct{ all, idle, stolen int64 }
 
-// since returns the percentages of the time since before in which the cores were idle, and taken by the hypervisor.
+// since returns the percentages of the time since before in which the cores were idle, and taken by
+// the hypervisor.
 func (m machineCPU) since(before machineCPU) (idle, stolen float64) {
 	all := float64(max(m.all-before.all, 1))
 	return 100 * float64(m.idle-before.idle) / all, 100 * float64(m.stolen-before.stolen) / all
@@ -38,7 +40,8 @@ func startMeter(t Target) meter {
 	return m
 }
 
-// Meter starts to measure a load that is not a Workload. The function that it returns gives the load's throughput and usage.
+// Meter starts to measure a load that is not a Workload. The function that it returns gives the
+// load's throughput and usage.
 func Meter(t Target) func(operations int64) []Figure {
 	m := startMeter(t)
 	return func(operations int64) []Figure {
@@ -104,7 +107,8 @@ func (m meter) read() usageDelta {
 	return s
 }
 
-// StolenCPU names the share of the generator's machine that the hypervisor took. A tenth can triple p99.
+// StolenCPU names the share of the generator's machine that the hypervisor took. A tenth can triple
+// p99.
 const StolenCPU = "stolen CPU"
 
 // addUsage adds CPU per operation of both sides, and the server's memory.
@@ -147,7 +151,8 @@ func (r *Result) addProcesses(s usageDelta) {
 	r.add("largest RSS", float64(most), unitBytes)
 }
 
-// addGrowth adds the growth of the server's RSS, divided by n. It is accurate only for a fresh server, which has no freed memory to reuse.
+// addGrowth adds the growth of the server's RSS, divided by n. It is accurate only for a fresh
+// server, which has no freed memory to reuse.
 func (r *Result) addGrowth(name string, s usageDelta, n, payload int) {
 	each := float64(s.rssAfter-s.rssBefore) / float64(n)
 	r.add(name, each, unitBytes)

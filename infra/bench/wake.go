@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Wake measures the latency from an append to the response of a waiting long-poll, alternating between an empty stream and a large one.
+// Wake measures the latency from an append to the response of a waiting long-poll, alternating
+// between an empty stream and a large one.
 type Wake struct {
 	Stored  int           // bytes in the second stream
 	Payload int           // bytes of one append

@@ -59,8 +59,8 @@ type head struct {
 	gzip    bool   // Content-Encoding
 }
 
-// send writes a request whose response is read next. It avoids the sender if the server may already have sent its
-// last bytes, such as the refusal of a new connection.
+// send writes a request whose response is read next. It avoids the sender if the server may already
+// have sent its last bytes, such as the refusal of a new connection.
 func (c *conn) send(request []byte) error {
 	if c.sender != nil && c.keptAlive && c.in.Buffered() == 0 {
 		return c.sender.send(request)
@@ -136,7 +136,8 @@ func status(line []byte) (int, error) {
 	return strconv.Atoi(string(rest[:3]))
 }
 
-// field parses a header line. It switches on the name's length first, since most headers are ignored.
+// field parses a header line. It switches on the name's length first, since most headers are
+// ignored.
 func (h *head) field(line []byte) {
 	name, value, _ := bytes.Cut(line, []byte(":"))
 	switch len(name) {
@@ -216,8 +217,8 @@ func request(method string, to host, path string, body []byte, fields ...field) 
 
 func contentType(value string) field { return field{"Content-Type", value} }
 
-// digits is a slice of a request that holds a decimal number. It is left-padded with spaces, which HTTP ignores before a
-// header's value, so that the number can grow in place.
+// digits is a slice of a request that holds a decimal number. It is left-padded with spaces, which
+// HTTP ignores before a header's value, so that the number can grow in place.
 type digits []byte
 
 // seqWidth is enough digits for the sequence numbers of any run.
@@ -235,7 +236,8 @@ func (d digits) set(n uint64) {
 	}
 }
 
-// producerFields returns the headers of an idempotent producer, with a placeholder for the sequence number.
+// producerFields returns the headers of an idempotent producer, with a placeholder for the sequence
+// number.
 func producerFields(id string) []field {
 	return []field{
 		{"Producer-Id", id},
@@ -252,7 +254,8 @@ func seqField(req []byte) digits {
 	return digits(req[at : at+seqWidth])
 }
 
-// body returns the reader of a response's body. It must be read to its end before the next exchange.
+// body returns the reader of a response's body. It must be read to its end before the next
+// exchange.
 func (c *conn) body(h head) io.Reader {
 	switch {
 	case h.chunked:

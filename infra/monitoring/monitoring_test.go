@@ -2,7 +2,8 @@
 // code: Prometheus must be able to read them, each metric and label must be exported, and each
 // alert must name a section of the documentation.
 //
-// What is exported stands in docs/reference/metrics.md, which a test of infra/otel compares with a scrape.
+// What is exported stands in docs/reference/metrics.md, which a test of infra/otel compares with a
+// scrape.
 package monitoring
 
 import (
@@ -133,7 +134,8 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestConditionsFireInTime adds up what the rules and README.md make of the two minutes in which an alert must name a sick node.
+// TestConditionsFireInTime adds up what the rules and README.md make of the two minutes in which an
+// alert must name a sick node.
 func TestConditionsFireInTime(t *testing.T) {
 	const detection, goal = 30 * time.Second, 2 * time.Minute // docs/operate/node-health.md
 	scrape, err := time.ParseDuration(regexp.MustCompile(`scrape_interval: (\w+)`).FindStringSubmatch(read(t, "README.md"))[1])

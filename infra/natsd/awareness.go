@@ -23,8 +23,9 @@ const (
 	maxPacketBytes = 8 << 20
 )
 
-// packetPause is the least time between two batches of packets. A batch wakes about ten goroutines on its way to another
-// server, which costs far more than its packets do. The pause is shorter than a frame of a display.
+// packetPause is the least time between two batches of packets. A batch wakes about ten goroutines
+// on its way to another server, which costs far more than its packets do. The pause is shorter than
+// a frame of a display.
 const packetPause = 15 * time.Millisecond
 
 var (
@@ -94,8 +95,9 @@ func (e *Edge) Send(name stream.Name, data []byte) bool {
 // Nodes implements awareness.Bus.
 func (*Edge) Nodes() int { return 0 }
 
-// Send implements awareness.Bus. A packet that nobody listens to costs a lookup. HasSubscribers would save
-// more, but may be wrong while this process subscribes, and nothing makes up for a lost packet.
+// Send implements awareness.Bus. A packet that nobody listens to costs a lookup. HasSubscribers
+// would save more, but may be wrong while this process subscribes, and nothing makes up for a lost
+// packet.
 func (n *Node) Send(name stream.Name, data []byte) bool {
 	subject := awarenessSubject(name)
 	return n.account.Interest(subject) == 0 || n.offerPacket(packet{subject, data})

@@ -12,7 +12,8 @@ import (
 	"ursula/infra/natsd"
 )
 
-// TestAwarenessReachesNodesAndEdges posts each message once, as soon as a reader of a new stream is open.
+// TestAwarenessReachesNodesAndEdges posts each message once, as soon as a reader of a new stream is
+// open.
 func TestAwarenessReachesNodesAndEdges(t *testing.T) {
 	w, ids := newNetwork(), []string{"1", "2", "3"}
 	var hubs []*awareness.Hub

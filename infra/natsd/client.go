@@ -26,7 +26,8 @@ type client struct {
 	log         *slog.Logger
 	inbox       chan *nats.Msg
 	conn        atomic.Pointer[nats.Conn] // the newest one; nil before the first
-	// serving means that conn is open; unlike conn's own methods, reading this never waits for a write.
+	// serving means that conn is open; unlike conn's own methods, reading this never waits for a
+	// write.
 	serving  atomic.Bool
 	subCount atomic.Int64       // subscriptions on conn, excluding awareness
 	changed  *dirty.Set[string] // subjects whose subscription may have to begin or end
@@ -70,7 +71,8 @@ func (c *client) start(inbox int, open func(context.Context) (net.Conn, error)) 
 const reconnectPause = 100 * time.Millisecond
 
 // serve connects, and keeps the connection's subscriptions as wanted until it or ctx ends. It also
-// publishes the awareness packets, and an announcement only after the subscriptions that precede it.
+// publishes the awareness packets, and an announcement only after the subscriptions that precede
+// it.
 func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn, error)) error {
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -130,8 +132,9 @@ func (c *client) adjustChanged(conn *nats.Conn) {
 	}
 }
 
-// adjust subscribes or unsubscribes, which may block. Both fail only when the connection has ended. Above maxSubscriptions it does not
-// subscribe, and the feed's syncs deliver the changes. Awareness has no such fallback, so it is exempt from that limit.
+// adjust subscribes or unsubscribes, which may block. Both fail only when the connection has ended.
+// Above maxSubscriptions it does not subscribe, and the feed's syncs deliver the changes. Awareness
+// has no such fallback, so it is exempt from that limit.
 func (c *client) adjust(conn *nats.Conn, subject string) {
 	c.mu.Lock()
 	_, wanted := c.wanted[subject]
@@ -242,8 +245,8 @@ type EdgeOptions struct {
 }
 
 // Edge receives the events of a cluster in a process without a server. It is a client of one node's
-// server, and moves to another when that connection ends. Its methods may be called concurrently, and
-// only Close waits.
+// server, and moves to another when that connection ends. Its methods may be called concurrently,
+// and only Close waits.
 type Edge struct{ client }
 
 // StartEdge starts an edge's client. No node has to be reachable yet.

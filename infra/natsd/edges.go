@@ -17,7 +17,8 @@ const (
 	maxEdges = 64
 	// fitnessPause is the time between two checks whether an edge should use another node.
 	fitnessPause = time.Second
-	// maxSubscriptions bounds those of one client, without awareness. Each takes about 0.9 KB on every node.
+	// maxSubscriptions bounds those of one client, without awareness. Each takes about 0.9 KB on
+	// every node.
 	maxSubscriptions = 1 << 16
 )
 
@@ -40,8 +41,8 @@ func newEdges(s *server.Server, unfit func() bool) *edges {
 	return e
 }
 
-// serve accepts the streams of edges until the listener is closed. Those beyond maxEdges are closed,
-// and the edge tries another node.
+// serve accepts the streams of edges until the listener is closed. Those beyond maxEdges are
+// closed, and the edge tries another node.
 func (e *edges) serve(l net.Listener) {
 	for {
 		remote, err := l.Accept()
@@ -87,8 +88,9 @@ func (e *edges) close() {
 	e.work.Wait()
 }
 
-// clientAuth authorizes the server's clients. This process sends the secret as its token and may do everything. All others are edges,
-// which may publish only awareness. No client has a user name: the server would disconnect such clients whenever its routes change.
+// clientAuth authorizes the server's clients. This process sends the secret as its token and may do
+// everything. All others are edges, which may publish only awareness. No client has a user name:
+// the server would disconnect such clients whenever its routes change.
 type clientAuth struct{ secret string }
 
 var _ server.Authentication = clientAuth{}

@@ -12,8 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Subjects are hashes, because a stream name may be long or contain NATS wildcards and separators. A collision only costs
-// an unneeded message, since each message carries the full name.
+// Subjects are hashes, because a stream name may be long or contain NATS wildcards and separators.
+// A collision only costs an unneeded message, since each message carries the full name.
 const (
 	subjectPrefix = "ds.tail."
 	subjectBytes  = len(subjectPrefix) + 2*hashBytes
@@ -57,7 +57,8 @@ type origin struct {
 	term  uint64
 }
 
-// count returns 1 for the event of a stream, and 0 for a nudge, which has no term and is no tail event.
+// count returns 1 for the event of a stream, and 0 for a nudge, which has no term and is no tail
+// event.
 func (o origin) count() int64 { return int64(min(o.term, 1)) }
 
 // appendMessage encodes an event, with its data unless that is missing or longer
@@ -92,7 +93,8 @@ func flagsOf(e *stream.Event, data []byte) (flags byte) {
 	return flags
 }
 
-// decodeMessage returns an event whose Data aliases m. Without flagData, the event has a range but no Data.
+// decodeMessage returns an event whose Data aliases m. Without flagData, the event has a range but
+// no Data.
 func decodeMessage(m []byte) (o origin, e stream.Event, err error) {
 	if len(m) < headBytes+sumBytes {
 		return o, e, fmt.Errorf("%w: %d bytes", errMessage, len(m))

@@ -1,22 +1,26 @@
 // Package natsd carries tail events and awareness packets between the nodes of a cluster over an
 // embedded NATS server.
 //
-// A Node consists of a NATS server without a client port, connected by routes to the servers of the other nodes, and an
-// in-process client. The client publishes the events of groups that this node leads, and subscribes to streams that have
-// local watchers. Routes are proxied through streams that the caller opens, so they are encrypted and authenticated like
-// all traffic between nodes. The server itself uses only the loopback interface.
+// A Node consists of a NATS server without a client port, connected by routes to the servers of the
+// other nodes, and an in-process client. The client publishes the events of groups that this node
+// leads, and subscribes to streams that have local watchers. Routes are proxied through streams
+// that the caller opens, so they are encrypted and authenticated like all traffic between nodes.
+// The server itself uses only the loopback interface.
 //
 // Invariants:
-//   - an event is a hint, and may be lost, late or repeated. If NATS is down, slow or partitioned, the change is only delayed
-//     until a replica or a sync of core/feed delivers it;
-//   - Publish, Interest, Uninterest and SetPeers do not block. Queues are bounded, and overflow is dropped and counted;
+//   - an event is a hint, and may be lost, late or repeated. If NATS is down, slow or partitioned,
+//     the change is only delayed until a replica or a sync of core/feed delivers it;
+//   - Publish, Interest, Uninterest and SetPeers do not block. Queues are bounded, and overflow is
+//     dropped and counted;
 //   - an event leaves the node only if another process subscribes to its stream;
-//   - a delivered event has a valid checksum and a local subscription. A node does not receive its own events;
+//   - a delivered event has a valid checksum and a local subscription. A node does not receive its
+//     own events;
 //   - one route joins two nodes, dialed by the one with the greater id;
 //   - other processes on the machine can dial the loopback ports, and get nothing:
 //     no event, no route, and no stream to a peer.
 //
-// An Edge is a client of a node's server, for a process that has none. It receives the same events, and can publish only awareness packets.
+// An Edge is a client of a node's server, for a process that has none. It receives the same events,
+// and can publish only awareness packets.
 //
 // The package is the only importer of NATS. It does not know Raft, HTTP, or what
 // becomes of an event.
@@ -54,14 +58,16 @@ type Options struct {
 	Listener net.Listener
 	// Edges accepts the streams that edges open. The Node closes it. May be nil.
 	Edges net.Listener
-	// Unfit reports whether edges should use another node, because this one may lack routes or delay messages. It must not block. May be nil.
+	// Unfit reports whether edges should use another node, because this one may lack routes or
+	// delay messages. It must not block. May be nil.
 	Unfit func() bool
 
 	// Relay, if not nil, starts what carries messages in place of the server's routes. The Node
 	// then opens no socket. It is for simulations, and does not work with real routes.
 	Relay StartRelay
 
-	// Deliver is called with the events of other nodes, from one goroutine. It must not block, or events are dropped. It may retain Data.
+	// Deliver is called with the events of other nodes, from one goroutine. It must not block, or
+	// events are dropped. It may retain Data.
 	Deliver func(*stream.Event)
 	// Awareness takes the awareness packets of other processes, in the same way. It is required for
 	// the methods of awareness.Bus.
@@ -104,7 +110,8 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// Node publishes and receives the tail events of one node. All methods may be called concurrently, and none waits for a peer.
+// Node publishes and receives the tail events of one node. All methods may be called concurrently,
+// and none waits for a peer.
 type Node struct {
 	opts    Options
 	server  *server.Server
@@ -125,7 +132,8 @@ type Node struct {
 	peers sync.Mutex // serializes SetPeers
 }
 
-// Start starts a node without peers. The error wraps ErrOptions if options are missing. After any error the caller still owns the listener.
+// Start starts a node without peers. The error wraps ErrOptions if options are missing. After any
+// error the caller still owns the listener.
 func Start(opts Options) (*Node, error) {
 	opts, err := opts.withDefaults()
 	if err != nil {
@@ -152,8 +160,8 @@ func Start(opts Options) (*Node, error) {
 	return n, nil
 }
 
-// SetPeers sets the nodes with which events are exchanged, and closes routes to others. ids may include this node. After
-// an error some peers may be unreachable, and the caller should retry.
+// SetPeers sets the nodes with which events are exchanged, and closes routes to others. ids may
+// include this node. After an error some peers may be unreachable, and the caller should retry.
 func (n *Node) SetPeers(ids []string) error {
 	n.peers.Lock()
 	defer n.peers.Unlock()
@@ -163,7 +171,8 @@ func (n *Node) SetPeers(ids []string) error {
 	return err
 }
 
-// Close stops the node and waits for its goroutines. Later calls of Publish, Interest and Uninterest do nothing.
+// Close stops the node and waits for its goroutines. Later calls of Publish, Interest and
+// Uninterest do nothing.
 func (n *Node) Close() {
 	n.closing.Do(func() {
 		n.opts.Listener.Close()

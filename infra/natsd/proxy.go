@@ -259,7 +259,8 @@ func (x *proxy) leave(p *peer, remote net.Conn) {
 	delete(p.routes, remote)
 }
 
-// preambleVersion is the first byte of a stream between nodes. The length-prefixed id of the opening node follows, and then the NATS protocol.
+// preambleVersion is the first byte of a stream between nodes. The length-prefixed id of the
+// opening node follows, and then the NATS protocol.
 const preambleVersion = 1
 
 var errPreamble = errors.New("natsd: bad preamble of a route")

@@ -13,9 +13,10 @@ type outgoing struct {
 	event   stream.Event
 }
 
-// Publish sends events that a group's leader has applied to the processes that subscribe to their streams. The goroutines
-// that apply entries call it, so it never blocks: an event without subscribers costs a lookup, and events are dropped when
-// the queue is full. It retains their Data until it is sent.
+// Publish sends events that a group's leader has applied to the processes that subscribe to their
+// streams. The goroutines that apply entries call it, so it never blocks: an event without
+// subscribers costs a lookup, and events are dropped when the queue is full. It retains their Data
+// until it is sent.
 func (n *Node) Publish(group uint32, term uint64, events []stream.Event) {
 	if n.account.TotalSubs() <= int(n.subCount.Load())+n.account.Interest(announcements) {
 		n.count.NoInterest.Add(int64(len(events))) // no remote subscriptions
@@ -43,15 +44,15 @@ func (n *Node) offer(o origin, e *stream.Event) {
 	}
 }
 
-// HasSubscribers reports whether another process subscribes to a subject. It looks into the server's
-// own table, which the routes keep current.
+// HasSubscribers reports whether another process subscribes to a subject. It looks into the
+// server's own table, which the routes keep current.
 func (n *Node) HasSubscribers(subject string) bool {
 	count := n.account.Interest(subject)
 	return count > 1 || count == 1 && !n.subscribed(subject)
 }
 
-// PublishRaw sends a message that is not an event. It may block, and the message may be lost. Edges may
-// subscribe to subjects that match "ds.*".
+// PublishRaw sends a message that is not an event. It may block, and the message may be lost. Edges
+// may subscribe to subjects that match "ds.*".
 func (n *Node) PublishRaw(subject string, message []byte) { n.send(subject, message) }
 
 func (n *Node) send(subject string, message []byte) (ok bool) {

@@ -14,16 +14,19 @@ import (
 	"ursula/core/awareness"
 )
 
-// unroutableAddress is the advertised route address. Servers gossip it, and dial each server that they learn of once. This
-// address fails immediately and locally, so that only routes through the proxy are used.
+// unroutableAddress is the advertised route address. Servers gossip it, and dial each server that
+// they learn of once. This address fails immediately and locally, so that only routes through the
+// proxy are used.
 const unroutableAddress = "255.255.255.255:1"
 
-// noPort is an invalid client port, so that listening fails: all clients connect in process. DontListen would also disable the route port.
+// noPort is an invalid client port, so that listening fails: all clients connect in process.
+// DontListen would also disable the route port.
 const noPort = 1 << 16
 
 const routeUser = "ursula"
 
-// serverOptions returns the options of a server with routes to addresses. Only the routes may differ between reloads.
+// serverOptions returns the options of a server with routes to addresses. Only the routes may
+// differ between reloads.
 func (n *Node) serverOptions(addresses []string) *server.Options {
 	o := &server.Options{
 		Host:             "127.0.0.1",
@@ -100,8 +103,8 @@ func (n *Node) startServer(options *server.Options) error {
 	return nil
 }
 
-// awaitRoutePort waits for the port, which the server opens by itself soon after it was started. The server has no event for
-// success, and reports a failure only to its logger.
+// awaitRoutePort waits for the port, which the server opens by itself soon after it was started.
+// The server has no event for success, and reports a failure only to its logger.
 func awaitRoutePort(s *server.Server, fatal <-chan string) error {
 	again := time.NewTicker(time.Millisecond)
 	defer again.Stop()
@@ -128,8 +131,9 @@ func (n *Node) reload(addresses []string) error {
 	return nil
 }
 
-// serverLog is the server's logger. What the server takes for an error, such as a peer that is away, is routine here and is
-// logged at debug level. Fatal errors are logged as errors. They do not end the process, which can serve without events.
+// serverLog is the server's logger. What the server takes for an error, such as a peer that is
+// away, is routine here and is logged at debug level. Fatal errors are logged as errors. They do
+// not end the process, which can serve without events.
 type serverLog struct {
 	log    *slog.Logger
 	secret string      // left out of what is logged
@@ -138,8 +142,8 @@ type serverLog struct {
 
 var _ server.Logger = (*serverLog)(nil)
 
-// attachLog gives the server its logger. The server formats its debug lines only if somebody will see them, and never traces
-// messages.
+// attachLog gives the server its logger. The server formats its debug lines only if somebody will
+// see them, and never traces messages.
 func attachLog(s *server.Server, log *slog.Logger, secret string) *serverLog {
 	l := &serverLog{log: log, secret: secret, fatal: make(chan string, 1)}
 	s.SetLoggerV2(l, log.Enabled(context.Background(), slog.LevelDebug), false, false)

@@ -37,8 +37,9 @@ func loggedNode(level slog.Level) (*Node, *logBuffer) {
 	return &Node{opts: Options{Cluster: "c0", Logger: log}, secret: newSecret(), allowed: newAllowList()}, &lines
 }
 
-// NATS reports a client port that it cannot open as fatal, leaves exiting to the logger, and otherwise carries on: it opens
-// the route port, serves clients in the process, reloads its options and shuts down. None of that is documented.
+// NATS reports a client port that it cannot open as fatal, leaves exiting to the logger, and
+// otherwise carries on: it opens the route port, serves clients in the process, reloads its options
+// and shuts down. None of that is documented.
 func TestServerRunsWithoutItsClientPort(t *testing.T) {
 	n, lines := loggedNode(slog.LevelDebug)
 	if err := n.startServer(n.serverOptions(nil)); err != nil {
@@ -65,7 +66,8 @@ func TestServerRunsWithoutItsClientPort(t *testing.T) {
 	}
 }
 
-// A client's rights come from an authenticator of ours, and a reload of the options neither drops nor widens them.
+// A client's rights come from an authenticator of ours, and a reload of the options neither drops
+// nor widens them.
 func TestReloadKeepsTheRightsOfAnEdge(t *testing.T) {
 	n, _ := loggedNode(slog.LevelInfo)
 	if err := n.startServer(n.serverOptions(nil)); err != nil {

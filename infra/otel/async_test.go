@@ -13,7 +13,8 @@ import (
 	"ursula/infra/otel/tracing"
 )
 
-// decliningQueries is an async.Handler that declines requests with a query, and answers the others with 204.
+// decliningQueries is an async.Handler that declines requests with a query, and answers the others
+// with 204.
 type decliningQueries struct{ traced int }
 
 func (h *decliningQueries) Prepare(_ http.Header, r async.Request) async.Responder {
@@ -29,7 +30,8 @@ func (h *decliningQueries) Prepare(_ http.Header, r async.Request) async.Respond
 func (*decliningQueries) Submit()                       {}
 func (*decliningQueries) Respond(w http.ResponseWriter) { w.WriteHeader(http.StatusNoContent) }
 
-// askLoop sends two requests that overlap on a loop, and one that it declines. It returns how many saw their span there.
+// askLoop sends two requests that overlap on a loop, and one that it declines. It returns how many
+// saw their span there.
 func askLoop(telemetry *Telemetry) (traced int) {
 	var h decliningQueries
 	loop := telemetry.Async(&h)

@@ -14,8 +14,8 @@ import (
 	"ursula/infra/otel/otlp"
 )
 
-// metricDef defines a metric that is read from a Snapshot. The exporter derives its name from name, unit and kind:
-// ursula.hot in bytes becomes ursula_hot_bytes, and a counter ends in _total.
+// metricDef defines a metric that is read from a Snapshot. The exporter derives its name from name,
+// unit and kind: ursula.hot in bytes becomes ursula_hot_bytes, and a counter ends in _total.
 type metricDef struct {
 	name    string
 	unit    string // UCUM unit: "By" is bytes, "{stream}" counts streams
@@ -30,7 +30,8 @@ const bytes = "By"
 // nanoseconds is the unit of a counter that is exported in seconds, with fractions.
 const nanoseconds = "ns"
 
-// catalog lists the unlabelled metrics of a node, or of an edge, which stores no streams. The names are public: changing one breaks dashboards.
+// catalog lists the unlabelled metrics of a node, or of an edge, which stores no streams. The names
+// are public: changing one breaks dashboards.
 func catalog(edge bool) []metricDef {
 	all := slices.Concat(clientMetrics(), storeMetrics(), cacheMetrics(), healthMetrics(edge))
 	if edge {
@@ -298,7 +299,8 @@ func oneIf(condition bool) int64 {
 	return 0
 }
 
-// observe registers an instrument for each definition. They share one callback, so that a scrape reads one consistent snapshot.
+// observe registers an instrument for each definition. They share one callback, so that a scrape
+// reads one consistent snapshot.
 func observe[T any](meter metric.Meter, defs []labelled[T], snapshot func() (T, bool)) error {
 	if snapshot == nil {
 		return nil

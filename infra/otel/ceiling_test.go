@@ -30,7 +30,8 @@ func (r recorder) Reset() {
 	r.sent.Reset()
 }
 
-// limited returns a telemetry with a ceiling. It keeps its spans in memory, so that it can run in virtual time.
+// limited returns a telemetry with a ceiling. It keeps its spans in memory, so that it can run in
+// virtual time.
 func limited(t *testing.T) (*Telemetry, recorder) {
 	sent := tracetest.NewInMemoryExporter()
 	telemetry := traced(t, tracing.Options{Exporter: sent, Ceiling: true})
@@ -152,7 +153,8 @@ func TestOnlyTheFirstServerAppliesTheCeiling(t *testing.T) {
 	})
 }
 
-// TestTheCeilingRefusesWithoutAllocating leaves out the measurement, which its callers allocate or reuse.
+// TestTheCeilingRefusesWithoutAllocating leaves out the measurement, which its callers allocate or
+// reuse.
 func TestTheCeilingRefusesWithoutAllocating(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		telemetry, spans := limited(t)

@@ -22,8 +22,8 @@ type labelled[T any] struct {
 
 type clusterMetric = labelled[Cluster]
 
-// clusterCatalog lists the cluster metrics of a member or an edge. Their labels have low cardinality: member ids,
-// connection classes and outcomes.
+// clusterCatalog lists the cluster metrics of a member or an edge. Their labels have low
+// cardinality: member ids, connection classes and outcomes.
 func clusterCatalog(edge bool) []clusterMetric {
 	all := append(forwardSeries(), peerSeries()...)
 	if edge {

@@ -2,7 +2,8 @@ package otel
 
 import "ursula/core/objstore/observed"
 
-// deprecatedMetrics lists the counters of release 0.1 that were later renamed or replaced. Edges have none: release 0.1 had no edges.
+// deprecatedMetrics lists the counters of release 0.1 that were later renamed or replaced. Edges
+// have none: release 0.1 had no edges.
 func deprecatedMetrics() []metricDef {
 	return []metricDef{
 		{"ursula.shed", bytes, true, "Deprecated: use ursula_evicted_bytes_total.",

@@ -60,9 +60,10 @@ func TestStandardMetricsStay(t *testing.T) {
 	}
 }
 
-// regenerate returns the lines of the page with one row for each of Ursula's families, and what it changed.
-// Rows keep their place, because the page groups them by topic. The page selects and describes the
-// metrics of the process and the Go runtime. They depend on the system, and the page has those of Linux.
+// regenerate returns the lines of the page with one row for each of Ursula's families, and what it
+// changed. Rows keep their place, because the page groups them by topic. The page selects and
+// describes the metrics of the process and the Go runtime. They depend on the system, and the page
+// has those of Linux.
 func regenerate(page []string, families map[string]*dto.MetricFamily) (lines, changes []string) {
 	listed := map[string]bool{}
 	for _, line := range page {

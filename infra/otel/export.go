@@ -31,7 +31,8 @@ type pull struct {
 	process prometheus.Gatherer // metrics of the runtime, the process and the build
 }
 
-// newPull uses a private registry, because the default one is global. It omits scope labels, since there is only one scope.
+// newPull uses a private registry, because the default one is global. It omits scope labels, since
+// there is only one scope.
 func newPull(requests sdk.Producer, log *slog.Logger) (*pull, error) {
 	registry := prometheus.NewRegistry()
 	reader, err := exporter.New(
@@ -54,8 +55,8 @@ func newPull(requests sdk.Producer, log *slog.Logger) (*pull, error) {
 	}), process}, nil
 }
 
-// newProcess registers the standard Prometheus metrics of the Go runtime, the process and the build. OpenTelemetry's
-// equivalents have other names, which common dashboards do not use.
+// newProcess registers the standard Prometheus metrics of the Go runtime, the process and the
+// build. OpenTelemetry's equivalents have other names, which common dashboards do not use.
 func newProcess() (*prometheus.Registry, error) {
 	registry := prometheus.NewRegistry()
 	for _, c := range []prometheus.Collector{
@@ -77,7 +78,8 @@ type push struct {
 	exporter *pushExporter
 }
 
-// openPush starts the periodic export, which includes the metrics of process. The collector need not be reachable yet.
+// openPush starts the periodic export, which includes the metrics of process. The collector need
+// not be reachable yet.
 func openPush(o *Options, requests sdk.Producer, process prometheus.Gatherer) (*push, error) {
 	url := otlp.SignalURL(o.PushURL, o.Traces.Endpoint, "/v1/metrics")
 	if url == "" || o.Push <= 0 {
@@ -105,7 +107,8 @@ func (p *push) close(ctx context.Context) error {
 	return p.ForceFlush(ctx)
 }
 
-// pushExporter logs when exports start to fail and when they recover. The SDK does not call it concurrently.
+// pushExporter logs when exports start to fail and when they recover. The SDK does not call it
+// concurrently.
 type pushExporter struct {
 	*otlpmetrichttp.Exporter // client's initial exporter, for the methods that send nothing
 
@@ -115,7 +118,8 @@ type pushExporter struct {
 	closed  atomic.Bool // the final export is done
 }
 
-// Export sends metrics. It logs an error instead of returning it, because the SDK would write it to standard error.
+// Export sends metrics. It logs an error instead of returning it, because the SDK would write it to
+// standard error.
 func (p *pushExporter) Export(ctx context.Context, m *metricdata.ResourceMetrics) error {
 	if p.closed.Load() {
 		return nil

@@ -120,7 +120,8 @@ func (s *server) scrape() map[string]*dto.MetricFamily {
 	return families
 }
 
-// number gives each integer in v a value of its own, such that no sum of two is a third, and sets each bool.
+// number gives each integer in v a value of its own, such that no sum of two is a third, and sets
+// each bool.
 func number(v reflect.Value, count *int64) {
 	switch v.Kind() {
 	case reflect.Struct:

@@ -7,7 +7,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// bounds are the upper bounds of the request duration buckets. They range from in-memory reads to long-polls.
+// bounds are the upper bounds of the request duration buckets. They range from in-memory reads to
+// long-polls.
 var bounds = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
@@ -16,7 +17,8 @@ var bounds = [...]time.Duration{
 	time.Second, 5 * time.Second, 30 * time.Second,
 }
 
-// cell is a lock-free histogram. A concurrent read may miss the latest observations, or count one that is not in the sum yet.
+// cell is a lock-free histogram. A concurrent read may miss the latest observations, or count one
+// that is not in the sum yet.
 type cell struct {
 	sum     atomic.Int64 // nanoseconds
 	buckets [len(bounds) + 1]atomic.Uint64

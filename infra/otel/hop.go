@@ -14,7 +14,8 @@ func (t *Telemetry) Inject(ctx context.Context, h http.Header) {
 	}
 }
 
-// Hop is Middleware for requests that another node has forwarded. That node counts them; Hop only continues their traces.
+// Hop is Middleware for requests that another node has forwarded. That node counts them; Hop only
+// continues their traces.
 func (t *Telemetry) Hop(next http.Handler) http.Handler {
 	if t.traces == nil {
 		return next

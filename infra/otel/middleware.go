@@ -11,9 +11,11 @@ import (
 	"ursula/core/httpapi/problem"
 )
 
-// Middleware counts, times and traces the requests to next. It does not alter requests or responses.
+// Middleware counts, times and traces the requests to next. It does not alter requests or
+// responses.
 //
-// A request is counted when next returns or panics; a panic aborts the response. A hijacked connection counts as 200.
+// A request is counted when next returns or panics; a panic aborts the response. A hijacked
+// connection counts as 200.
 func (t *Telemetry) Middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		m := &measurement{ResponseWriter: w}
@@ -72,8 +74,8 @@ func (m *measuredResponder) release() {
 	m.loop.free.Put(m)
 }
 
-// measurement is the ResponseWriter of a timed request. It records the status, 0 if none was sent. Optional interfaces are
-// available through http.ResponseController.
+// measurement is the ResponseWriter of a timed request. It records the status, 0 if none was sent.
+// Optional interfaces are available through http.ResponseController.
 type measurement struct {
 	http.ResponseWriter
 	status  int

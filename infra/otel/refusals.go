@@ -11,7 +11,8 @@ import (
 // Refused implements problem.Observer.
 func (m *measurement) Refused(refusal problem.Refusal) { m.refusal = &refusal }
 
-// countRefusal counts a request that has not succeeded. So every 4xx and 5xx of the histogram has a code.
+// countRefusal counts a request that has not succeeded. So every 4xx and 5xx of the histogram has a
+// code.
 func (m *measurement) countRefusal(t *Telemetry) {
 	refusal := problem.Refusal{Status: m.status}
 	switch {

@@ -24,8 +24,9 @@ var (
 	classes = [...]string{"2xx", "3xx", "4xx", "5xx"}
 )
 
-// requests holds a duration histogram for each route, method and status class. It is a Producer because the SDK's instruments look up
-// attributes and take a lock, which is an order of magnitude slower than two atomic additions (BenchmarkRecord).
+// requests holds a duration histogram for each route, method and status class. It is a Producer
+// because the SDK's instruments look up attributes and take a lock, which is an order of magnitude
+// slower than two atomic additions (BenchmarkRecord).
 type requests struct {
 	routes tracing.Routes
 	since  time.Time

@@ -66,7 +66,8 @@ type Condition struct {
 // Absent is the value of a metric that is left out of a scrape.
 const Absent = -1 << 63
 
-// Cluster is like Snapshot, for the statistics that only members and edges have. Its rows are in clustercatalog.go.
+// Cluster is like Snapshot, for the statistics that only members and edges have. Its rows are in
+// clustercatalog.go.
 type Cluster struct {
 	Node  node.ClusterStats
 	Peers []transport.PeerStatus // few: each adds several series

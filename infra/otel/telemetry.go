@@ -23,9 +23,11 @@ import (
 
 // Options configure Telemetry. Snapshot, Routes and Logger are required.
 type Options struct {
-	// Snapshot returns the current statistics, or false if there are none yet, which omits their metrics. It is called concurrently, once per scrape.
+	// Snapshot returns the current statistics, or false if there are none yet, which omits their
+	// metrics. It is called concurrently, once per scrape.
 	Snapshot func() (Snapshot, bool)
-	// Cluster is like Snapshot, for the cluster's statistics. It returns false on a standalone node, and may be nil.
+	// Cluster is like Snapshot, for the cluster's statistics. It returns false on a standalone
+	// node, and may be nil.
 	Cluster func() (Cluster, bool)
 	Edge    bool // this server is an edge, and omits the metrics that only nodes have
 	Routes  tracing.Routes
@@ -77,8 +79,8 @@ func Open(o Options) (*Telemetry, error) {
 	return t, nil
 }
 
-// newProvider gives both readers the same metrics. Exemplars are disabled: they are unused, and would cost a clock read
-// and memory for each measurement.
+// newProvider gives both readers the same metrics. Exemplars are disabled: they are unused, and
+// would cost a clock read and memory for each measurement.
 func newProvider(o tracing.Options, pull sdk.Reader, push *push) (*sdk.MeterProvider, error) {
 	options := []sdk.Option{sdk.WithReader(pull), sdk.WithExemplarFilter(exemplar.AlwaysOffFilter)}
 	if push == nil { // scrapes have no resource attributes
@@ -116,8 +118,8 @@ func (t *Telemetry) instrument(o *Options) (err error) {
 // Handler answers scrapes in the Prometheus text format.
 func (t *Telemetry) Handler() http.Handler { return t.scrape }
 
-// Durations returns the histogram of the requests with a route and method that were answered 2xx: the upper
-// bounds of its buckets, and their counts since the start. The last bucket has no bound.
+// Durations returns the histogram of the requests with a route and method that were answered 2xx:
+// the upper bounds of its buckets, and their counts since the start. The last bucket has no bound.
 func (t *Telemetry) Durations(route int, method string) ([]time.Duration, []uint64) {
 	return slices.Clone(bounds[:]), t.requests.cell(route, method, http.StatusOK).read().BucketCounts
 }
@@ -129,7 +131,8 @@ func (t *Telemetry) Tracer() port.Tracer { return t.traces.Tracer() }
 // took. It never waits.
 func (t *Telemetry) Synced(bytes int, took time.Duration) { t.journal.synced(bytes, took) }
 
-// Drain exports the queued spans and the final metrics, and stops tracing. What is unsent when ctx ends is lost.
+// Drain exports the queued spans and the final metrics, and stops tracing. What is unsent when ctx
+// ends is lost.
 func (t *Telemetry) Drain(ctx context.Context) error {
 	return errors.Join(t.traces.Close(ctx), t.push.close(ctx))
 }
@@ -167,7 +170,8 @@ func (j *journal) synced(bytes int, took time.Duration) {
 	j.size.Record(ctx, int64(bytes))
 }
 
-// newStore creates the histogram of object store requests. Its buckets range from a page cache hit to an overloaded store.
+// newStore creates the histogram of object store requests. Its buckets range from a page cache hit
+// to an overloaded store.
 func newStore(meter metric.Meter) (metric.Float64Histogram, error) {
 	return meter.Float64Histogram("ursula.store.request.duration",
 		metric.WithUnit("s"),
@@ -175,7 +179,8 @@ func newStore(meter metric.Meter) (metric.Float64Histogram, error) {
 		metric.WithExplicitBucketBoundaries(100e-6, 500e-6, 1e-3, 5e-3, 10e-3, 25e-3, 50e-3, 100e-3, 250e-3, 500e-3, 1, 5, 15, 60))
 }
 
-// RecordStoreRequest records the kind, duration and success of a request to the object store. It never blocks.
+// RecordStoreRequest records the kind, duration and success of a request to the object store. It
+// never blocks.
 func (t *Telemetry) RecordStoreRequest(operation string, took time.Duration, done bool) {
 	outcome := "done"
 	if !done {

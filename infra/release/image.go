@@ -99,7 +99,8 @@ func rootFiles(p *program) ([]byte, error) {
 	}, p.time)
 }
 
-// authorities returns Mozilla's root certificates, except those with constraints, which a PEM file cannot express.
+// authorities returns Mozilla's root certificates, except those with constraints, which a PEM file
+// cannot express.
 func authorities() ([]byte, error) {
 	var out bytes.Buffer
 	for root := range bundle.Roots() {

@@ -1,6 +1,6 @@
 // Command package makes the files of a release from programs that are built: for each ursula a
-// Debian package and a container image, for each ursula-lambda the archive that AWS Lambda takes, for
-// all of them an SBOM. It adds the Helm chart, and the checksums of all files in the directory.
+// Debian package and a container image, for each ursula-lambda the archive that AWS Lambda takes,
+// for all of them an SBOM. It adds the Helm chart, and the checksums of all files in the directory.
 //
 // The same programs, version and SOURCE_DATE_EPOCH (seconds since 1970, the time of all files) give
 // the same bytes, on any machine. It reaches no registry.

@@ -23,8 +23,8 @@ func debianPackage(p *program) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// function packs the program as AWS Lambda takes it for the runtime provided.al2023, which starts the
-// file bootstrap.
+// function packs the program as AWS Lambda takes it for the runtime provided.al2023, which starts
+// the file bootstrap.
 func function(p *program) ([]byte, error) {
 	terms, err := os.ReadFile(p.file(licensesSuffix))
 	if err != nil {

@@ -52,7 +52,8 @@ func licenses(p *program) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Package managers move Go's licence out of GOROOT. The Go project's modules have the same text.
+	// Package managers move Go's licence out of GOROOT. The Go project's modules have the same
+	// text.
 	goLicense, err := askGo("list", "-m", "-f", "{{.Dir}}", "golang.org/x/sys")
 	if err != nil {
 		return nil, err
@@ -75,7 +76,8 @@ func askGo(args ...string) ([]string, error) {
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), nil
 }
 
-// appendLicenses appends what a module's folder has. A module without a licence must not be shipped.
+// appendLicenses appends what a module's folder has. A module without a licence must not be
+// shipped.
 func appendLicenses(out *bytes.Buffer, module, dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "L[Ii][Cc][Ee][Nn][CcSs][Ee]*"))
 	if err != nil || len(files) == 0 {

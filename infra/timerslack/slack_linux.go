@@ -13,8 +13,9 @@ const (
 	wideSlack    = 4_000_000 // nanoseconds
 )
 
-// Widen re-executes the program with a timer slack of 4 ms and the same arguments, environment and PID. It returns only if that fails,
-// or if the slack is not the default because the operator or an earlier Widen has set it. Call it before the program has any state.
+// Widen re-executes the program with a timer slack of 4 ms and the same arguments, environment and
+// PID. It returns only if that fails, or if the slack is not the default because the operator or an
+// earlier Widen has set it. Call it before the program has any state.
 func Widen() {
 	runtime.LockOSThread() // the slack is per thread
 	defer runtime.UnlockOSThread()

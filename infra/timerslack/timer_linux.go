@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Timer is a timerfd. Go's timers wait in epoll, whose timeout has whole milliseconds and is extended by
-// the process's timer slack of 4 ms. A timerfd has neither fault.
+// Timer is a timerfd. Go's timers wait in epoll, whose timeout has whole milliseconds and is
+// extended by the process's timer slack of 4 ms. A timerfd has neither fault.
 type Timer struct{ file *os.File }
 
 // NewTimer returns a timer for one goroutine at a time.

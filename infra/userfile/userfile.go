@@ -1,7 +1,9 @@
-// Package userfile is the one way in which commands rewrite files that belong to users, such as a token file.
+// Package userfile is the one way in which commands rewrite files that belong to users, such as a
+// token file.
 //
-// Updates of a file take turns, also between processes. Readers need no lock: they see the old or the new content.
-// A new file is empty for a moment, so readers must accept that. The package does not know what files contain.
+// Updates of a file take turns, also between processes. Readers need no lock: they see the old or
+// the new content. A new file is empty for a moment, so readers must accept that. The package does
+// not know what files contain.
 package userfile
 
 import (
@@ -28,11 +30,12 @@ const (
 	lockPause   = 10 * time.Millisecond
 )
 
-// File is a file to rewrite. Symbolic links are followed and kept. For root, the rules of vfs.OpenFile apply.
+// File is a file to rewrite. Symbolic links are followed and kept. For root, the rules of
+// vfs.OpenFile apply.
 type File struct {
 	Path string
-	// Perm is the mode of a new file, before the umask. An existing one keeps its owner, mode and access control list,
-	// so that a server which reloads it can still read it.
+	// Perm is the mode of a new file, before the umask. An existing one keeps its owner, mode and
+	// access control list, so that a server which reloads it can still read it.
 	Perm fs.FileMode
 	// Secret takes all access away from everyone but the owner, also in an existing file.
 	Secret bool
@@ -43,9 +46,9 @@ func (f File) Write(ctx context.Context, content []byte) error {
 	return f.Update(ctx, func([]byte) ([]byte, error) { return content, nil })
 }
 
-// Update locks the file, and replaces its content atomically and durably with the result of edit. If edit fails, nothing
-// changes. For a missing file it is first tried with nil. It also gets nil for a pipe or device, such as /dev/stdout,
-// to which its result is written.
+// Update locks the file, and replaces its content atomically and durably with the result of edit.
+// If edit fails, nothing changes. For a missing file it is first tried with nil. It also gets nil
+// for a pipe or device, such as /dev/stdout, to which its result is written.
 func (f File) Update(ctx context.Context, edit func(old []byte) ([]byte, error)) error {
 	if info, err := os.Stat(f.Path); err != nil || !info.Mode().IsRegular() || isDescriptor(f.Path) {
 		content, refused := edit(nil)
@@ -81,7 +84,8 @@ func (f File) Update(ctx context.Context, edit func(old []byte) ([]byte, error))
 	return nil
 }
 
-// isDescriptor reports whether a path names an open file of the process, which would not follow a replacement.
+// isDescriptor reports whether a path names an open file of the process, which would not follow a
+// replacement.
 func isDescriptor(path string) bool {
 	return path == "/dev/stdout" || path == "/dev/stderr" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/self/fd/")
 }
@@ -95,8 +99,8 @@ func writeThrough(path string, content []byte) error {
 	return errors.Join(err, file.Close())
 }
 
-// lock returns the locked file and its path without links. It creates a missing file. The lock is on the file itself,
-// because a separate lock file would have an owner and a mode of its own.
+// lock returns the locked file and its path without links. It creates a missing file. The lock is
+// on the file itself, because a separate lock file would have an owner and a mode of its own.
 func (f File) lock(ctx context.Context) (locked *os.File, path string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lockTimeout, fmt.Errorf("another process has held it for %v", lockTimeout))
 	defer cancel()
@@ -160,7 +164,8 @@ func (f File) replace(old *os.File, path string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	// The owner of a parent may have put a link in the directory's place, to have root create a file elsewhere.
+	// The owner of a parent may have put a link in the directory's place, to have root create a
+	// file elsewhere.
 	if current, err := dir.Lstat(name); err != nil || !os.SameFile(held, current) {
 		return errors.New("it was moved meanwhile")
 	}
@@ -179,8 +184,8 @@ func (f File) replace(old *os.File, path string, content []byte) error {
 	return dir.Rename(draftName, name)
 }
 
-// cannotReplace reports whether an error may still leave the file writable: its directory is read-only, it has another
-// owner, or it is a mount point.
+// cannotReplace reports whether an error may still leave the file writable: its directory is
+// read-only, it has another owner, or it is a mount point.
 func cannotReplace(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EBUSY)
 }

@@ -9,7 +9,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestAMachineNeverLaunches boots two of three machines. Status and alarm say so, and a restart waits for the third.
+// TestAMachineNeverLaunches boots two of three machines. Status and alarm say so, and a restart
+// waits for the third.
 func TestAMachineNeverLaunches(t *testing.T) {
 	harness.Parallel(t)
 	const absent = "node c is wanted, but is not a member"

@@ -1,4 +1,5 @@
-// Package archive packs directories into compressed test fixtures, such as the data of an earlier build.
+// Package archive packs directories into compressed test fixtures, such as the data of an earlier
+// build.
 //
 // It supports only regular files and directories. Callers must not rely on modes or times.
 package archive

@@ -16,7 +16,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestBalancing puts each proxy in front of fake nodes, which fail at moments that real ones cannot be made to hit.
+// TestBalancing puts each proxy in front of fake nodes, which fail at moments that real ones cannot
+// be made to hit.
 func TestBalancing(t *testing.T) {
 	harness.Parallel(t)
 	var all sync.WaitGroup
@@ -42,7 +43,8 @@ func TestBalancing(t *testing.T) {
 	all.Wait()
 }
 
-// TestProxiesWithoutChecks uses the TLS proxies as the manual changes them for a server without /readyz.
+// TestProxiesWithoutChecks uses the TLS proxies as the manual changes them for a server without
+// /readyz.
 func TestProxiesWithoutChecks(t *testing.T) {
 	harness.Parallel(t)
 	cache := front.Server{Address: newFakeNodes(t).servers[0].Address}
@@ -51,7 +53,8 @@ func TestProxiesWithoutChecks(t *testing.T) {
 	}
 }
 
-// fakeNodes are three servers with one health port. They answer 204, except at /crash and below /slow.
+// fakeNodes are three servers with one health port. They answer 204, except at /crash and below
+// /slow.
 type fakeNodes struct {
 	servers           []front.Server
 	unready           atomic.Bool
@@ -94,9 +97,9 @@ func newFakeNodes(t *testing.T) *fakeNodes {
 	return n
 }
 
-// repeatsNoAppend has nodes close the connection after they have read an append. The connections were used before,
-// which makes proxies take that for an idle timeout. The client must get an error status: browsers repeat a request
-// whose connection is closed or whose HTTP/2 stream is refused.
+// repeatsNoAppend has nodes close the connection after they have read an append. The connections
+// were used before, which makes proxies take that for an idle timeout. The client must get an error
+// status: browsers repeat a request whose connection is closed or whose HTTP/2 stream is refused.
 func (n *fakeNodes) repeatsNoAppend(p proxy) {
 	for range n.servers {
 		for range 3 * len(n.servers) {
@@ -109,7 +112,8 @@ func (n *fakeNodes) repeatsNoAppend(p proxy) {
 	}
 }
 
-// hold sends a request, and returns when a node holds it. The result is nil if the node's response arrives.
+// hold sends a request, and returns when a node holds it. The result is nil if the node's response
+// arrives.
 func (n *fakeNodes) hold(p proxy, method, target string) <-chan error {
 	result := make(chan error, 1)
 	go func() {
@@ -143,7 +147,8 @@ func (n *fakeNodes) finish(p proxy, results ...<-chan error) {
 	}
 }
 
-// givesUpAppendsFirst has the nodes hold requests that may take long, and then an append, which alone must time out.
+// givesUpAppendsFirst has the nodes hold requests that may take long, and then an append, which
+// alone must time out.
 func (n *fakeNodes) givesUpAppendsFirst(p proxy) {
 	patient := []<-chan error{
 		n.hold(p, http.MethodGet, "/s?live=long-poll"),
@@ -160,7 +165,8 @@ func (n *fakeNodes) givesUpAppendsFirst(p proxy) {
 	n.finish(p, patient...)
 }
 
-// finishesWhileUnready makes all nodes unready during a request, as a stop does. The proxy must wait for the response.
+// finishesWhileUnready makes all nodes unready during a request, as a stop does. The proxy must
+// wait for the response.
 func (n *fakeNodes) finishesWhileUnready(p proxy) {
 	result := n.hold(p, http.MethodPut, "/s")
 	n.unready.Store(true)

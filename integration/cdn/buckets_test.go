@@ -11,7 +11,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// bucketReads reads a closed stream in a bucket several times. Only the first read reaches the server.
+// bucketReads reads a closed stream in a bucket several times. Only the first read reaches the
+// server.
 func (s *site) bucketReads(t *testing.T) {
 	// The bucket may exist from the test of another cache.
 	if _, err := s.open.Create(t.Context(), "/open", nil); err != nil {
@@ -31,7 +32,8 @@ func (s *site) bucketReads(t *testing.T) {
 	}
 }
 
-// TestExamples uses buckets and signed URLs through each proxy configuration that the documentation recommends.
+// TestExamples uses buckets and signed URLs through each proxy configuration that the documentation
+// recommends.
 func TestExamples(t *testing.T) {
 	harness.Parallel(t)
 	keys := guarded.New(t)
@@ -47,8 +49,8 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// signedURLs creates a bucket with a trimmed stream, and has several clients follow the same links one after the other. Each must
-// get its own token back, and nobody else's.
+// signedURLs creates a bucket with a trimmed stream, and has several clients follow the same links
+// one after the other. Each must get its own token back, and nobody else's.
 func signedURLs(backend visitor, keys *guarded.Credentials, bucket string, public bool) {
 	t, stream, settings := backend.t, bucket+"/room/a", ""
 	if public {

@@ -11,7 +11,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestCheck runs `ursula check` through each published proxy. The command would not trust their certificates, so a further hop begins TLS.
+// TestCheck runs `ursula check` through each published proxy. The command would not trust their
+// certificates, so a further hop begins TLS.
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	for _, example := range examples() {

@@ -13,7 +13,8 @@ import (
 
 const (
 	readers = 100 // concurrent readers
-	// few is how many of the readers' requests may reach the server: some come late on a busy machine.
+	// few is how many of the readers' requests may reach the server: some come late on a busy
+	// machine.
 	few = 5
 )
 

@@ -14,8 +14,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestProxiesPassCompressedEventsAtOnce appends each message only after the reader has the one before. A proxy that held
-// one back would keep the test waiting.
+// TestProxiesPassCompressedEventsAtOnce appends each message only after the reader has the one
+// before. A proxy that held one back would keep the test waiting.
 func TestProxiesPassCompressedEventsAtOnce(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--compress-sse"}})

@@ -18,14 +18,16 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestFailover puts every proxy of the manual in front of one cluster, whose nodes hang, become unready, die and
-// restart. With -v, it prints the failover times that docs/operate/proxies.md states.
+// TestFailover puts every proxy of the manual in front of one cluster, whose nodes hang, become
+// unready, die and restart. With -v, it prints the failover times that docs/operate/proxies.md
+// states.
 func TestFailover(t *testing.T) {
 	harness.Parallel(t)
 	_, healthPort, _ := net.SplitHostPort(harness.Address(t, "0.0.0.0")) // reserved on every host
 	host := func(node int) string { return fmt.Sprint("127.0.0.", 10+node) }
 	c := cluster.Start(t, cluster.Config{Host: host, Own: func(node int) []string {
-		// The public URL tells which node has responded. Without a drain delay, restarts outrun the health checks.
+		// The public URL tells which node has responded. Without a drain delay, restarts outrun the
+		// health checks.
 		return []string{"--health-listen", host(node) + ":" + healthPort, "--public-url", "http://" + host(node), "--drain-delay", "0s", "--groups", "3"}
 	}})
 	var servers []front.Server
@@ -48,8 +50,8 @@ type proxy struct {
 	visitor
 }
 
-// endsHeldRequests reports whether the proxy ends the requests of a hung node without waiting for a timeout. HAProxy
-// does, and the caches forward to it.
+// endsHeldRequests reports whether the proxy ends the requests of a hung node without waiting for a
+// timeout. HAProxy does, and the caches forward to it.
 func (p proxy) endsHeldRequests() bool { return p.name != "nginx" && p.name != "caddy" }
 
 // failover injects faults into a cluster behind proxies. Node 1 is only restarted.
@@ -123,8 +125,8 @@ func (f failover) writers(fault string) (writers []*writer) {
 	return writers
 }
 
-// visit sends each proxy a request that any node refuses at once. nginx then has cached health checks, as it
-// has under load.
+// visit sends each proxy a request that any node refuses at once. nginx then has cached health
+// checks, as it has under load.
 func (f failover) visit() {
 	for _, p := range f.proxies {
 		_, _ = p.client().Head(f.t.Context(), "a//b")
@@ -170,8 +172,8 @@ func (f failover) verify(writers []*writer) {
 	}
 }
 
-// restart stops each node as soon as the one before is ready. Meanwhile, readers reconnect through every proxy as an
-// EventSource does, which gives up after any status but 200.
+// restart stops each node as soon as the one before is ready. Meanwhile, readers reconnect through
+// every proxy as an EventSource does, which gives up after any status but 200.
 func (f failover) restart() {
 	t := f.t
 	f.cluster.AwaitReady()
@@ -233,12 +235,13 @@ func (p proxy) client() *wire.Client { return wire.Over(p.url, p.transport) }
 
 const (
 	pace = 100 * time.Millisecond // interval between a writer's appends
-	// steady is how many appends in a row must succeed. A proxy that chose among three nodes at random would
-	// miss the faulty one that often in one of 190,000 attempts.
+	// steady is how many appends in a row must succeed. A proxy that chose among three nodes at
+	// random would miss the faulty one that often in one of 190,000 attempts.
 	steady = 30
 )
 
-// writer appends through a proxy. It sends no producer headers, so the server would store a repeated request twice.
+// writer appends through a proxy. It sends no producer headers, so the server would store a
+// repeated request twice.
 type writer struct {
 	proxy
 	stream   string
@@ -249,8 +252,9 @@ type writer struct {
 
 func message(i int) string { return fmt.Sprintf("<%d>", i) }
 
-// appendUntilSteady appends without waiting for responses, until enough appends in a row have succeeded. It returns how
-// long after its start the first of those was sent. Other appends may still be open.
+// appendUntilSteady appends without waiting for responses, until enough appends in a row have
+// succeeded. It returns how long after its start the first of those was sent. Other appends may
+// still be open.
 func (w *writer) appendUntilSteady(ctx context.Context) (time.Duration, error) {
 	var times []time.Time
 	for i := 0; harness.Sleep(ctx, min(time.Duration(i), 1)*pace); i++ {
@@ -279,8 +283,8 @@ func (w *writer) appendUntilSteady(ctx context.Context) (time.Duration, error) {
 	return 0, fmt.Errorf("appends keep failing or waiting: %v", w.statuses[max(0, len(w.statuses)-steady):])
 }
 
-// readLive waits at the tail of a new stream with as many long-polls and event streams as there are nodes, and closes
-// the stream with a last message, which all of them must get.
+// readLive waits at the tail of a new stream with as many long-polls and event streams as there are
+// nodes, and closes the stream with a last message, which all of them must get.
 func (w *writer) readLive(ctx context.Context) error {
 	stream := fmt.Sprint(w.stream, "-live", time.Now().UnixNano())
 	created, err := w.client().Create(ctx, stream, nil, wire.Type("text/plain"))

@@ -13,7 +13,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestForwarding checks each proxy of the manual against the table "What a proxy must do" of docs/operate/proxies.md.
+// TestForwarding checks each proxy of the manual against the table "What a proxy must do" of
+// docs/operate/proxies.md.
 func TestForwarding(t *testing.T) {
 	t.Parallel()
 	behindTLS := example{"nginx and varnish", func(t testing.TB, listen string, servers ...front.Server) string {
@@ -57,7 +58,8 @@ func keepsLinks(v visitor, proxy string, setsScheme bool) {
 	v.expect(http.StatusNoContent, "DELETE", url, "")
 }
 
-// keepsPaths sends names that are invalid, unless a proxy cleans them, and one that changes if it is decoded twice.
+// keepsPaths sends names that are invalid, unless a proxy cleans them, and one that changes if it
+// is decoded twice.
 func keepsPaths(v visitor, proxy string) {
 	for _, name := range []string{"a//b", "a/./b", "a/x/../b", "a/%2e%2e/b"} {
 		// Appends take another route through some proxies.
@@ -74,7 +76,8 @@ func keepsPaths(v visitor, proxy string) {
 	v.expect(http.StatusNoContent, "DELETE", url, "")
 }
 
-// carriesLongHeaders uses the longest name and the largest attributes. The name returns in links, with the token of the URL.
+// carriesLongHeaders uses the longest name and the largest attributes. The name returns in links,
+// with the token of the URL.
 func carriesLongHeaders(v visitor, proxy string) {
 	name, attributes := strings.Repeat("%C3%A9", 510), `{"title":"`+strings.Repeat("t", 16<<10-len(`{"title":""}`))+`"}`
 	v.expect(http.StatusCreated, "PUT", proxy+wire.Root+name, "1", wire.Field{Name: "Stream-Attrs", Value: attributes})
@@ -101,7 +104,8 @@ func (v visitor) follow(url string, fields ...wire.Field) int {
 	return response.StatusCode
 }
 
-// tellsClientsApart lets one client take all live readers. It cannot get more by claiming another address, but another client gets one.
+// tellsClientsApart lets one client take all live readers. It cannot get more by claiming another
+// address, but another client gets one.
 func tellsClientsApart(t *testing.T, proxy string) {
 	greedy, modest, url := from(t, "127.0.0.2"), from(t, "127.0.0.3"), proxy+wire.Root+"shared"
 	greedy.expect(http.StatusCreated, "PUT", url, "1")
@@ -121,8 +125,8 @@ func tellsClientsApart(t *testing.T, proxy string) {
 	}
 }
 
-// streamsEvents appends only after the first event, to a stream and to a list. A proxy that buffers delivers that event
-// only when the server has ended the response, and so never the second.
+// streamsEvents appends only after the first event, to a stream and to a list. A proxy that buffers
+// delivers that event only when the server has ended the response, and so never the second.
 func streamsEvents(t *testing.T, proxy string) {
 	v := newVisitor(t, true)
 	for name, request := range map[string]*http.Request{

@@ -24,8 +24,8 @@ const (
 // builtInRoots are the roots of the bucket v1.
 func builtInRoots() []string { return []string{wire.Root, "/v1/streams/", "/v1/buckets/v1/stream/"} }
 
-// TestRules puts the manual's deny-list and allow-list in front of a server that asks for no credential. Both must hide
-// "internal" and leave "public" usable.
+// TestRules puts the manual's deny-list and allow-list in front of a server that asks for no
+// credential. Both must hide "internal" and leave "public" usable.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	for list, rules := range map[string]front.Rules{"deny": front.DenyList(), "allow": front.AllowList()} {
@@ -88,8 +88,8 @@ func (g gate) refuses(method, target string, fields ...wire.Field) {
 	}
 }
 
-// hiddenRoutes returns each path of openapi.yaml that can reach a hidden stream, at each root. So a new route fails
-// the test until the rules cover it, or it is listed here as harmless.
+// hiddenRoutes returns each path of openapi.yaml that can reach a hidden stream, at each root. So a
+// new route fails the test until the rules cover it, or it is listed here as harmless.
 func hiddenRoutes(t *testing.T) []string {
 	description, err := os.ReadFile(harness.Path(t, "docs", "openapi.yaml"))
 	if err != nil {
@@ -127,7 +127,8 @@ func (g gate) blocksRoutes() {
 	}
 }
 
-// spellings returns other ways to write a path. The server accepts some of them, and a proxy may read them differently.
+// spellings returns other ways to write a path. The server accepts some of them, and a proxy may
+// read them differently.
 func spellings(path string) []string {
 	all := []string{"http://host" + path, "HTTP://host:1" + path, "other:" + path, "/public/.." + path, "/public/%2e%2e" + path, "/public/..%2F" + path[1:]}
 	for _, end := range []string{"/", "/.", "/..", "%00", "%0A", "%zz", "%", ";x", "#", "#/..", "%3F", "/callback"} {
@@ -159,7 +160,8 @@ func spellings(path string) []string {
 	return append(all, encoded.String())
 }
 
-// blocksSpellings has the server classify each request: what gets past the proxy must be nothing that it knows, or a harmless route.
+// blocksSpellings has the server classify each request: what gets past the proxy must be nothing
+// that it knows, or a harmless route.
 func (g gate) blocksSpellings() {
 	unknown := regexp.MustCompile(`"code":"(not-found|invalid-path|invalid-bucket)"`)
 	var sent, passed int
@@ -195,7 +197,8 @@ func (g gate) blocksForks() {
 		for _, fork := range []string{wire.Root + "public/fork", "/public/fork", openRoot + "fork"} {
 			g.refuses("PUT", fork, forkOf(source))
 			g.refuses("PUT", fork, forkOf(source), forkOf("/public/a"))
-			// These name no hidden stream, because the server takes the first header whole, and resolves no dots.
+			// These name no hidden stream, because the server takes the first header whole, and
+			// resolves no dots.
 			for _, fields := range [][]wire.Field{
 				{forkOf("/public/none"), forkOf(source)}, {forkOf(""), forkOf(source)}, {forkOf("/public/none, " + source)}, {forkOf("/public/../" + source)},
 			} {
@@ -237,7 +240,8 @@ func (g gate) admitsPublic() {
 	}
 }
 
-// keepsBodiesInTheirBucket checks what the rules rely on: lists, transactions and subscriptions reach only the bucket in their URL.
+// keepsBodiesInTheirBucket checks what the rules rely on: lists, transactions and subscriptions
+// reach only the bucket in their URL.
 func (g gate) keepsBodiesInTheirBucket() {
 	g.expect(http.StatusCreated, "PUT", g.proxy+openRoot+"wakes", "[]")
 	for i, name := range []string{"/internal/a", "../internal/a", "..%2Finternal%2Fa", "internal/a", "v1/internal/a", hiddenRoot + "a", "../../../internal/stream/a"} {

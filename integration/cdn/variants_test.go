@@ -10,8 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestEachOriginGetsItsOwnVariant reads a cacheable page that varies by several headers. nginx 1.22 obeys only the last
-// line of Vary.
+// TestEachOriginGetsItsOwnVariant reads a cacheable page that varies by several headers. nginx 1.22
+// obeys only the last line of Vary.
 func TestEachOriginGetsItsOwnVariant(t *testing.T) {
 	harness.Parallel(t)
 	origins := []string{"https://a.example", "https://b.example"}

@@ -21,8 +21,9 @@ import (
 // validFor is longer than any test.
 const validFor = 24 * time.Hour
 
-// Write stores a key and a self-signed certificate for localhost and the given names in dir, replacing any that
-// it wrote there before. It returns the file's path, and a client configuration that trusts the certificate.
+// Write stores a key and a self-signed certificate for localhost and the given names in dir,
+// replacing any that it wrote there before. It returns the file's path, and a client configuration
+// that trusts the certificate.
 func Write(t testing.TB, dir string, names ...string) (path string, trust *tls.Config) {
 	t.Helper()
 	der, private, err := sign(names)

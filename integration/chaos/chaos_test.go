@@ -27,7 +27,8 @@ import (
 )
 
 const (
-	// healing is how long a cluster without faults may take to do all its work: seven nodes on a busy machine need a minute.
+	// healing is how long a cluster without faults may take to do all its work: seven nodes on a
+	// busy machine need a minute.
 	healing = 3 * time.Minute
 	// everywhere is the largest number of nodes that may all have every group.
 	everywhere = 5
@@ -99,8 +100,9 @@ func withStore(t *testing.T) cluster.Config {
 	return cluster.Config{Nodes: *flags.nodes, Args: coldFlags(), S3: s3server.Start(t), Edges: *flags.edges, EdgeArgs: edgeFlags()}
 }
 
-// manyNodes is a cluster in which each group is on three of seven or more nodes. Two of them leave and
-// join during a history, and there are too few groups for so many nodes, so groups move and split.
+// manyNodes is a cluster in which each group is on three of seven or more nodes. Two of them leave
+// and join during a history, and there are too few groups for so many nodes, so groups move and
+// split.
 func manyNodes(t *testing.T) cluster.Config {
 	args := append(coldFlags(), "--groups", "13") // twice as many are enough
 	return cluster.Config{Nodes: max(*flags.nodes, 7), Args: args, S3: s3server.Start(t), Edges: 1, EdgeArgs: edgeFlags()}
@@ -116,7 +118,8 @@ func successorFlags() []string {
 	return append(edgeFlags(), "--hot-bytes", "4MiB", "--segment-bytes", "1MiB")
 }
 
-// coldFlags also have bytes leave memory as soon as the store has them, so that nearly every read needs it.
+// coldFlags also have bytes leave memory as soon as the store has them, so that nearly every read
+// needs it.
 func coldFlags() []string {
 	return append(serveFlags(), "--cold-interval", "500ms", "--cold-grace", "1ms", "--flush-at", "0.01", "--evict-at", "0.02")
 }

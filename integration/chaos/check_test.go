@@ -14,7 +14,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// finish has the workload end its work. The time that it has does not depend on how long the faults went on.
+// finish has the workload end its work. The time that it has does not depend on how long the faults
+// went on.
 func finish(t *testing.T, workload *clients.Workload) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), healing)
@@ -37,8 +38,8 @@ func requireEqualReplicas(t *testing.T, c *cluster.Cluster) {
 	}
 }
 
-// requireSpread wants some groups to have moved and split, which may last longer than the faults, and each to be on as many
-// nodes as it is to be.
+// requireSpread wants some groups to have moved and split, which may last longer than the faults,
+// and each to be on as many nodes as it is to be.
 func requireSpread(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), healing)

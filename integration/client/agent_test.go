@@ -7,7 +7,8 @@ import (
 	"ursula/integration/vitest"
 )
 
-// TestAgentExample takes the backend of docs/examples/agent through deploys, crashes, stops and retries.
+// TestAgentExample takes the backend of docs/examples/agent through deploys, crashes, stops and
+// retries.
 func TestAgentExample(t *testing.T) {
 	const tests = 22
 	harness.Parallel(t)

@@ -67,7 +67,8 @@ func TestCluster(t *testing.T) {
 	run(t, server, nil, server.URL(), harness.Scale([]string{"live", "producer"}, append(nodeSuites(), "loads")))
 }
 
-// TestEdges runs everything against two edges behind HAProxy, by HTTPS and with a token. A long run adds a single edge.
+// TestEdges runs everything against two edges behind HAProxy, by HTTPS and with a token. A long run
+// adds a single edge.
 func TestEdges(t *testing.T) {
 	t.Parallel()
 	for _, edges := range harness.Scale([]int{2}, []int{1, 2}) {
@@ -98,8 +99,9 @@ func nodeSuites() []string {
 	return []string{"basics", "chat", "live", "producer", "provider", "state", "whole", "yjs"}
 }
 
-// TestBrowser runs what pages do in Chromium, from another origin than the server. Behind the proxies it
-// speaks HTTP/2, as browsers do in production. Behind HAProxy, two edges want credentials: pages get signed URLs.
+// TestBrowser runs what pages do in Chromium, from another origin than the server. Behind the
+// proxies it speaks HTTP/2, as browsers do in production. Behind HAProxy, two edges want
+// credentials: pages get signed URLs.
 //
 // The subtests take turns, because vitest's browser mode has a fixed port and one cache.
 func TestBrowser(t *testing.T) {
@@ -119,7 +121,8 @@ func TestBrowser(t *testing.T) {
 	})
 }
 
-// chromium is the path of the browser. A usual run prefers the headless shell, which opens a page with a third of the CPU time.
+// chromium is the path of the browser. A usual run prefers the headless shell, which opens a page
+// with a third of the CPU time.
 func chromium(t *testing.T) string {
 	shell, _ := exec.LookPath("chromium-headless-shell")
 	path, err := exec.LookPath(cmp.Or(os.Getenv(chromiumVar), harness.Scale(shell, ""), "chromium"))

@@ -12,8 +12,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestProgramsGetCompressedEventsAtOnce appends each message only after the program has printed the one before. Then the
-// edge dies, and leaves the body without gzip's trailer. The program must take that for a normal end, as without gzip.
+// TestProgramsGetCompressedEventsAtOnce appends each message only after the program has printed the
+// one before. Then the edge dies, and leaves the body without gzip's trailer. The program must take
+// that for a normal end, as without gzip.
 func TestProgramsGetCompressedEventsAtOnce(t *testing.T) {
 	harness.Parallel(t)
 	server := deployment.Edges(t, 1, "--sse-rotate", "1h", "--compress-sse")

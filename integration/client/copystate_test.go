@@ -10,7 +10,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// stateAppends returns the keys of a stream's messages, with a bar between those that have different offsets.
+// stateAppends returns the keys of a stream's messages, with a bar between those that have
+// different offsets.
 func (s site) stateAppends(name string) (keys string, offsets []string) {
 	var messages []struct {
 		Key     string

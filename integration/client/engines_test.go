@@ -11,8 +11,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestEngines runs the SDK's suites for browsers, and the main cases of the editor and the console, in each engine. It
-// speaks HTTP/1.1 with the server, and HTTP/2 with HAProxy in front of it.
+// TestEngines runs the SDK's suites for browsers, and the main cases of the editor and the console,
+// in each engine. It speaks HTTP/1.1 with the server, and HTTP/2 with HAProxy in front of it.
 func TestEngines(t *testing.T) {
 	harness.ParallelBusy(t)
 	for _, program := range []string{"firefox-esr", "WebKitWebDriver", "Xvfb"} {

@@ -13,8 +13,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestMessageOffsetsMatchTheReferenceServer runs the same steps on the reference server and on a bucket with
-// message_offsets, and compares what a client can observe.
+// TestMessageOffsetsMatchTheReferenceServer runs the same steps on the reference server and on a
+// bucket with message_offsets, and compares what a client can observe.
 func TestMessageOffsetsMatchTheReferenceServer(t *testing.T) {
 	harness.Parallel(t)
 	c := cluster.Start(t, cluster.Config{Edges: 1})
@@ -148,7 +148,8 @@ func stateForks(o *observer) {
 	}
 	o.inspect("s")
 
-	// A fork inherits the offsets of whole appends. Agents keep those of the source, and use them in the fork.
+	// A fork inherits the offsets of whole appends. Agents keep those of the source, and use them
+	// in the fork.
 	for fork, inherited := range map[string]int{"whole": 6, "cut": 2, "behind-cut": 2} {
 		if got, want := o.offsets(fork)[:inherited], o.offsets("s")[:inherited]; !slices.Equal(got, want) {
 			o.t.Errorf("%s: %s has the offsets %q, and its source %q", o.url, fork, got, want)
@@ -156,8 +157,9 @@ func stateForks(o *observer) {
 	}
 }
 
-// observer uses JSON streams below a root, and records what it sees in terms that do not depend on the server.
-// Offsets are opaque, so it names one by the number of messages that a read from it skips.
+// observer uses JSON streams below a root, and records what it sees in terms that do not depend on
+// the server. Offsets are opaque, so it names one by the number of messages that a read from it
+// skips.
 type observer struct {
 	site
 	root  string
@@ -204,8 +206,9 @@ func (o *observer) inspect(name string) {
 	}
 }
 
-// note records messages of a stream. It replaces each offset by its meaning and by the first message that shares it.
-// A value that does not have the form of the server's offsets is a client's own, and stays.
+// note records messages of a stream. It replaces each offset by its meaning and by the first
+// message that shares it. A value that does not have the form of the server's offsets is a client's
+// own, and stays.
 func (o *observer) note(name, what string, messages []any) {
 	offsets, meanings := o.offsets(name), map[string]string{}
 	for i, message := range messages {

@@ -46,8 +46,8 @@ func TestPythonClientHasTheDocumentedLimits(t *testing.T) {
 	})
 }
 
-// TestPythonPackageSurvivesFailures loses the first response to each request. After the fifth append
-// it also kills the server, and the package retries while that restarts.
+// TestPythonPackageSurvivesFailures loses the first response to each request. After the fifth
+// append it also kills the server, and the package retries while that restarts.
 func TestPythonPackageSurvivesFailures(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "200ms"}})

@@ -23,7 +23,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestSDKBasics runs the main suites of edge/sdk, in a project outside the checkout, against servers that want credentials.
+// TestSDKBasics runs the main suites of edge/sdk, in a project outside the checkout, against
+// servers that want credentials.
 func TestSDKBasics(t *testing.T) {
 	harness.ParallelBusy(t)
 	runSDK(t, installPacked(t, ""), basicSuites())
@@ -82,13 +83,15 @@ func runSDK(t *testing.T, project string, suites []string, more ...string) {
 	})
 }
 
-// modelSeeds returns the variable that selects the seeds of the model. The caller's environment overrides it.
+// modelSeeds returns the variable that selects the seeds of the model. The caller's environment
+// overrides it.
 func modelSeeds(usual, long string) string {
 	const name = "URSULA_MODEL_SEEDS"
 	return name + "=" + cmp.Or(os.Getenv(name), harness.Scale(usual, long))
 }
 
-// modelHistories returns the variable that selects the model's fixed histories by their titles. A long run has all.
+// modelHistories returns the variable that selects the model's fixed histories by their titles. A
+// long run has all.
 func modelHistories(usual string) string {
 	return "URSULA_MODEL_HISTORIES=" + harness.Scale(usual, "")
 }
@@ -106,7 +109,8 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 	runOnOneNode(t, project, "", harness.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds("13", "13-16"), modelHistories("^rich text|difference|shallow|^waiting|import"))
 }
 
-// TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one, where no test may skip itself.
+// TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,
+// where no test may skip itself.
 func TestSDKWithReleases(t *testing.T) {
 	harness.ParallelBusy(t)
 	project, all := installPacked(t, ""), []string{"model", "presence", "providers", "appends", "proxies", "stored"}
@@ -118,7 +122,8 @@ func TestSDKWithReleases(t *testing.T) {
 	})
 }
 
-// runOnOneNode runs suites, two at a time, against a program, or against the one under test if that is "".
+// runOnOneNode runs suites, two at a time, against a program, or against the one under test if that
+// is "".
 func runOnOneNode(t *testing.T, project, program string, suites []string, more ...string) {
 	c := credentials.New(t)
 	server := harness.Start(t, harness.Config{Binary: program, Args: append(flags(), c.Flags()...)})
@@ -184,7 +189,8 @@ const lossySuite = "providers"
 // thirdRelease in the environment makes tests skip themselves if they need a newer server.
 const thirdRelease = "URSULA_TEST_THIRD_RELEASE=1"
 
-// behindProxy returns a proxy that loses responses of a server, and the environment that names both and the credentials.
+// behindProxy returns a proxy that loses responses of a server, and the environment that names both
+// and the credentials.
 func behindProxy(t *testing.T, server string, c *credentials.Credentials) (*flaky.Proxy, []string) {
 	target, _ := url.Parse(server)
 	proxy := flaky.New(target, loseEvery)
@@ -227,8 +233,9 @@ func readManifest(t *testing.T, dir string) (m manifest) {
 	return m
 }
 
-// installPacked returns a project with the tests, the result of npm pack, and only the packages that its manifest names.
-// Peers come from the aliases that have the suffix. The tests themselves get fast-check.
+// installPacked returns a project with the tests, the result of npm pack, and only the packages
+// that its manifest names. Peers come from the aliases that have the suffix. The tests themselves
+// get fast-check.
 func installPacked(t *testing.T, peerSuffix string) string {
 	sdk, project := harness.Path(t, "edge", "sdk"), t.TempDir()
 	packed := filepath.Join(project, "node_modules", "@ursula", "sdk")

@@ -26,7 +26,8 @@ streams              = ["**"]
 bucket-subscriptions = ["*"]
 `
 
-// TestSDKSubscriptions runs the SDK's worker and webhook receiver against a single node, so that each kill is an outage.
+// TestSDKSubscriptions runs the SDK's worker and webhook receiver against a single node, so that
+// each kill is an outage.
 func TestSDKSubscriptions(t *testing.T) {
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")

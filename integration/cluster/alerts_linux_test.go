@@ -7,7 +7,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestAlertsNameTheSickNode gives each node another fault in turn. infra/monitoring checks how long the rules take.
+// TestAlertsNameTheSickNode gives each node another fault in turn. infra/monitoring checks how long
+// the rules take.
 func TestAlertsNameTheSickNode(t *testing.T) {
 	harness.Parallel(t)
 	c := startWatched(t, nil)

@@ -18,7 +18,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// prometheus scrapes the nodes and edges of a cluster every second, and evaluates the rules of infra/monitoring.
+// prometheus scrapes the nodes and edges of a cluster every second, and evaluates the rules of
+// infra/monitoring.
 type prometheus struct{ url string }
 
 func startPrometheus(t *testing.T, c *Cluster) prometheus {
@@ -84,7 +85,8 @@ type alert struct {
 	State       string
 }
 
-// alerts returns the alerts once every rule has been evaluated again. A rule that fails is an error.
+// alerts returns the alerts once every rule has been evaluated again. A rule that fails is an
+// error.
 func (p prometheus) alerts(t *testing.T) (all []alert) {
 	t.Helper()
 	since := time.Now()
@@ -130,7 +132,8 @@ func (p prometheus) awaitFiring(t *testing.T, name string, node *Node) {
 	})
 }
 
-// startWatched starts a cluster with an edge, and writes and reads through that, so that all metrics exist.
+// startWatched starts a cluster with an edge, and writes and reads through that, so that all
+// metrics exist.
 func startWatched(t *testing.T, s3 *s3server.Server) *Cluster {
 	t.Helper()
 	c := Start(t, Config{S3: s3, Edges: 1, Args: []string{"--groups", "3", "--cold-interval", "5s"}})
@@ -148,8 +151,9 @@ func startWatched(t *testing.T, s3 *s3server.Server) *Cluster {
 	return c
 }
 
-// A busy machine does make disks slow and requests fail, and rules remember that for minutes. So the test passes if one of several
-// new Prometheus servers sees no alert. A rule that is wrong for healthy servers is wrong each time.
+// A busy machine does make disks slow and requests fail, and rules remember that for minutes. So
+// the test passes if one of several new Prometheus servers sees no alert. A rule that is wrong for
+// healthy servers is wrong each time.
 func TestAHealthyDeploymentHasNoAlert(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"disks", "S3"} {

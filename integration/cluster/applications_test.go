@@ -13,8 +13,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestApplicationSettingsAfterAnUpgrade turns on message_offsets and yjs for what release 0.3 has written. It reads from
-// nodes, from an edge, from the object store alone, and after a restore.
+// TestApplicationSettingsAfterAnUpgrade turns on message_offsets and yjs for what release 0.3 has
+// written. It reads from nodes, from an edge, from the object store alone, and after a restore.
 func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
 	harness.Parallel(t)
 	const log, doc, bare, text = "/apps/log", "/apps/doc", "/apps/bare", "/apps/text"

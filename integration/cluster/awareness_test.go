@@ -46,8 +46,8 @@ func (v *viewer) await(message string) (got string, err error) {
 	return got, nil
 }
 
-// exchangeCursors waits until a message posted at each server reaches a reader at each server. The readers start at offset.
-// It returns an offset of the first server.
+// exchangeCursors waits until a message posted at each server reaches a reader at each server. The
+// readers start at offset. It returns an offset of the first server.
 func exchangeCursors(t *testing.T, offset string, servers ...*Node) (next string) {
 	t.Helper()
 	// Messages may be lost until the servers have connected.
@@ -105,7 +105,8 @@ func requireSharedText(t *testing.T, servers ...*Node) {
 	}
 }
 
-// TestAwarenessSurvivesANode passes cursors between three nodes and an edge, and kills each node in turn, so also the edge's.
+// TestAwarenessSurvivesANode passes cursors between three nodes and an edge, and kills each node in
+// turn, so also the edge's.
 func TestAwarenessSurvivesANode(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Edges: 1, Args: []string{"--groups", "2"}})
@@ -141,7 +142,8 @@ func TestAwarenessSurvivesANode(t *testing.T) {
 	}
 }
 
-// TestAwarenessDuringAnUpgrade upgrades the edge from 0.3 first, and then the nodes. Cursors pass between the servers that know them.
+// TestAwarenessDuringAnUpgrade upgrades the edge from 0.3 first, and then the nodes. Cursors pass
+// between the servers that know them.
 func TestAwarenessDuringAnUpgrade(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Edges: 1, Args: []string{"--groups", "2"}, Binary: harness.Release(t, harness.ThirdRelease)})

@@ -14,7 +14,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// The load of BenchmarkCursorMoves. Each document has a writer at one node and an SSE reader at the next.
+// The load of BenchmarkCursorMoves. Each document has a writer at one node and an SSE reader at the
+// next.
 const (
 	editors     = 60
 	movesEach   = 60                    // moves per editor in a round
@@ -23,9 +24,9 @@ const (
 	cursorTurns = 5
 )
 
-// BenchmarkCursorMoves compares the CPU time and disk writes of three nodes for an awareness message and for an append,
-// including the delivery of each. The two loads have the same rate, and take turns with an equally long idle time.
-// The ratio "net" leaves out what the idle nodes spend.
+// BenchmarkCursorMoves compares the CPU time and disk writes of three nodes for an awareness
+// message and for an append, including the delivery of each. The two loads have the same rate, and
+// take turns with an equally long idle time. The ratio "net" leaves out what the idle nodes spend.
 func BenchmarkCursorMoves(b *testing.B) {
 	c := Start(b, Config{})
 	for i := range editors {
@@ -99,7 +100,8 @@ func moveAll(b *testing.B, c *Cluster, awareness bool) {
 	}
 }
 
-// nodeCost is what all nodes have spent: CPU time, and bytes written to the journal and to any file.
+// nodeCost is what all nodes have spent: CPU time, and bytes written to the journal and to any
+// file.
 type nodeCost struct{ micros, journal, disk float64 }
 
 func (total *nodeCost) add(b *testing.B, c *Cluster, load func()) {

@@ -12,9 +12,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestABucketIsFullWhileLeadersDie fills a bucket up to its limit while the node that leads most groups is killed, and
-// again. Nothing that was acknowledged is lost, stored twice, or counted twice. Then the bucket keeps only the end of each
-// stream, which makes room.
+// TestABucketIsFullWhileLeadersDie fills a bucket up to its limit while the node that leads most
+// groups is killed, and again. Nothing that was acknowledged is lost, stored twice, or counted
+// twice. Then the bucket keeps only the end of each stream, which makes room.
 func TestABucketIsFullWhileLeadersDie(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})

@@ -25,8 +25,8 @@ type caller struct {
 	known map[int]bool // nodes to which it has had a connection
 }
 
-// gotConn counts a connection that replaces an earlier one. That is all that a client sees of a restart
-// between two of its requests: net/http dials again, and repeats a GET, without an error.
+// gotConn counts a connection that replaces an earlier one. That is all that a client sees of a
+// restart between two of its requests: net/http dials again, and repeats a GET, without an error.
 func (c *caller) gotConn(info httptrace.GotConnInfo) {
 	if c.known[c.at] && !info.Reused {
 		c.tally.redialed()

@@ -10,8 +10,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// BenchmarkCatchUp pauses a follower until its connections end, and lets it miss one writer's appends. It then resumes the follower
-// and kills the other one, so that the next append waits for the whole backlog. The goal is the time of the writes plus a second.
+// BenchmarkCatchUp pauses a follower until its connections end, and lets it miss one writer's
+// appends. It then resumes the follower and kills the other one, so that the next append waits for
+// the whole backlog. The goal is the time of the writes plus a second.
 func BenchmarkCatchUp(b *testing.B) {
 	for _, backlog := range []struct {
 		name        string

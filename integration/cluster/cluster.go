@@ -1,15 +1,17 @@
 // Package cluster runs a cluster of real ursula processes, and injects machine and network faults.
 //
-// All traffic between nodes passes through a proxy, which identifies the sender by its source address. For each
-// direction of each pair, it can block or delay traffic, simulate packet loss, or reset connections. Blocked
-// data is delivered after the link heals, as TCP would retransmit it.
+// All traffic between nodes passes through a proxy, which identifies the sender by its source
+// address. For each direction of each pair, it can block or delay traffic, simulate packet loss, or
+// reset connections. Blocked data is delivered after the link heals, as TCP would retransmit it.
 //
-// Edges are numbered after the nodes. Their traffic also passes through the proxies, which treat all edges as one host.
+// Edges are numbered after the nodes. Their traffic also passes through the proxies, which treat
+// all edges as one host.
 //
-// Invariants: nodes and clients keep their addresses across restarts; every process, mount and connection ends
-// with its test; a fault lasts until it is removed.
+// Invariants: nodes and clients keep their addresses across restarts; every process, mount and
+// connection ends with its test; a fault lasts until it is removed.
 //
-// The workload is in integration/chaos, and the checker in integration/linear. The package imports no product code.
+// The workload is in integration/chaos, and the checker in integration/linear. The package imports
+// no product code.
 package cluster
 
 import (
@@ -29,7 +31,8 @@ import (
 // Config describes a cluster. The zero value is three nodes with default settings.
 type Config struct {
 	Nodes int
-	// InitialMembers is the number of initial members; 0 means all nodes. Join launches the others. A single one starts standalone.
+	// InitialMembers is the number of initial members; 0 means all nodes. Join launches the others.
+	// A single one starts standalone.
 	InitialMembers int
 	Alone          bool     // one node, started without the flags of a cluster
 	Args           []string // further flags of every node's "ursula serve"
@@ -49,7 +52,8 @@ type Config struct {
 	DiskBytes int64
 }
 
-// Cluster is a set of nodes and their network. Except for address lookups, its methods must be called from the test's goroutine.
+// Cluster is a set of nodes and their network. Except for address lookups, its methods must be
+// called from the test's goroutine.
 type Cluster struct {
 	Network *Network // nil when the only node is started without cluster flags
 	Store   *Store   // nil without Config.S3
@@ -91,7 +95,8 @@ func Launch(t testing.TB, config Config) *Cluster {
 	return c
 }
 
-// watch registers a check for unexpected exits, which runs before the cleanup of the nodes launched so far.
+// watch registers a check for unexpected exits, which runs before the cleanup of the nodes launched
+// so far.
 func (c *Cluster) watch(t testing.TB) {
 	t.Cleanup(func() {
 		if err := c.Died(); err != nil {
@@ -137,7 +142,8 @@ func (c *Cluster) AwaitReady() {
 // ErrDied means that a process exited unexpectedly.
 var ErrDied = errors.New("a node died by itself")
 
-// Died returns ErrDied if a node has exited unexpectedly. A failure to start on a full disk is expected.
+// Died returns ErrDied if a node has exited unexpectedly. A failure to start on a full disk is
+// expected.
 func (c *Cluster) Died() error {
 	for _, node := range c.All() {
 		if !node.delegated && !node.ended && !node.Alive() && !node.failedOnFullDisk() {
@@ -147,8 +153,8 @@ func (c *Cluster) Died() error {
 	return nil
 }
 
-// Recover heals the network and the object store, resumes paused nodes, frees full disks and restarts dead
-// nodes. It returns when all nodes are ready.
+// Recover heals the network and the object store, resumes paused nodes, frees full disks and
+// restarts dead nodes. It returns when all nodes are ready.
 func (c *Cluster) Recover() {
 	if c.Network != nil {
 		c.Network.Heal()
@@ -178,7 +184,8 @@ func (c *Cluster) launch(t testing.TB, config Config) {
 	}
 }
 
-// Join launches the next node with node 1 as its peer, and does not wait for it. The caller must add it to the member list.
+// Join launches the next node with node 1 as its peer, and does not wait for it. The caller must
+// add it to the member list.
 func (c *Cluster) Join(t testing.TB) *Node {
 	t.Helper()
 	id := len(c.nodes) + 1
@@ -220,8 +227,9 @@ func (c *Cluster) start(t testing.TB, id int, flags []string) *Node {
 	return &Node{Server: harness.Launch(t, server), ID: id, t: t, network: c.Network, disk: disk, args: args}
 }
 
-// LaunchEdge starts an edge with further flags of "ursula edge", and does not wait for it. The edge gets the
-// next free id, the addresses of all nodes, and the cluster's object store if there is one.
+// LaunchEdge starts an edge with further flags of "ursula edge", and does not wait for it. The edge
+// gets the next free id, the addresses of all nodes, and the cluster's object store if there is
+// one.
 func (c *Cluster) LaunchEdge(t testing.TB, args ...string) *Node {
 	t.Helper()
 	args, env := c.Store.use(args)

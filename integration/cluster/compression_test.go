@@ -20,8 +20,8 @@ func isCompressed(object []byte) bool {
 	return len(object) > 56 && bytes.HasSuffix(object, []byte("ursucold")) && binary.LittleEndian.Uint16(object[4:]) == 3
 }
 
-// decompressed returns the data and the index of a compressed cold object, by docs/internals/formats/cold-object.md.
-// It returns any other file as it is.
+// decompressed returns the data and the index of a compressed cold object, by
+// docs/internals/formats/cold-object.md. It returns any other file as it is.
 func decompressed(t *testing.T, file []byte) (plain []byte) {
 	t.Helper()
 	if !isCompressed(file) {
@@ -51,7 +51,8 @@ func decompressed(t *testing.T, file []byte) (plain []byte) {
 	return plain
 }
 
-// TestAnEarlierEdgeReadsAnUpgradedCluster upgrades the members of release 0.2, then the edge, and then turns compression on.
+// TestAnEarlierEdgeReadsAnUpgradedCluster upgrades the members of release 0.2, then the edge, and
+// then turns compression on.
 func TestAnEarlierEdgeReadsAnUpgradedCluster(t *testing.T) {
 	harness.Parallel(t)
 	flags := []string{"--groups", "2", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}

@@ -21,8 +21,9 @@ import (
 	"ursula/integration/s3server"
 )
 
-// TestConformanceThroughEdges runs the whole official suite through the most complete deployment: by HTTPS
-// and with a token, through a load balancer, to two edges with certificates in front of three nodes.
+// TestConformanceThroughEdges runs the whole official suite through the most complete deployment:
+// by HTTPS and with a token, through a load balancer, to two edges with certificates in front of
+// three nodes.
 func TestConformanceThroughEdges(t *testing.T) {
 	harness.ParallelBusy(t)
 	access, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
@@ -37,7 +38,8 @@ func TestConformanceThroughEdges(t *testing.T) {
 	conformance.Run(t, front.LoadBalancer(t, balancer, access.Token, urls...), "NODE_TLS_REJECT_UNAUTHORIZED=0")
 }
 
-// TestConformanceThroughOneServer runs the suite against one edge, and in a long run against one node, of a cluster of three.
+// TestConformanceThroughOneServer runs the suite against one edge, and in a long run against one
+// node, of a cluster of three.
 func TestConformanceThroughOneServer(t *testing.T) {
 	t.Parallel()
 	const node, edge = 2, 4
@@ -64,8 +66,9 @@ func TestConformanceThroughARandomNode(t *testing.T) {
 	conformance.RunQuick(t, url)
 }
 
-// TestConformanceWhileGroupsMoveAndSplit runs the suite through one of seven nodes that gets no groups, because its disk counts
-// as full. The others leave and join, one after the other, and their groups split.
+// TestConformanceWhileGroupsMoveAndSplit runs the suite through one of seven nodes that gets no
+// groups, because its disk counts as full. The others leave and join, one after the other, and
+// their groups split.
 func TestConformanceWhileGroupsMoveAndSplit(t *testing.T) {
 	harness.ParallelBusy(t)
 	const without = 7 // the member list is on five of the others, also while one is away
@@ -101,8 +104,8 @@ func (s Status) votes(node *Node) (votes int) {
 	return votes
 }
 
-// leaveInTurn has the nodes that have groups leave and join, but the one that stays, until stop is called. That tells
-// how many did.
+// leaveInTurn has the nodes that have groups leave and join, but the one that stays, until stop is
+// called. That tells how many did.
 func leaveInTurn(t *testing.T, c *Cluster, stays *Node) (stop func() int) {
 	t.Helper()
 	lend := func(lent bool) {

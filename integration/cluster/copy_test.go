@@ -33,8 +33,8 @@ func rowsOf(t *testing.T, client wire.Patient, stream string) map[string]string 
 	return rows
 }
 
-// TestCopyOfBucketsWithSettings copies a trimmed compacted stream, a trimmed Yjs document and forks to another server. An earlier
-// copy of the first has fallen behind the trim.
+// TestCopyOfBucketsWithSettings copies a trimmed compacted stream, a trimmed Yjs document and forks
+// to another server. An earlier copy of the first has fallen behind the trim.
 func TestCopyOfBucketsWithSettings(t *testing.T) {
 	harness.Parallel(t)
 	const root, compacted, retained = "/v1/buckets/apps/stream/", "Stream-Compacted-Offset", "Stream-Retained-Offset"

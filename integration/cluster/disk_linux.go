@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// mountDisk mounts a tmpfs of the given size at dir. It skips the test if mounting is not permitted.
+// mountDisk mounts a tmpfs of the given size at dir. It skips the test if mounting is not
+// permitted.
 func mountDisk(t testing.TB, dir string, size int64) {
 	t.Helper()
 	err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", size))

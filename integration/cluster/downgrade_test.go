@@ -12,8 +12,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestAnUpgradeIsRolledBackAndResumed upgrades two members, rolls them back, and upgrades the third. The cluster keeps its
-// feature version until all three run this build. Then no member can go back.
+// TestAnUpgradeIsRolledBackAndResumed upgrades two members, rolls them back, and upgrades the
+// third. The cluster keeps its feature version until all three run this build. Then no member can
+// go back.
 func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 	t.Parallel()
 	const newest = 7 // the feature version of this build

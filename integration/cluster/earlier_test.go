@@ -16,8 +16,9 @@ import (
 	"ursula/integration/s3server"
 )
 
-// earlier holds the directories of three nodes as the build feaef66 left them, which knew no placement. Each
-// address in them is as long as those of this package. To make such a file with another build:
+// earlier holds the directories of three nodes as the build feaef66 left them, which knew no
+// placement. Each address in them is as long as those of this package. To make such a file with
+// another build:
 //
 //	URSULA_TEST_BINARY=PATH go test ./integration/cluster -run TestMakeEarlier -make-earlier
 const earlier = "testdata/earlier.tar.gz"
@@ -53,8 +54,8 @@ func TestMakeEarlier(t *testing.T) {
 	}
 }
 
-// TestAClusterOfAnEarlierBuildGrows starts three nodes on what another build has left, with S3 for their cold
-// objects, and lets more join under load until each group is on some of the nodes only.
+// TestAClusterOfAnEarlierBuildGrows starts three nodes on what another build has left, with S3 for
+// their cold objects, and lets more join under load until each group is on some of the nodes only.
 func TestAClusterOfAnEarlierBuildGrows(t *testing.T) {
 	harness.Parallel(t)
 	c := Launch(t, Config{Nodes: 7, InitialMembers: 3, S3: s3server.Start(t), Args: smallFlags()})

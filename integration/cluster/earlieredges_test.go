@@ -12,8 +12,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestEarlierEdgesServeStoredIdentities puts an edge of each release in front of a cluster whose feature version does not wait
-// for edges. Their reader of the manifest is also that of the Lambda function.
+// TestEarlierEdgesServeStoredIdentities puts an edge of each release in front of a cluster whose
+// feature version does not wait for edges. Their reader of the manifest is also that of the Lambda
+// function.
 func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 	harness.Parallel(t)
 	type build struct{ bucket, program string }
@@ -82,8 +83,8 @@ func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 	}
 }
 
-// useIdentifiedStream creates a bucket, and in it k/s with an identity. It makes each kind of call about that stream at an edge, and leaves
-// it closed, with a fork and temporary producers.
+// useIdentifiedStream creates a bucket, and in it k/s with an identity. It makes each kind of call
+// about that stream at an edge, and leaves it closed, with a fork and temporary producers.
 func useIdentifiedStream(t *testing.T, node, edge *Node, bucket string) {
 	ctx, name, client := t.Context(), bucket+"/k/s", wire.NewPatient(edge.URL())
 	const success = 0 // a repeated request may get another 2xx

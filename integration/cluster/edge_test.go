@@ -13,8 +13,8 @@ import (
 const edgeUnit = "ursula-edge"
 
 // TestNodesAndAnEdgeDieUnderLoad kills the node that leads most groups, and then the edge through
-// which all clients write and read. They miss nothing and see nothing twice, and nodes and edge have
-// what was acknowledged. The edge has a certificate of its own role.
+// which all clients write and read. They miss nothing and see nothing twice, and nodes and edge
+// have what was acknowledged. The edge has a certificate of its own role.
 func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
 	harness.Parallel(t)
 	ca := newAuthority(t, "cluster")
@@ -37,8 +37,8 @@ func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
 	load.end(t)
 }
 
-// TestRolesNeedTheirCertificates starts an edge with the certificate of a node, and a node with that
-// of an edge. Nobody lets them in, and they are told why.
+// TestRolesNeedTheirCertificates starts an edge with the certificate of a node, and a node with
+// that of an edge. Nobody lets them in, and they are told why.
 func TestRolesNeedTheirCertificates(t *testing.T) {
 	harness.Parallel(t)
 	ca := newAuthority(t, "cluster")

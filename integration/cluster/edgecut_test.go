@@ -19,21 +19,23 @@ import (
 // askedOften bounds how often an edge that answers is asked.
 const askedOften = 50
 
-// signsOfLife is longer than the time between two heartbeats in the store, and until an edge looks for the second one.
+// signsOfLife is longer than the time between two heartbeats in the store, and until an edge looks
+// for the second one.
 const signsOfLife = 40 * time.Second
 
 var errUntrue = errors.New("the edge has answered what never was")
 
-// question is what clients ask an edge that no longer hears of its nodes, and what it may say. Often it
-// may also say that it cannot tell.
+// question is what clients ask an edge that no longer hears of its nodes, and what it may say.
+// Often it may also say that it cannot tell.
 type question struct {
 	stream, offset string
 	may            func(r wire.Reply) bool
 	knows          bool // the store tells enough
 }
 
-// TestAnEdgeWithoutNodesTellsNothingUntrue cuts an edge off from all nodes, but not from S3, and then changes
-// streams. The edge may tell of a stream as it was, and of nothing that contradicts the client's own offset.
+// TestAnEdgeWithoutNodesTellsNothingUntrue cuts an edge off from all nodes, but not from S3, and
+// then changes streams. The edge may tell of a stream as it was, and of nothing that contradicts
+// the client's own offset.
 func TestAnEdgeWithoutNodesTellsNothingUntrue(t *testing.T) {
 	harness.Parallel(t)
 	flags := []string{"--groups", "1", "--cold-interval", "500ms", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
@@ -85,8 +87,8 @@ func TestAnEdgeWithoutNodesTellsNothingUntrue(t *testing.T) {
 	awaitBody(t, edge.Client, "open", both)
 }
 
-// ask asks again and again, until the edge cannot tell. If the store tells enough, the edge knows that with the nodes' next
-// sign of life there.
+// ask asks again and again, until the edge cannot tell. If the store tells enough, the edge knows
+// that with the nodes' next sign of life there.
 func (q question) ask(t *testing.T, edge *wire.Client) error {
 	for n, late := 0, time.Now().Add(signsOfLife); n < askedOften; n++ {
 		r, err := edge.Read(t.Context(), q.stream, q.offset)

@@ -13,8 +13,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestChangesCrossBetweenTwoBuilds has each group on three of five nodes, and nodes and edges of both builds.
-// Subscriptions wake wherever they are driven, and readers at both edges see appends and deletions.
+// TestChangesCrossBetweenTwoBuilds has each group on three of five nodes, and nodes and edges of
+// both builds. Subscriptions wake wherever they are driven, and readers at both edges see appends
+// and deletions.
 func TestChangesCrossBetweenTwoBuilds(t *testing.T) {
 	harness.Parallel(t)
 	const count = 6

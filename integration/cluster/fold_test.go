@@ -60,7 +60,8 @@ func awaitHead(t testing.TB, client wire.Patient, stream, a, b string) (head wir
 	return head
 }
 
-// inSmallPages reads a JSON stream from the start with max_bytes, and returns the messages as one array.
+// inSmallPages reads a JSON stream from the start with max_bytes, and returns the messages as one
+// array.
 func inSmallPages(t *testing.T, client wire.Patient, stream string) string {
 	t.Helper()
 	var pages []string
@@ -73,8 +74,8 @@ func inSmallPages(t *testing.T, client wire.Patient, stream string) string {
 	return string(array(pages...))
 }
 
-// TestFolds reads a compacted stream from nodes, from an edge, from an edge of release 0.3, from the object store alone, and
-// after a restore.
+// TestFolds reads a compacted stream from nodes, from an edge, from an edge of release 0.3, from
+// the object store alone, and after a restore.
 func TestFolds(t *testing.T) {
 	harness.Parallel(t)
 	const name, fork, compacted, retained = "/rooms/a", "/rooms/fork", "Stream-Compacted-Offset", "Stream-Retained-Offset"
@@ -155,7 +156,8 @@ func TestFolds(t *testing.T) {
 	}
 }
 
-// TestFoldsAfterAnUpgrade compacts what release 0.3 has written. The setting is refused until all members are upgraded.
+// TestFoldsAfterAnUpgrade compacts what release 0.3 has written. The setting is refused until all
+// members are upgraded.
 func TestFoldsAfterAnUpgrade(t *testing.T) {
 	harness.Parallel(t)
 	const name, settings = "/rooms/a", `{"compact_state":true,"keep_bytes":1000}`
@@ -182,8 +184,8 @@ func TestFoldsAfterAnUpgrade(t *testing.T) {
 	}
 }
 
-// TestFoldsBelongToTheirStream checks that a fold has its stream's permissions, leaves its digest alone, is made in a full bucket,
-// counts as stored, and goes with a purge.
+// TestFoldsBelongToTheirStream checks that a fold has its stream's permissions, leaves its digest
+// alone, is made in a full bucket, counts as stored, and goes with a purge.
 func TestFoldsBelongToTheirStream(t *testing.T) {
 	harness.Parallel(t)
 	const name = "/rooms/a"
@@ -228,8 +230,9 @@ func TestFoldsBelongToTheirStream(t *testing.T) {
 	}
 }
 
-// BenchmarkFold writes a million whole updates of 1,000 rows to one node. It reports what a new reader downloads as a multiple of
-// the live rows, and how long after the last write that is at most three.
+// BenchmarkFold writes a million whole updates of 1,000 rows to one node. It reports what a new
+// reader downloads as a multiple of the live rows, and how long after the last write that is at
+// most three.
 func BenchmarkFold(b *testing.B) {
 	const rows, total, batch = 1000, 1_000_000, 500
 	client, ok := wire.NewPatient(harness.Start(b, harness.Config{}).URL()), succeeds(b)

@@ -25,7 +25,8 @@ func decodeUpdates(t *testing.T, text []byte) (all []servedUpdate) {
 	return all
 }
 
-// readEveryWay returns the messages from an offset to the tail of a stream in the built-in bucket, by the kind of request.
+// readEveryWay returns the messages from an offset to the tail of a stream in the built-in bucket,
+// by the kind of request.
 func readEveryWay(t *testing.T, client wire.Patient, name, from string) map[string][]servedUpdate {
 	t.Helper()
 	ctx, ok, got := t.Context(), succeeds(t), map[string][]servedUpdate{}
@@ -66,8 +67,8 @@ func readEveryWay(t *testing.T, client wire.Patient, name, from string) map[stri
 	return got
 }
 
-// TestFoldsWithMessageOffsets reads streams that have both settings. Every offset in a message resumes after that message, or after
-// its append.
+// TestFoldsWithMessageOffsets reads streams that have both settings. Every offset in a message
+// resumes after that message, or after its append.
 func TestFoldsWithMessageOffsets(t *testing.T) {
 	harness.Parallel(t)
 	const rows, compacted = 20, "Stream-Compacted-Offset"
@@ -80,7 +81,8 @@ func TestFoldsWithMessageOffsets(t *testing.T) {
 		harness.Until(t, "the settings have arrived", func() bool { return strings.Contains(string(ok(client.Read(ctx, "probe", "-1")).Body), "offset") })
 	}
 
-	// The fork diverges shortly before its tail, at a position that is inside a message of its fold.
+	// The fork diverges shortly before its tail, at a position that is inside a message of its
+	// fold.
 	ok(node.Create(ctx, "source", array(updates(0, 197, rows)), asJSON))
 	ok(node.Create(ctx, "fork", array(updates(197, 200, rows), `{"other":1}`), atTailOf("source"), asJSON))
 	ok(node.Create(ctx, "plain", array(updates(0, 200, rows)), asJSON))

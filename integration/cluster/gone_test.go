@@ -13,8 +13,8 @@ import (
 
 var errPlaced = errors.New("the groups are not where they are to be")
 
-// TestOthersGetTheGroupsOfANodeThatIsGone kills one of five nodes, each of which has some of the groups. When
-// it is back, it gives up what others have now, and gets another share.
+// TestOthersGetTheGroupsOfANodeThatIsGone kills one of five nodes, each of which has some of the
+// groups. When it is back, it gives up what others have now, and gets another share.
 func TestOthersGetTheGroupsOfANodeThatIsGone(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: append(smallFlags(), "--replace-after", "3s")})
@@ -33,7 +33,8 @@ func TestOthersGetTheGroupsOfANodeThatIsGone(t *testing.T) {
 	}
 }
 
-// awaitVotes returns when every group but the first has three voters, with the node among those of some, or of none.
+// awaitVotes returns when every group but the first has three voters, with the node among those of
+// some, or of none.
 func awaitVotes(t *testing.T, c *Cluster, node string, some bool) {
 	t.Helper()
 	harness.Await(t, func(ctx context.Context) error {

@@ -14,7 +14,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestMembersHealTheirCopies damages another block in each member's copy, and reads through an edge.
+// TestMembersHealTheirCopies damages another block in each member's copy, and reads through an
+// edge.
 func TestMembersHealTheirCopies(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 3, Edges: 1, Args: scrubFlags()})

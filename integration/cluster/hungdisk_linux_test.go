@@ -8,8 +8,9 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestAHungDiskStopsNoGroup hangs the syncs of a node that leads a group, under load through the other nodes and an edge.
-// The simulation has the variants of this, and BenchmarkSickNode the times.
+// TestAHungDiskStopsNoGroup hangs the syncs of a node that leads a group, under load through the
+// other nodes and an edge. The simulation has the variants of this, and BenchmarkSickNode the
+// times.
 func TestAHungDiskStopsNoGroup(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Args: []string{"--groups", "3", "--segment-bytes", "1MiB", "--long-poll-timeout", "1s"}, Edges: 1,

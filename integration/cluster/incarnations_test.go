@@ -32,8 +32,8 @@ func incarnation(n int) string { return strings.Repeat(fmt.Sprintf("%07d;", n), 
 var errMixed = errors.New("bytes of two streams")
 
 // TestRecreatedStreamsAtEdges deletes streams and makes them again while clients read them through
-// edges, which have cold bytes from S3. All that one read gets, over all its pages and events, must be of one
-// stream.
+// edges, which have cold bytes from S3. All that one read gets, over all its pages and events, must
+// be of one stream.
 func TestRecreatedStreamsAtEdges(t *testing.T) {
 	harness.Parallel(t)
 	flags := []string{"--groups", "4", "--flush-at", "0.00000001", "--evict-at", "0.00000002", "--cold-grace", "1ms"}

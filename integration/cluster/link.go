@@ -46,7 +46,8 @@ func (l *link) set(w Conditions) {
 	l.changed = make(chan struct{})
 }
 
-// blocked reports whether a bulk or ordinary connection is blocked. The channel is closed when that may have changed.
+// blocked reports whether a bulk or ordinary connection is blocked. The channel is closed when that
+// may have changed.
 func (l *link) blocked(bulk bool) (bool, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +70,8 @@ func (l *link) lag() time.Duration {
 
 const (
 	packetBytes = 32 << 10
-	// maxInFlight limits the packets in flight on a connection. Beyond it the sender blocks, as with a full TCP window.
+	// maxInFlight limits the packets in flight on a connection. Beyond it the sender blocks, as
+	// with a full TCP window.
 	maxInFlight = 64
 )
 
@@ -90,13 +92,15 @@ func newPipe(from, to net.Conn, link *link, bulk *atomic.Bool) *pipe {
 	return &pipe{from: from, to: to, link: link, bulk: bulk, queue: make(chan packet, maxInFlight)}
 }
 
-// isBulk reports whether a handshake opens a connection for tail events, snapshots and cold objects. It is always false with TLS.
+// isBulk reports whether a handshake opens a connection for tail events, snapshots and cold
+// objects. It is always false with TLS.
 func isBulk(hello []byte) bool {
 	const class, classBulk = 6, 3 // infra/rpc/transport/wire
 	return bytes.HasPrefix(hello, []byte("URSN")) && len(hello) > class && hello[class] == classBulk
 }
 
-// run forwards data until EOF is delivered, the receiver is gone, or ctx is done. EOF is delayed and blocked like data.
+// run forwards data until EOF is delivered, the receiver is gone, or ctx is done. EOF is delayed
+// and blocked like data.
 func (p *pipe) run(ctx context.Context) {
 	go p.collect(ctx)
 	for {
@@ -137,7 +141,8 @@ func (p *pipe) collect(ctx context.Context) {
 	}
 }
 
-// deliver writes a packet once it is due and the link is open. An empty packet precedes EOF, so EOF cannot cross a partition.
+// deliver writes a packet once it is due and the link is open. An empty packet precedes EOF, so EOF
+// cannot cross a partition.
 func (p *pipe) deliver(ctx context.Context, packet packet) bool {
 	if !harness.Sleep(ctx, time.Until(packet.due)) || !p.awaitOpen(ctx) {
 		return false

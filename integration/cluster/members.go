@@ -71,7 +71,8 @@ func (s Status) spread() error {
 	return nil
 }
 
-// Leader returns the running node that leads the most groups, according to one node's possibly stale view.
+// Leader returns the running node that leads the most groups, according to one node's possibly
+// stale view.
 func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	status, err := c.status(ctx)
 	if err != nil {
@@ -119,8 +120,8 @@ var (
 	errNotSpread = errors.New("a group is not on as many nodes as it is to be")
 )
 
-// Remove removes a running or dead node from the cluster, and waits until it is no longer a member. Like Add, it
-// may be called from any goroutine that has exclusive use of the node.
+// Remove removes a running or dead node from the cluster, and waits until it is no longer a member.
+// Like Add, it may be called from any goroutine that has exclusive use of the node.
 func (c *Cluster) Remove(ctx context.Context, node *Node) error {
 	id := strconv.Itoa(node.ID)
 	return harness.Poll(ctx, func(ctx context.Context) error {
@@ -132,7 +133,8 @@ func (c *Cluster) Remove(ctx context.Context, node *Node) error {
 	})
 }
 
-// Add adds a node with an empty disk to the cluster, starts it, and waits until it is active: a voter in all its assigned groups.
+// Add adds a node with an empty disk to the cluster, starts it, and waits until it is active: a
+// voter in all its assigned groups.
 func (c *Cluster) Add(ctx context.Context, node *Node) error {
 	if err := harness.Poll(ctx, func(ctx context.Context) error {
 		_, err := c.operate(ctx, node, "add", fmt.Sprintf("%d=%s", node.ID, c.Network.Address(node.ID)))
@@ -152,8 +154,8 @@ func (c *Cluster) Add(ctx context.Context, node *Node) error {
 	})
 }
 
-// AwaitSpread waits until each group has three voters and group 0 has five, or all members if there are fewer.
-// The members must share an object store.
+// AwaitSpread waits until each group has three voters and group 0 has five, or all members if there
+// are fewer. The members must share an object store.
 func (c *Cluster) AwaitSpread(ctx context.Context) error {
 	return harness.Poll(ctx, func(ctx context.Context) error {
 		status, err := c.status(ctx)
@@ -182,7 +184,8 @@ func (n *Node) Erase() error {
 	return os.RemoveAll(n.Dir())
 }
 
-// operate runs "ursula ctl cluster" against the running nodes other than changed, and returns its output.
+// operate runs "ursula ctl cluster" against the running nodes other than changed, and returns its
+// output.
 func (c *Cluster) operate(ctx context.Context, changed *Node, args ...string) (output string, err error) {
 	var urls, secrets []string
 	for _, node := range c.nodes {
@@ -231,8 +234,8 @@ func (n *Node) get(ctx context.Context, path string, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-// CompareReplicas returns ErrDiverged if two running voters of a group have different states. It waits, until
-// ctx is done, for them to reach the same applied index, so writes must have stopped.
+// CompareReplicas returns ErrDiverged if two running voters of a group have different states. It
+// waits, until ctx is done, for them to reach the same applied index, so writes must have stopped.
 func (c *Cluster) CompareReplicas(ctx context.Context) error {
 	groups := 1
 	for group := 0; group < groups; group++ {

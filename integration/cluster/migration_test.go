@@ -12,8 +12,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestAClusterOfTheFirstReleaseIsMigrated kills a cluster of 0.1 whose members have snapshots at different
-// indexes, and of which one lags. Each migrates by itself. Then the cluster gets an edge.
+// TestAClusterOfTheFirstReleaseIsMigrated kills a cluster of 0.1 whose members have snapshots at
+// different indexes, and of which one lags. Each migrates by itself. Then the cluster gets an edge.
 func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
 	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--shed-at", "0.02")
@@ -64,7 +64,8 @@ func hasOldObjects(c *Cluster) error {
 	return nil
 }
 
-// requireLegacyOffsets reads the last line of a migrated stream, and then the next one, from offsets as 0.1 wrote them.
+// requireLegacyOffsets reads the last line of a migrated stream, and then the next one, from
+// offsets as 0.1 wrote them.
 func requireLegacyOffsets(t *testing.T, url string, w *scribe) {
 	t.Helper()
 	token := func(back int) string { return fmt.Sprintf("%016d_%016d", 0, w.written.Len()-back) }

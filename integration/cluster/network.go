@@ -12,10 +12,12 @@ import (
 	"ursula/integration/harness"
 )
 
-// outside is the endpoint number shared by all edges. A node that is isolated from the other nodes still reaches them.
+// outside is the endpoint number shared by all edges. A node that is isolated from the other nodes
+// still reaches them.
 const outside = 0
 
-// Network connects the nodes of a cluster, which are numbered from 1. It is safe for concurrent use.
+// Network connects the nodes of a cluster, which are numbered from 1. It is safe for concurrent
+// use.
 type Network struct {
 	ctx     context.Context
 	proxies []*proxy
@@ -54,7 +56,8 @@ func NewNetwork(t testing.TB, seed uint64, addresses ...string) *Network {
 // Address returns the address of the node's proxy.
 func (n *Network) Address(node int) string { return n.proxies[node-1].address }
 
-// Leave refuses new connections to a node, as after its process has exited. Existing connections are unaffected.
+// Leave refuses new connections to a node, as after its process has exited. Existing connections
+// are unaffected.
 func (n *Network) Leave(node int) { n.proxies[node-1].refuse() }
 
 // Enter undoes Leave.
@@ -68,7 +71,8 @@ func (n *Network) end(id int) int {
 	return id
 }
 
-// Set sets the conditions for traffic from one node to another, whichever of them dialed the connection.
+// Set sets the conditions for traffic from one node to another, whichever of them dialed the
+// connection.
 func (n *Network) Set(from, to int, w Conditions) { n.link(from, to).set(w) }
 
 // Cut stops everything between two nodes in both directions.
@@ -175,7 +179,8 @@ func (p *proxy) serve(listener net.Listener) {
 	}
 }
 
-// carry forwards a connection to the node. It rejects unknown source addresses, whose traffic no fault could target.
+// carry forwards a connection to the node. It rejects unknown source addresses, whose traffic no
+// fault could target.
 func (p *proxy) carry(conn net.Conn) {
 	defer conn.Close()
 	from, ok := p.network.hosts[conn.RemoteAddr().(*net.TCPAddr).IP.String()]

@@ -34,8 +34,8 @@ type Node struct {
 	delegated bool // another goroutine manages the process
 }
 
-// SetDelegated sets whether another goroutine stops and starts the process. Cluster.Died then skips the node, and that
-// goroutine must detect unexpected exits, for example with AwaitReady.
+// SetDelegated sets whether another goroutine stops and starts the process. Cluster.Died then skips
+// the node, and that goroutine must detect unexpected exits, for example with AwaitReady.
 func (n *Node) SetDelegated(delegated bool) { n.delegated = delegated }
 
 // Pause stops the process: its connections stay open and silent.
@@ -44,7 +44,8 @@ func (n *Node) Pause() {
 	n.paused = true
 }
 
-// Resume continues a paused process. If that had failed to start on a full disk that now has free space, it is restarted.
+// Resume continues a paused process. If that had failed to start on a full disk that now has free
+// space, it is restarted.
 func (n *Node) Resume() {
 	n.Server.Resume()
 	n.paused = false
@@ -76,7 +77,8 @@ func (n *Node) Relaunch() {
 	n.Server.Relaunch()
 }
 
-// Revive kills the node if it is running, restarts it, and waits until it is ready. It may be called outside the test's goroutine.
+// Revive kills the node if it is running, restarts it, and waits until it is ready. It may be
+// called outside the test's goroutine.
 func (n *Node) Revive(ctx context.Context) error {
 	n.Kill()
 	if err := n.enter(); err != nil {
@@ -106,7 +108,8 @@ func (n *Node) RelaunchRefused() {
 	n.ended = true
 }
 
-// AwaitReady waits until the node is ready. Like a supervisor, it restarts a process that fails on a full disk that was just freed.
+// AwaitReady waits until the node is ready. Like a supervisor, it restarts a process that fails on
+// a full disk that was just freed.
 func (n *Node) AwaitReady() {
 	n.t.Helper()
 	if err := n.UntilReady(n.t.Context()); errors.Is(err, harness.ErrExited) && n.failedOnFullDisk() && !n.ballast {
@@ -124,7 +127,8 @@ func (n *Node) Skew(offset time.Duration) {
 	n.WithArgs(args...)
 }
 
-// RecoverDisk frees the disk. Like a supervisor, it restarts a process that failed to start on the full disk, unless the node is paused.
+// RecoverDisk frees the disk. Like a supervisor, it restarts a process that failed to start on the
+// full disk, unless the node is paused.
 func (n *Node) RecoverDisk() {
 	n.FreeDisk()
 	if !n.ended && !n.paused && n.failedOnFullDisk() {
@@ -132,8 +136,8 @@ func (n *Node) RecoverDisk() {
 	}
 }
 
-// failedOnFullDisk reports whether the process exited during startup on a full disk, where it cannot prepare its journal.
-// A process that is already serving must survive a full disk.
+// failedOnFullDisk reports whether the process exited during startup on a full disk, where it
+// cannot prepare its journal. A process that is already serving must survive a full disk.
 func (n *Node) failedOnFullDisk() bool {
 	return n.full && !n.Alive() && !strings.Contains(n.LastOutput(), "msg=serving")
 }
@@ -160,8 +164,8 @@ const (
 
 var errNotThere = errors.New("no journal segment has it")
 
-// RewriteJournal replaces old with bytes of the same length in a stopped node's journal, and recomputes the
-// checksums. This simulates a bug in the state machine rather than disk corruption.
+// RewriteJournal replaces old with bytes of the same length in a stopped node's journal, and
+// recomputes the checksums. This simulates a bug in the state machine rather than disk corruption.
 func (n *Node) RewriteJournal(old, by []byte) error {
 	segments, err := filepath.Glob(filepath.Join(n.Dir(), "journal", "*.seg"))
 	if err != nil || len(old) != len(by) {

@@ -9,7 +9,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// readPause is the time between two reads. Readers start at different nodes, so every node is asked that often.
+// readPause is the time between two reads. Readers start at different nodes, so every node is asked
+// that often.
 const readPause = 80 * time.Millisecond
 
 // reader reads whole streams, one after the other, each from the next node.

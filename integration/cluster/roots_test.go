@@ -16,7 +16,8 @@ import (
 
 const acmeRoot = "/v1/buckets/acme/stream/"
 
-// answers sends a JSON request until its outcome is known, and fails unless the reply has a status and contains a text.
+// answers sends a JSON request until its outcome is known, and fails unless the reply has a status
+// and contains a text.
 func answers(t *testing.T, url, method, path, body string, status int, text string, fields ...wire.Field) (reply wire.Reply) {
 	t.Helper()
 	c := wire.New(url)
@@ -38,7 +39,8 @@ func answers(t *testing.T, url, method, path, body string, status int, text stri
 	return reply
 }
 
-// claimWake claims a subscription that has a wake. It returns the body and the token of an ack, and the whole claim.
+// claimWake claims a subscription that has a wake. It returns the body and the token of an ack, and
+// the whole claim.
 func claimWake(t *testing.T, url, subscription string) (ack string, token wire.Field, claimed string) {
 	t.Helper()
 	var claim struct {
@@ -54,8 +56,8 @@ func claimWake(t *testing.T, url, subscription string) (ack string, token wire.F
 	return ack, wire.Field{Name: "Authorization", Value: "Bearer " + claim.Token}, string(reply.Body)
 }
 
-// TestABucketIsAWholeServer uses deep paths and a subscription through an edge, loses a node, and then deletes the
-// bucket and creates it again.
+// TestABucketIsAWholeServer uses deep paths and a subscription through an edge, loses a node, and
+// then deletes the bucket and creates it again.
 func TestABucketIsAWholeServer(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags(), Edges: 1})
@@ -131,7 +133,8 @@ func TestRootsDuringAnUpgrade(t *testing.T) {
 	answers(t, c.Node(2).URL(), "POST", acmeRoot+"__ds/subscriptions/s/ack", ack, http.StatusUnauthorized, "TOKEN_INVALID", token)
 }
 
-// TestABucketKeepsItsSubscriptionsInARestore also copies the restored bucket, whose deep paths need its root.
+// TestABucketKeepsItsSubscriptionsInARestore also copies the restored bucket, whose deep paths need
+// its root.
 func TestABucketKeepsItsSubscriptionsInARestore(t *testing.T) {
 	harness.Parallel(t)
 	store, dir := "dir:"+t.TempDir(), filepath.Join(t.TempDir(), "data")

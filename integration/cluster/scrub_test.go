@@ -126,7 +126,8 @@ func (s scrubbed) wantHolders(holders ...string) {
 	}
 }
 
-// scrubFlags flush after 30 KB, so that an object has several streams, and evict at once, so that reads fill the block cache.
+// scrubFlags flush after 30 KB, so that an object has several streams, and evict at once, so that
+// reads fill the block cache.
 func scrubFlags(more ...string) []string {
 	return append([]string{"--groups", "2", "--segment-bytes", "1MiB", "--hot-bytes", "256MiB", "--flush-at", "0.0001", "--evict-at", "0.00011"}, more...)
 }
@@ -182,7 +183,8 @@ func TestAScrubNamesEachPinningForkOnce(t *testing.T) {
 	}
 }
 
-// A member that was offline during the deletion has the bytes in its journal and in its copies of objects.
+// A member that was offline during the deletion has the bytes in its journal and in its copies of
+// objects.
 func TestAScrubCleansTheDisksOfThreeMembers(t *testing.T) {
 	harness.Parallel(t)
 	s := scrubbed{Cluster: Start(t, Config{Args: scrubFlags()}), t: t}

@@ -16,7 +16,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// The load of BenchmarkSickNode: appends and reads at the tail in turn, on a fixed schedule, to streams in all groups.
+// The load of BenchmarkSickNode: appends and reads at the tail in turn, on a fixed schedule, to
+// streams in all groups.
 const (
 	sickGroups  = "120"
 	sickStreams = 360
@@ -56,8 +57,8 @@ func pausedHalfTheTime(_ *Cluster, node *Node) func() {
 	}
 }
 
-// BenchmarkSickNode gives one of three nodes a lasting fault, and measures requests through the other two and an edge. A
-// request is timed from its schedule, and repeated until it succeeds.
+// BenchmarkSickNode gives one of three nodes a lasting fault, and measures requests through the
+// other two and an edge. A request is timed from its schedule, and repeated until it succeeds.
 func BenchmarkSickNode(b *testing.B) {
 	for _, row := range []struct {
 		name    string
@@ -131,8 +132,8 @@ func (s *sickCluster) slowdown(fault sickness) {
 	s.b.ReportMetric(max(2*before, before+10), "ms-goal")
 }
 
-// sample reports and returns p99. It also reports the CPU time that the hypervisor took meanwhile, a tenth of which
-// triples the p99 of a healthy cluster.
+// sample reports and returns p99. It also reports the CPU time that the hypervisor took meanwhile,
+// a tenth of which triples the p99 of a healthy cluster.
 func (s *sickCluster) sample(name string) float64 {
 	stolenBefore, allBefore := s.cpuTicks()
 	result := p99(s.load(sickSample))

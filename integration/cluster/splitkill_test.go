@@ -9,8 +9,8 @@ import (
 	"ursula/integration/s3server"
 )
 
-// TestNodesDieWhileTheirGroupsSplit kills nodes as soon as they say that a step of a split is done. Nothing that was
-// acknowledged is lost, and groups go on splitting.
+// TestNodesDieWhileTheirGroupsSplit kills nodes as soon as they say that a step of a split is done.
+// Nothing that was acknowledged is lost, and groups go on splitting.
 func TestNodesDieWhileTheirGroupsSplit(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 4, S3: s3server.Start(t), Args: append(smallFlags(), "--groups", "1")})

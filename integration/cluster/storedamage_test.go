@@ -35,8 +35,9 @@ func startWithVictim(t *testing.T) (node *Node, store string) {
 	return node, store
 }
 
-// TestAStandaloneNodeReportsDamage shows a missing or damaged object until it is repaired, also after
-// a restart. Each case has its own node, because compaction may move the stream out of a repaired object.
+// TestAStandaloneNodeReportsDamage shows a missing or damaged object until it is repaired, also
+// after a restart. Each case has its own node, because compaction may move the stream out of a
+// repaired object.
 func TestAStandaloneNodeReportsDamage(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(object string, content []byte) error{

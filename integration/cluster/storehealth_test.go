@@ -226,8 +226,8 @@ func TestAnOutageOfTheStoreForAll(t *testing.T) {
 	awaitStoreLag(t, c, equals(0))
 }
 
-// TestAnEdgeWithoutItsStoreAsksTheNodes reads open streams, which nodes plan, and closed ones, which
-// the edge reads from the manifest.
+// TestAnEdgeWithoutItsStoreAsksTheNodes reads open streams, which nodes plan, and closed ones,
+// which the edge reads from the manifest.
 func TestAnEdgeWithoutItsStoreAsksTheNodes(t *testing.T) {
 	harness.Parallel(t)
 	s3 := s3server.Start(t)

@@ -61,8 +61,9 @@ func TestSubscriptionsSurviveTheirLeader(t *testing.T) {
 	endpoint.require(t, count)
 }
 
-// TestSubscriptionsFollowGroupsElsewhere is the same where each group is on three of five nodes, and these end one
-// after the other: the node that drives a subscription hears of streams that it does not have.
+// TestSubscriptionsFollowGroupsElsewhere is the same where each group is on three of five nodes,
+// and these end one after the other: the node that drives a subscription hears of streams that it
+// does not have.
 func TestSubscriptionsFollowGroupsElsewhere(t *testing.T) {
 	harness.ParallelBusy(t)
 	const count = 6

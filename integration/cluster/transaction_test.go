@@ -13,7 +13,8 @@ import (
 // booked are the streams to which a bookkeeper writes.
 var booked = []string{"journal", "queue"}
 
-// bookkeeper writes each of its lines to two streams, by one transaction that it repeats until any node acknowledges it.
+// bookkeeper writes each of its lines to two streams, by one transaction that it repeats until any
+// node acknowledges it.
 type bookkeeper struct {
 	scribe
 	key string // affinity key of both streams, with their bucket
@@ -33,12 +34,14 @@ func newBookkeeper(t *testing.T, c *Cluster, key string) *bookkeeper {
 	return b
 }
 
-// transact appends a line to the streams. It is the same transaction as long as the bookkeeper has written nothing else.
+// transact appends a line to the streams. It is the same transaction as long as the bookkeeper has
+// written nothing else.
 func (b *bookkeeper) transact(ctx context.Context, client *wire.Client, line []byte, streams ...string) (wire.Reply, error) {
 	return client.Transact(ctx, b.key, streams, line, &wire.Sequence{ID: "bookkeeper", Seq: b.count})
 }
 
-// write appends so many lines. Before each one it asks for something that must be refused as a whole.
+// write appends so many lines. Before each one it asks for something that must be refused as a
+// whole.
 func (b *bookkeeper) write(ctx context.Context, lines int, done chan<- struct{}) error {
 	for range lines {
 		reply, err := b.transact(ctx, b.clients[b.at], []byte("of a refused transaction"), "journal", "missing")
@@ -58,8 +61,8 @@ func (b *bookkeeper) write(ctx context.Context, lines int, done chan<- struct{})
 	return nil
 }
 
-// TestTransactionsOutliveTheirLeader kills the node that leads most groups, again and again, while transactions are under way.
-// Each one is in both of its streams once, or in none, on every node.
+// TestTransactionsOutliveTheirLeader kills the node that leads most groups, again and again, while
+// transactions are under way. Each one is in both of its streams once, or in none, on every node.
 func TestTransactionsOutliveTheirLeader(t *testing.T) {
 	harness.Parallel(t)
 	const keys, lines = 6, 24

@@ -10,9 +10,10 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestMembersOfTwoBuilds upgrades a cluster one node after the other and stays with each mixture for a while. Nodes of
-// both builds get snapshots that the other one has written, and read each other's objects in one bucket; their replicas
-// are equal to the byte, with subscriptions and a fold.
+// TestMembersOfTwoBuilds upgrades a cluster one node after the other and stays with each mixture
+// for a while. Nodes of both builds get snapshots that the other one has written, and read each
+// other's objects in one bucket; their replicas are equal to the byte, with subscriptions and a
+// fold.
 func TestMembersOfTwoBuilds(t *testing.T) {
 	harness.ParallelBusy(t)
 	const count = 4
@@ -49,8 +50,8 @@ func TestMembersOfTwoBuilds(t *testing.T) {
 	}
 }
 
-// TestNodesOfTwoBuildsAnswerForEachOther is the same where each group is on three of five nodes, so that most requests
-// go from one build to the other.
+// TestNodesOfTwoBuildsAnswerForEachOther is the same where each group is on three of five nodes, so
+// that most requests go from one build to the other.
 func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
 	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")
@@ -69,8 +70,8 @@ func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
 	requireEqualReplicas(t, c)
 }
 
-// TestNodesOfAnEarlierBuildDivideTheGroups upgrades five nodes under load, one after the other. Afterwards each
-// must have only its share of the groups.
+// TestNodesOfAnEarlierBuildDivideTheGroups upgrades five nodes under load, one after the other.
+// Afterwards each must have only its share of the groups.
 func TestNodesOfAnEarlierBuildDivideTheGroups(t *testing.T) {
 	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")

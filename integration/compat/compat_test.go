@@ -1,9 +1,9 @@
 // Package compat tests that programs written for the last two releases keep working.
 //
-// It takes each release from git history, and runs that release's own tests, unchanged, with the program
-// under test as their server: those of the SDK, the examples, the official clients and the Go client. The tests
-// of the examples run a second time with the current SDK. Third-party packages are those that make has
-// installed in this checkout.
+// It takes each release from git history, and runs that release's own tests, unchanged, with the
+// program under test as their server: those of the SDK, the examples, the official clients and the
+// Go client. The tests of the examples run a second time with the current SDK. Third-party packages
+// are those that make has installed in this checkout.
 //
 // A long run has every test that leftOut does not name. All must pass, except those in exceptions.
 package compat
@@ -47,7 +47,8 @@ func TestReleases(t *testing.T) {
 	}
 }
 
-// runGroup runs the tests of a suite that match a pattern. Each has a process of its own, as has each exception.
+// runGroup runs the tests of a suite that match a pattern. Each has a process of its own, as has
+// each exception.
 func runGroup(t *testing.T, release harness.Released, group string, s suite, pattern string) {
 	skipped := leftOut()
 	for _, e := range exceptions() {
@@ -85,8 +86,8 @@ func isSelected(group, test string) bool {
 	})
 }
 
-// usual returns the tests of a run that is not long, by group. Both releases must have them.
-// From 0.8 on, TestExamples/reading of integration/manual replaces TestPythonPage and TestGoProgram.
+// usual returns the tests of a run that is not long, by group. Both releases must have them. From
+// 0.8 on, TestExamples/reading of integration/manual replaces TestPythonPage and TestGoProgram.
 func usual() map[string][]string {
 	return map[string][]string{
 		"clients": {

@@ -1,7 +1,7 @@
 package compat
 
-// exceptions returns the tests of releases that fail with the current source. A reason must be one that
-// docs/reference/stability.md allows.
+// exceptions returns the tests of releases that fail with the current source. A reason must be one
+// that docs/reference/stability.md allows.
 func exceptions() []exception {
 	const (
 		compressSSE = "URSULA_COMPRESS_SSE=true"

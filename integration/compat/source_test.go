@@ -17,7 +17,8 @@ const (
 	sdkDir      = "edge/sdk"
 )
 
-// checkOut returns the root of a release's source, with links to the third-party packages of this checkout.
+// checkOut returns the root of a release's source, with links to the third-party packages of this
+// checkout.
 func checkOut(t *testing.T, release harness.Released) string {
 	root := harness.Source(t, release.Commit)
 	for _, dir := range []string{
@@ -51,8 +52,8 @@ func installSDK(t *testing.T, from, to string) {
 	command(t, filepath.Join(from, sdkDir), "cp", "-R", "package.json", "dist", target)
 }
 
-// isolateGoClientTests returns a new package with a release's tests of the Go client against a server. In their
-// own package, they would start that release's server inside the test process.
+// isolateGoClientTests returns a new package with a release's tests of the Go client against a
+// server. In their own package, they would start that release's server inside the test process.
 func isolateGoClientTests(t *testing.T, root string) string {
 	dir := filepath.Join(root, "integration/goclient")
 	must(t, os.Mkdir(dir, 0o700))

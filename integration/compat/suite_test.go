@@ -59,8 +59,8 @@ func (s suite) mustPass(t *testing.T, r run) {
 
 // execute returns the verbose output of tests. They run at their usual size, also in a long run.
 func (s suite) execute(t *testing.T, r run) (string, error) {
-	// The caller holds a CPU slot, and the release's harness would wait for another if it found the same lock files.
-	// The name of t.TempDir is too long for the browsers' sockets.
+	// The caller holds a CPU slot, and the release's harness would wait for another if it found the
+	// same lock files. The name of t.TempDir is too long for the browsers' sockets.
 	temp, err := os.MkdirTemp("", "compat-")
 	must(t, err)
 	defer os.RemoveAll(temp)
@@ -79,7 +79,8 @@ func (s suite) execute(t *testing.T, r run) (string, error) {
 	return string(output), err
 }
 
-// serverWith returns the program under test, or a script that starts it with a setting. The harness passes on no settings.
+// serverWith returns the program under test, or a script that starts it with a setting. The harness
+// passes on no settings.
 func serverWith(t *testing.T, setting string) string {
 	program := os.Getenv(harness.BinaryVar)
 	if setting == "" {

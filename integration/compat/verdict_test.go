@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// hangs is the symptom of a test that waits for something that never comes. It gets hangTimeout.
+	// hangs is the symptom of a test that waits for something that never comes. It gets
+	// hangTimeout.
 	hangs       = "panic: test timed out"
 	hangTimeout = 30 * time.Second
 )

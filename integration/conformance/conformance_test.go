@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// TestSuite runs the whole suite against the server at URSULA_TEST_URL if there is one. Otherwise it
-// runs the quick part against the engines that TestSuiteFromS3 does not use, one of them without
+// TestSuite runs the whole suite against the server at URSULA_TEST_URL if there is one. Otherwise
+// it runs the quick part against the engines that TestSuiteFromS3 does not use, one of them without
 // the fast HTTP front.
 func TestSuite(t *testing.T) {
 	t.Parallel()
@@ -77,7 +77,8 @@ func TestSuiteInABucket(t *testing.T) {
 	RunQuick(t, rewritten(t, server.URL()), WithoutSubscriptions)
 }
 
-// TestSuiteAtTheRootOfABucket runs the suite with subscriptions. The server's usage shows where the suite has been.
+// TestSuiteAtTheRootOfABucket runs the suite with subscriptions. The server's usage shows where the
+// suite has been.
 func TestSuiteAtTheRootOfABucket(t *testing.T) {
 	harness.ParallelBusy(t)
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: ServeFlags()})
@@ -98,8 +99,9 @@ func TestSuiteAtTheRootOfABucket(t *testing.T) {
 // have room.
 var fromS3 = []string{"--hot-bytes", "256MiB", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 
-// TestSuiteFromS3 runs the whole suite against a server whose reads cross all tiers. A read that follows its append at once finds the
-// bytes in memory, so how many reads come from S3 depends on the machine: 300 to 550 have been seen.
+// TestSuiteFromS3 runs the whole suite against a server whose reads cross all tiers. A read that
+// follows its append at once finds the bytes in memory, so how many reads come from S3 depends on
+// the machine: 300 to 550 have been seen.
 func TestSuiteFromS3(t *testing.T) {
 	harness.ParallelBusy(t)
 	s3 := s3server.Start(t)

@@ -13,7 +13,8 @@ import (
 
 const builtIn, inBucket = "/v1/stream/", "/suite/"
 
-// rewritten returns the URL of a proxy that has the streams of a bucket where the suite looks for streams.
+// rewritten returns the URL of a proxy that has the streams of a bucket where the suite looks for
+// streams.
 func rewritten(t testing.TB, server string) string {
 	t.Helper()
 	target, err := url.Parse(server)

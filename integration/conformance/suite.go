@@ -17,7 +17,8 @@ import (
 // suiteSize is how many tests version 0.3.6 of the suite has with subscriptions.
 const suiteSize = 338
 
-// longPoll is the server's long-poll timeout. Some tests wait for it to expire, and others must complete two appends within it.
+// longPoll is the server's long-poll timeout. Some tests wait for it to expire, and others must
+// complete two appends within it.
 const longPoll = 3 * time.Second
 
 // slowGroups matches the groups of tests that wait for timers or generate many inputs. They take
@@ -52,8 +53,8 @@ func RunQuick(t testing.TB, url string, env ...string) {
 	run(t, url, harness.Scale([]string{"--testNamePattern", "^(?!" + slowGroups + ")"}, nil), harness.Scale(slowTests, 0), env)
 }
 
-// RunAtRoot is RunQuick at another root than /v1/stream/. It also leaves out the one test that offers the server a
-// webhook on another host, whose refusal does not depend on the root.
+// RunAtRoot is RunQuick at another root than /v1/stream/. It also leaves out the one test that
+// offers the server a webhook on another host, whose refusal does not depend on the root.
 func RunAtRoot(t testing.TB, url, root string) {
 	t.Helper()
 	pattern := "^(?!.*rejects unsafe webhook URLs" + harness.Scale("|"+slowGroups, "") + ")"

@@ -12,8 +12,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestIdleStreamsSurviveKillsAndDamage has far more streams than the cache holds. It kills the server, and then damages all
-// tables of its index, which the store repairs.
+// TestIdleStreamsSurviveKillsAndDamage has far more streams than the cache holds. It kills the
+// server, and then damages all tables of its index, which the store repairs.
 func TestIdleStreamsSurviveKillsAndDamage(t *testing.T) {
 	harness.Parallel(t)
 	const streams = 300

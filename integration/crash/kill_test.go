@@ -39,8 +39,8 @@ func killUnderLoad(t *testing.T, server *harness.Server, kills int) *clients.Wor
 	return killAndChange(t, server, kills, func(*rand.Rand) {})
 }
 
-// killAndChange is killUnderLoad with something that changes while the server is dead. It goes on for more kills
-// until each of the goals is reached.
+// killAndChange is killUnderLoad with something that changes while the server is dead. It goes on
+// for more kills until each of the goals is reached.
 func killAndChange(t *testing.T, server *harness.Server, kills int, change func(*rand.Rand), goals ...func() bool) *clients.Workload {
 	t.Helper()
 	seed := seed(t)

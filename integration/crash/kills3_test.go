@@ -24,7 +24,8 @@ const (
 func s3Kills() int { return harness.Scale(8, 20) }
 
 // TestKillUnderLoadWithS3 has kills hit uploads, roots and deletions in a bucket, too, while
-// answers get lost. In the end the server loses its disk. The bucket is whole, and gives everything back.
+// answers get lost. In the end the server loses its disk. The bucket is whole, and gives everything
+// back.
 func TestKillUnderLoadWithS3(t *testing.T) {
 	harness.Parallel(t)
 	s3 := s3server.Start(t)
@@ -35,7 +36,8 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: store.Serve(args...), Env: store.Env})
 	workload := killUnderLoad(t, server, s3Kills())
 	requireCold(t, store.Dir)
-	// Answers are still lost. Each pauses the checkpoints of all groups, and no group may starve for that.
+	// Answers are still lost. Each pauses the checkpoints of all groups, and no group may starve
+	// for that.
 	rebuild.AwaitCheckpoints(t, wire.New(server.URL()), store)
 	server.Kill()
 	if n := rebuild.Verify(t, store); n > underWay {
@@ -46,7 +48,8 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	requireKept(t, workload, restored)
 }
 
-// oneIn applies a fault to random requests. With a fixed period it could hit the same step of the same group's checkpoint forever.
+// oneIn applies a fault to random requests. With a fixed period it could hit the same step of the
+// same group's checkpoint forever.
 func oneIn(n int, fault s3proxy.Fault) s3proxy.Fault {
 	return func(w http.ResponseWriter, r *http.Request, store http.Handler) {
 		if rand.IntN(n) == 0 {

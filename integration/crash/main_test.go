@@ -2,8 +2,8 @@
 // and killed again and again, with a full disk, and with readers that must never
 // be given bytes that a crash then takes back.
 //
-// It owns the schedule of faults. Package clients sends the requests, and package linear checks their history. Seeds are
-// printed; URSULA_TEST_SEED repeats one.
+// It owns the schedule of faults. Package clients sends the requests, and package linear checks
+// their history. Seeds are printed; URSULA_TEST_SEED repeats one.
 package crash
 
 import (

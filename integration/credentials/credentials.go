@@ -1,4 +1,5 @@
-// Package credentials creates a token, a policy and signed URLs for test servers, using the same commands as operators.
+// Package credentials creates a token, a policy and signed URLs for test servers, using the same
+// commands as operators.
 package credentials
 
 import (

@@ -90,8 +90,8 @@ func (b *balancer) count(node, change int) {
 	b.ended.Broadcast()
 }
 
-// awaitClosed waits until the closure of all a dead node's connections has been passed on to the clients. The official
-// clients do not retry an append that they send on a dead connection.
+// awaitClosed waits until the closure of all a dead node's connections has been passed on to the
+// clients. The official clients do not retry an append that they send on a dead connection.
 func (b *balancer) awaitClosed(node int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -1,8 +1,8 @@
-// Package deployment runs a standalone node, a cluster of three, or the edges of such a cluster behind one
-// address, and kills servers while clients use them.
+// Package deployment runs a standalone node, a cluster of three, or the edges of such a cluster
+// behind one address, and kills servers while clients use them.
 //
-// The address outlives every node. In a cluster, Fail kills the node that has the clients' connections, so that
-// no test depends on the load balancer's choice.
+// The address outlives every node. In a cluster, Fail kills the node that has the clients'
+// connections, so that no test depends on the load balancer's choice.
 //
 // Connections are forwarded unchanged at the TCP level, including closes and resets.
 package deployment
@@ -62,8 +62,8 @@ func (d *Deployment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Edges starts three nodes and n edges, all with the given flags, and a load balancer if there are several
-// edges. Fail kills the edges in turn, whichever has the connections.
+// Edges starts three nodes and n edges, all with the given flags, and a load balancer if there are
+// several edges. Fail kills the edges in turn, whichever has the connections.
 func Edges(t testing.TB, n int, args ...string) *Deployment {
 	t.Helper()
 	c := cluster.Start(t, cluster.Config{Args: args, Edges: n, EdgeArgs: args})
@@ -79,8 +79,8 @@ func Edges(t testing.TB, n int, args ...string) *Deployment {
 	return &Deployment{url: "http://" + front.address(), nodes: urls, fail: oneDead(front, c.Edges(), inTurn)}
 }
 
-// oneDead returns a function that restarts the previously killed node, kills the one that choose selects, and
-// waits until the load balancer has closed that node's client connections.
+// oneDead returns a function that restarts the previously killed node, kills the one that choose
+// selects, and waits until the load balancer has closed that node's client connections.
 func oneDead(front *balancer, nodes []*cluster.Node, choose func() int) func(context.Context) error {
 	var dead *cluster.Node
 	return func(ctx context.Context) error {

@@ -8,7 +8,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestInstallFromGit installs the server, the Go client and the SDK from a repository with the working tree.
+// TestInstallFromGit installs the server, the Go client and the SDK from a repository with the
+// working tree.
 func TestInstallFromGit(t *testing.T) {
 	if !harness.Long() {
 		t.Skip("runs in `make test-long`")
@@ -20,7 +21,8 @@ func TestInstallFromGit(t *testing.T) {
 	server := startInstalled(t, prefix, version)
 
 	t.Run("Go client", func(t *testing.T) {
-		// Git maps the address to the local repository. Other modules come from this machine's module cache.
+		// Git maps the address to the local repository. Other modules come from this machine's
+		// module cache.
 		shell(t, t.TempDir(), `export GOPROXY="file://$(go env GOMODCACHE)/cache/download" GONOPROXY=example.test GOSUMDB=off GOWORK=off
 			export GOMODCACHE="$4" GOFLAGS="$(go env GOFLAGS) -modcacherw" GIT_ALLOW_PROTOCOL=file:https GIT_CONFIG_GLOBAL="$PWD/gitconfig"
 			git config --global --add "url.$1.insteadOf" https://example.test/ursula
@@ -54,7 +56,8 @@ func startInstalled(t *testing.T, prefix, version string) *harness.Server {
 	return harness.Start(t, harness.Config{Binary: program})
 }
 
-// upgradesSDK runs a program with the SDK of 0.6, installs the SDK from source over that, and runs the program again.
+// upgradesSDK runs a program with the SDK of 0.6, installs the SDK from source over that, and runs
+// the program again.
 func upgradesSDK(t *testing.T, server *harness.Server, source, version string) {
 	useLocalRegistry(t)
 	project := t.TempDir()

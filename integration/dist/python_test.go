@@ -18,7 +18,8 @@ func installsWheel(t *testing.T, dist string) {
 		harness.Start(t, harness.Config{Binary: file(dist, "amd64", "")}))
 }
 
-// installsPython installs the package with pip outside the checkout, and runs a program with it. It reaches no registry.
+// installsPython installs the package with pip outside the checkout, and runs a program with it. It
+// reaches no registry.
 func installsPython(t *testing.T, source, version string, server *harness.Server) {
 	got := shell(t, t.TempDir(), `PYTHONPATH="$2" python3 -m pip install --quiet --no-index --no-deps --no-build-isolation \
 			--disable-pip-version-check --root-user-action=ignore --target site "$1" >&2

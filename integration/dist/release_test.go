@@ -2,7 +2,8 @@
 // and that the program of each architecture, the image and the Debian package serve streams.
 // It also installs the server and the clients as users do, and checks the order of versions.
 //
-// Only a long run builds for arm64. It builds the working tree as it is, and does not touch its ./dist.
+// Only a long run builds for arm64. It builds the working tree as it is, and does not touch its
+// ./dist.
 package dist_test
 
 import (
@@ -101,8 +102,8 @@ func copyTree(t *testing.T) string {
 	return tree
 }
 
-// belowSpace moves a tree to a path with a space and a quote. The test fails if the folder that the path names up to the
-// space is gone at its end.
+// belowSpace moves a tree to a path with a space and a quote. The test fails if the folder that the
+// path names up to the space is gone at its end.
 func belowSpace(t *testing.T, tree string) string {
 	t.Helper()
 	parent := t.TempDir()

@@ -9,8 +9,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestLocalServersIgnoreTheUsersSettings runs the scripts of make cluster and make example-NAME below a path with a
-// space, for a user who operates a real cluster from behind a proxy.
+// TestLocalServersIgnoreTheUsersSettings runs the scripts of make cluster and make example-NAME
+// below a path with a space, for a user who operates a real cluster from behind a proxy.
 func TestLocalServersIgnoreTheUsersSettings(t *testing.T) {
 	for command, want := range map[string]string{
 		"docs/examples/run.sh job":                      "URSULA_LISTEN=chosen",

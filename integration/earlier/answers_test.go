@@ -25,8 +25,9 @@ type answer struct {
 	digestStart, retained string
 }
 
-// restarted reports whether the digest of a trimmed JSON stream is that of exactly its retained messages. The daily scrub
-// restarts such a digest, and is due at once on a directory that is older than a day.
+// restarted reports whether the digest of a trimmed JSON stream is that of exactly its retained
+// messages. The daily scrub restarts such a digest, and is due at once on a directory that is older
+// than a day.
 func (a answer) restarted() bool {
 	lines := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(string(a.Body), "["), "]"), ",\n", "\n") + "\n"
 	sum := sha256.Sum256([]byte(lines))

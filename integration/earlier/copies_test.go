@@ -12,25 +12,29 @@ import (
 	"ursula/integration/wire"
 )
 
-// copied is a stream of which `ursula stream copy` has made a copy. The copy's producers hold the command's checkpoints.
+// copied is a stream of which `ursula stream copy` has made a copy. The copy's producers hold the
+// command's checkpoints.
 type copied struct{ source, copy string }
 
-// copies returns one copy for each kind of checkpoint: of data, of the filler of a gap, and of a fold.
+// copies returns one copy for each kind of checkpoint: of data, of the filler of a gap, and of a
+// fold.
 func (w writer) copies() []copied {
 	root := wire.Root + w.folder
 	return []copied{{root + "json", root + "copy/json"}, {root + "cut", root + "copy/cut"}, {w.in("trimmed").folder + "rows", root + "copy/rows"}}
 }
 
-// run copies a stream within a server. A checkpoint belongs to the source's URL, and the server's port changes. So the
-// source has a fixed host, which the command reaches with the server as its proxy.
+// run copies a stream within a server. A checkpoint belongs to the source's URL, and the server's
+// port changes. So the source has a fixed host, which the command reaches with the server as its
+// proxy.
 func (c copied) run(t *testing.T, server string, flags ...string) {
 	t.Helper()
 	env := []string{"HTTP_PROXY=" + server, "NO_PROXY=", "no_proxy="}
 	harness.Command(t, env, slices.Concat([]string{"stream", "copy"}, flags, []string{"http://source.invalid" + c.source, server + c.copy})...)
 }
 
-// TestCopiesAreContinued continues the copies that a release has made. Only their checkpoints tell where those of trimmed sources end,
-// and that the command has created them, without which it deletes none.
+// TestCopiesAreContinued continues the copies that a release has made. Only their checkpoints tell
+// where those of trimmed sources end, and that the command has created them, without which it
+// deletes none.
 func TestCopiesAreContinued(t *testing.T) {
 	t.Parallel()
 	for _, name := range archives(t) {

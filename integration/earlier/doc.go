@@ -6,11 +6,13 @@
 //	data/         the data directory of a node that was restored from it, wrote more and was killed
 //	answers.json  that node's responses to reads of all its data
 //
-// From release 0.4 on, an archive also has folds, identities, the roots and subscriptions of buckets, marks of finished
-// streams, and the checkpoints of `ursula stream copy`. From 0.5 on, it has a link that has skipped trimmed bytes, and from 0.6 on,
-// the records of the worker extension. What the SDK has stored is in edge/sdk/test/fixtures.
+// From release 0.4 on, an archive also has folds, identities, the roots and subscriptions of
+// buckets, marks of finished streams, and the checkpoints of `ursula stream copy`. From 0.5 on, it
+// has a link that has skipped trimmed bytes, and from 0.6 on, the records of the worker extension.
+// What the SDK has stored is in edge/sdk/test/fixtures.
 //
-// testdata/migrated has the same for release 0.1, without bucket/. Its directory is migrated at the first start.
+// testdata/migrated has the same for release 0.1, without bucket/. Its directory is migrated at the
+// first start.
 //
 // CONTRIBUTING.md says when to make the next one:
 //

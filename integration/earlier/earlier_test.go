@@ -13,8 +13,8 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// TestDirectories starts today's build on the data directories of earlier ones. It reads every byte, goes on
-// writing, and has all of it after a kill.
+// TestDirectories starts today's build on the data directories of earlier ones. It reads every
+// byte, goes on writing, and has all of it after a kill.
 func TestDirectories(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {
 		goOn(t, harness.Config{Dir: filepath.Join(dir, "data")}, load(t, filepath.Join(dir, "answers.json")))
@@ -32,7 +32,8 @@ func TestDirectoriesMoveToTheIndex(t *testing.T) {
 	})
 }
 
-// TestBuckets does the same with a server that today's build restores from the buckets of earlier ones.
+// TestBuckets does the same with a server that today's build restores from the buckets of earlier
+// ones.
 func TestBuckets(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {
 		data, store := filepath.Join(t.TempDir(), "data"), "dir:"+filepath.Join(dir, "bucket")
@@ -48,8 +49,8 @@ func TestBuckets(t *testing.T) {
 	})
 }
 
-// TestDirectoriesAge opens the directories more than a year from now, and scrubs them, as the server does each day. So an archive
-// whose answers depend on its age fails when it is added.
+// TestDirectoriesAge opens the directories more than a year from now, and scrubs them, as the
+// server does each day. So an archive whose answers depend on its age fails when it is added.
 func TestDirectoriesAge(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {
 		config := harness.Config{Dir: filepath.Join(dir, "data"), Args: []string{"--clock-offset", "400d"}}

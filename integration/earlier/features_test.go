@@ -65,8 +65,9 @@ func rows(count int) string {
 	return "[" + strings.Join(all, ",") + "]"
 }
 
-// folds writes a folded stream with its whole history, one that is trimmed, and a fork that inherits its fold. Each ends
-// with too little for another fold, so the server has nothing left to do with them.
+// folds writes a folded stream with its whole history, one that is trimmed, and a fork that
+// inherits its fold. Each ends with too little for another fold, so the server has nothing left to
+// do with them.
 func (w writer) folds() {
 	w.t.Helper()
 	folded, trimmed := w.newBucket("folded", `{"compact_state":true}`), w.newBucket("trimmed", `{"compact_state":true,"keep_bytes":1}`)
@@ -184,7 +185,8 @@ const (
 	skippedBytes  = `"skipped_bytes":7`
 )
 
-// skip trims a job before a worker has acknowledged it. From release 0.5 on, the subscription's link records that.
+// skip trims a job before a worker has acknowledged it. From release 0.5 on, the subscription's
+// link records that.
 func (w writer) skip() {
 	w.t.Helper()
 	subscription := w.subscription() + skippedSuffix
@@ -206,8 +208,9 @@ const (
 	failedAttempt   = `"count":3,"crashes":1,"error":"no luck"`
 )
 
-// attempt leaves what the worker extension stores from release 0.6 on: an acknowledged close, a pending one, a failed
-// attempt, and a lease of the worker's own length. That lease is still held in the archive, and expires soon afterwards.
+// attempt leaves what the worker extension stores from release 0.6 on: an acknowledged close, a
+// pending one, a failed attempt, and a lease of the worker's own length. That lease is still held
+// in the archive, and expires soon afterwards.
 func (w writer) attempt() {
 	w.t.Helper()
 	subscription, jobs := w.subscription()+attemptedSuffix, w.folder+"tried/"

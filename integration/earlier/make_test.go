@@ -43,7 +43,8 @@ func TestMake(t *testing.T) {
 	}
 	server := rebuild.Start(t, store, harness.Config{Args: small})
 	leaveStore(t, server, store)
-	// The restored streams are then in the index and in snapshots, and the later ones in the journal.
+	// The restored streams are then in the index and in snapshots, and the later ones in the
+	// journal.
 	scrub(t, server)
 	client := wire.New(server.URL())
 	writer{t, client, onDisk}.fill(server.URL())
@@ -80,8 +81,8 @@ func makeBucket(t *testing.T) s3server.Store {
 	return c.Store.Bucket
 }
 
-// repeating is a transport that repeats a request after a 503, as during a split. An append may then be stored twice, which does no
-// harm: the archive records what the server has.
+// repeating is a transport that repeats a request after a 503, as during a split. An append may
+// then be stored twice, which does no harm: the archive records what the server has.
 type repeating struct{}
 
 // RoundTrip implements http.RoundTripper.

@@ -15,7 +15,8 @@ import (
 
 func legacy(position int) string { return fmt.Sprintf("%016d_%016d", 0, position) }
 
-// unpackFirst returns the configuration of a server on the directory of 0.1, and that release's answers.
+// unpackFirst returns the configuration of a server on the directory of 0.1, and that release's
+// answers.
 func unpackFirst(t *testing.T) (harness.Config, []answer) {
 	t.Helper()
 	dir := t.TempDir()
@@ -178,7 +179,8 @@ func (w writer) recreate() {
 	}
 }
 
-// TestAMigratedStreamIsRestored loses an append, whose offset must not name the bytes that replace it.
+// TestAMigratedStreamIsRestored loses an append, whose offset must not name the bytes that replace
+// it.
 func TestAMigratedStreamIsRestored(t *testing.T) {
 	harness.Parallel(t)
 	config, _ := unpackFirst(t)

@@ -11,8 +11,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// A release does not know the feature version of this build. It must say so, and neither call the data damaged nor go on
-// without a part of it.
+// A release does not know the feature version of this build. It must say so, and neither call the
+// data damaged nor go on without a part of it.
 func TestReleasesRefuseUpgradedData(t *testing.T) {
 	t.Parallel()
 	for _, release := range harness.ReleasesFrom(5) {
@@ -58,7 +58,8 @@ func refuseUpgradedData(t *testing.T, release string) {
 		}
 	}
 
-	// The manual's way back: a restore also reads the current state of its store, so it needs a copy of the earlier backup.
+	// The manual's way back: a restore also reads the current state of its store, so it needs a
+	// copy of the earlier backup.
 	copied := "dir:" + t.TempDir()
 	harness.Command(t, nil, "ctl", "backup", "copy", "before", "--from", store, "--to", copied)
 	if _, err := harness.TryCommandOf(t.Context(), release, nil, restore(copied, "--backup", "before")...); err != nil {

@@ -14,8 +14,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestJobsAreWorkedThroughARollingUpgrade finishes one of the jobs that release 0.5 has queued after each step of an upgrade.
-// The worker always asks for the worker extension, and gets it only when no member of 0.5 is left.
+// TestJobsAreWorkedThroughARollingUpgrade finishes one of the jobs that release 0.5 has queued
+// after each step of an upgrade. The worker always asks for the worker extension, and gets it only
+// when no member of 0.5 is left.
 func TestJobsAreWorkedThroughARollingUpgrade(t *testing.T) {
 	harness.Parallel(t)
 	c := cluster.Start(t, cluster.Config{Binary: harness.Release(t, harness.FifthRelease), Args: []string{"--groups", "2"}})
@@ -65,7 +66,8 @@ func TestJobsAreWorkedThroughARollingUpgrade(t *testing.T) {
 	}
 }
 
-// Leases are short, because the next claim waits for one whose response was lost. A lease that ends early only causes a retry.
+// Leases are short, because the next claim waits for one whose response was lost. A lease that ends
+// early only causes a retry.
 const (
 	configuredLease = 3000
 	askedLease      = 4000
@@ -129,7 +131,8 @@ func (q *queue) lease() (l lease) {
 	return l
 }
 
-// end ends a lease with further members of the ack's JSON object. It reports false if the outcome is unknown.
+// end ends a lease with further members of the ack's JSON object. It reports false if the outcome
+// is unknown.
 func (q *queue) end(l lease, members string) bool {
 	reply, err := q.client.Append(q.t.Context(), q.subscription()+"/ack",
 		fmt.Appendf(nil, `{"wake_id":%q,"generation":%d,"done":true%s}`, l.WakeID, l.Generation, members),
@@ -140,7 +143,8 @@ func (q *queue) end(l lease, members string) bool {
 	return err == nil && reply.OK()
 }
 
-// finishJob acknowledges the first waiting job, and reports an attempt of the last. Each claim must have exactly the waiting jobs.
+// finishJob acknowledges the first waiting job, and reports an attempt of the last. Each claim must
+// have exactly the waiting jobs.
 func (q *queue) finishJob() lease {
 	q.t.Helper()
 	for retry := false; ; retry = true {

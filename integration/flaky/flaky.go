@@ -1,7 +1,8 @@
 // Package flaky is a proxy that drops responses.
 //
-// The server executes a request, but the client's connection is closed before the response. A retry then
-// duplicates data unless the server deduplicates it. Requests are selected by count, so a run needs no seed.
+// The server executes a request, but the client's connection is closed before the response. A retry
+// then duplicates data unless the server deduplicates it. Requests are selected by count, so a run
+// needs no seed.
 package flaky
 
 import (
@@ -13,7 +14,8 @@ import (
 	"sync/atomic"
 )
 
-// Proxy is an http.Handler that forwards to one server and drops the responses to some appends. It is safe for concurrent use.
+// Proxy is an http.Handler that forwards to one server and drops the responses to some appends. It
+// is safe for concurrent use.
 type Proxy struct {
 	forward *httputil.ReverseProxy
 	every   int64
@@ -21,8 +23,8 @@ type Proxy struct {
 	lost    atomic.Int64
 }
 
-// New returns a proxy to target that drops the response to the first append, and then at intervals of every
-// appends. It does not verify the server's certificate.
+// New returns a proxy to target that drops the response to the first append, and then at intervals
+// of every appends. It does not verify the server's certificate.
 func New(target *url.URL, every int) *Proxy {
 	p := &Proxy{forward: httputil.NewSingleHostReverseProxy(target), every: int64(every)}
 	p.forward.Transport = &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}

@@ -15,8 +15,8 @@ import (
 // Server is what a proxy of the manual forwards to.
 type Server struct {
 	Address string
-	// HealthPort serves /readyz on the host of Address. It is the same for all servers of a proxy. If it is empty,
-	// the proxy gets no health checks, as in front of a cache.
+	// HealthPort serves /readyz on the host of Address. It is the same for all servers of a proxy.
+	// If it is empty, the proxy gets no health checks, as in front of a cache.
 	HealthPort string
 }
 
@@ -25,7 +25,8 @@ func Single(s *harness.Server) Server {
 	return Server{strings.TrimPrefix(s.URL(), "http://"), s.AdminURL()[strings.LastIndex(s.AdminURL(), ":")+1:]}
 }
 
-// Rules selects the manual's examples that block paths, by their first words. The zero value blocks nothing.
+// Rules selects the manual's examples that block paths, by their first words. The zero value blocks
+// nothing.
 type Rules struct{ nginx, haproxy string }
 
 // DenyList hides the bucket "internal", and the streams below "internal/".
@@ -55,7 +56,8 @@ func (r Rules) runHAProxy(t testing.TB, listen string, servers []Server, changes
 	return run(t, listen, find(t, "haproxy"), "-db", "-f", write(t, config))
 }
 
-// origin returns the address to which a cache forwards: the only server, or else the manual's HAProxy without TLS.
+// origin returns the address to which a cache forwards: the only server, or else the manual's
+// HAProxy without TLS.
 func origin(t testing.TB, servers []Server) string {
 	if len(servers) == 1 {
 		return servers[0].Address
@@ -98,14 +100,16 @@ func optional(t testing.TB, beginning string) string {
 	return Example(t, beginning)
 }
 
-// TokenNginx starts the manual's nginx that gives the durable proxy a token and the bucket "responses".
+// TokenNginx starts the manual's nginx that gives the durable proxy a token and the bucket
+// "responses".
 func TokenNginx(t testing.TB, listen, server, token string) string {
 	return "http://" + nginx(t, listen, adapt(t, Example(t, "server {"), map[string]string{
 		"listen 127.0.0.1:4441": "listen " + listen, "http://127.0.0.1:4437": "http://" + server, "Bearer TOKEN": "Bearer " + token,
 	}))
 }
 
-// ExampleCaddy starts Caddy with the manual's example. It gets a certificate from the test, so it asks no authority for one.
+// ExampleCaddy starts Caddy with the manual's example. It gets a certificate from the test, so it
+// asks no authority for one.
 func ExampleCaddy(t testing.TB, listen string, servers ...Server) string {
 	host, port, _ := strings.Cut(listen, ":")
 	site := adapt(t, balancing(t, "(nodes) {", servers), map[string]string{
@@ -166,8 +170,8 @@ func recommended(t testing.TB, name string, changes map[string]string) string {
 	return adapt(t, string(text), changes)
 }
 
-// adapt replaces the addresses and paths in a configuration. It stops the test if one is missing, so that no proxy starts with
-// those of the documentation.
+// adapt replaces the addresses and paths in a configuration. It stops the test if one is missing,
+// so that no proxy starts with those of the documentation.
 func adapt(t testing.TB, config string, changes map[string]string) string {
 	t.Helper()
 	for from, to := range changes {

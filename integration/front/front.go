@@ -20,7 +20,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// Nginx starts nginx in front of the server at the URL target, with the settings that long responses need.
+// Nginx starts nginx in front of the server at the URL target, with the settings that long
+// responses need.
 func Nginx(t testing.TB, target string) string {
 	return nginxProxy(t, target, `
         proxy_http_version 1.1;
@@ -73,9 +74,9 @@ func HAProxy(t testing.TB, target string) string {
 
 const longTimeouts = "timeout client 75s\ntimeout server 75s\n"
 
-// LoadBalancer starts HAProxy with the timeouts and headers of an AWS load balancer, in front of the
-// nodes or edges at the URLs targets. It adds token to requests that have no credential, so that
-// clients without one can use a server that needs it.
+// LoadBalancer starts HAProxy with the timeouts and headers of an AWS load balancer, in front of
+// the nodes or edges at the URLs targets. It adds token to requests that have no credential, so
+// that clients without one can use a server that needs it.
 //
 // A response may be silent for a tenth of the idle timeout of AWS. Connections without a request
 // get the whole timeout, because clients that are busy for seconds reuse them.

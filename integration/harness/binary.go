@@ -100,11 +100,13 @@ const (
 	FourthRelease = "eebbbd830b251fd33d62a77f3d8b1f9c4cae8936"
 	// FifthRelease is 0.5, the last without the worker extension and compression between servers.
 	FifthRelease = "c029595b0aeaa01501991765c1da61cc425d33fb"
-	// SixthRelease is 0.6, the last whose SDK calls itself 0.1.0, and whose Terraform modules do not label their secrets.
+	// SixthRelease is 0.6, the last whose SDK calls itself 0.1.0, and whose Terraform modules do
+	// not label their secrets.
 	SixthRelease = "bf41286a296c77fd30331a42e426437cbf59da3e"
 	// SeventhRelease is 0.7.
 	SeventhRelease = "73745766438f0570eb9a4dfbf4764854f66b0f29"
-	// LastRelease moves with each release. A test that needs a release without some feature names that release instead.
+	// LastRelease moves with each release. A test that needs a release without some feature names
+	// that release instead.
 	LastRelease = SeventhRelease
 )
 
@@ -134,8 +136,8 @@ func DistinctReleases() []Released {
 	return distinct
 }
 
-// ReleasesFrom returns the releases to test that have at least a feature version, oldest first. Each costs a build, so
-// only a long run has more than one of a feature version.
+// ReleasesFrom returns the releases to test that have at least a feature version, oldest first.
+// Each costs a build, so only a long run has more than one of a feature version.
 func ReleasesFrom(featureVersion uint64) []Released {
 	return slices.DeleteFunc(Scale(DistinctReleases(), Releases()), func(r Released) bool { return r.FeatureVersion < featureVersion })
 }
@@ -143,8 +145,8 @@ func ReleasesFrom(featureVersion uint64) []Released {
 // releasesDir caches the programs of releases, relative to the root of the module.
 const releasesDir = "bin/releases"
 
-// isEarlier reports whether a program is from Earlier or Release. Those open their ports themselves, because
-// not all releases can inherit listeners.
+// isEarlier reports whether a program is from Earlier or Release. Those open their ports
+// themselves, because not all releases can inherit listeners.
 func isEarlier(program string) bool {
 	return program == os.Getenv(EarlierVar) || strings.HasSuffix(filepath.Dir(program), releasesDir)
 }
@@ -244,7 +246,8 @@ func Command(t testing.TB, env []string, args ...string) string {
 	return output
 }
 
-// TryCommand is Command with an error, which includes the output. It kills the command when ctx is done.
+// TryCommand is Command with an error, which includes the output. It kills the command when ctx is
+// done.
 func TryCommand(ctx context.Context, env []string, args ...string) (string, error) {
 	return TryCommandOf(ctx, os.Getenv(BinaryVar), env, args...)
 }

@@ -22,8 +22,9 @@ const (
 // Hang is a delay that outlasts any test.
 const Hang = time.Hour
 
-// DelayDisk delays the given system calls of the current process until heal is called or the test ends. It attaches
-// strace, which takes root or a ptrace_scope of 0, and makes all other system calls slower too.
+// DelayDisk delays the given system calls of the current process until heal is called or the test
+// ends. It attaches strace, which takes root or a ptrace_scope of 0, and makes all other system
+// calls slower too.
 func (s *Server) DelayDisk(calls string, delay time.Duration) (heal func()) {
 	s.t.Helper()
 	cmd, input, err := Guarded("strace", "-f", "-qq", "-o", os.DevNull, "-e", "trace="+calls,

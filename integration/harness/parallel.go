@@ -19,9 +19,9 @@ const (
 	spareBusyCPUs = 0.8
 )
 
-// Parallel is t.Parallel for a test whose processes mostly wait. Such tests start one by one, in all
-// packages together, while CPU time is left or a CPU slot is free. So they run side by side, and do
-// not make each other miss their deadlines.
+// Parallel is t.Parallel for a test whose processes mostly wait. Such tests start one by one, in
+// all packages together, while CPU time is left or a CPU slot is free. So they run side by side,
+// and do not make each other miss their deadlines.
 //
 // A test that only starts parallel subtests calls t.Parallel, and its subtests call Parallel.
 func Parallel(t *testing.T) {
@@ -32,8 +32,9 @@ func Parallel(t *testing.T) {
 	}
 }
 
-// ParallelBusy is Parallel for a test that keeps a CPU busy at times. It waits for a CPU slot. The holders of
-// these also wait for timers, so it takes a spare slot instead when most of a CPU has been idle.
+// ParallelBusy is Parallel for a test that keeps a CPU busy at times. It waits for a CPU slot. The
+// holders of these also wait for timers, so it takes a spare slot instead when most of a CPU has
+// been idle.
 func ParallelBusy(t *testing.T) {
 	t.Helper()
 	t.Parallel()
@@ -42,7 +43,8 @@ func ParallelBusy(t *testing.T) {
 	}
 }
 
-// takeSlot holds a slot of a kind until the test ends, if one is free. Each CPU has one of each kind.
+// takeSlot holds a slot of a kind until the test ends, if one is free. Each CPU has one of each
+// kind.
 func takeSlot(t *testing.T, kind string) bool {
 	t.Helper()
 	for cpu := range runtime.NumCPU() {
@@ -54,8 +56,8 @@ func takeSlot(t *testing.T, kind string) bool {
 	return false
 }
 
-// idleCPUs waits for loadWindow, and returns how many CPUs were idle or ran niced processes meanwhile.
-// Where Linux does not tell, all of them count as idle.
+// idleCPUs waits for loadWindow, and returns how many CPUs were idle or ran niced processes
+// meanwhile. Where Linux does not tell, all of them count as idle.
 func idleCPUs() float64 {
 	ticks := func() (idle, all float64) {
 		var user, nice, system, none, iowait, irq, softirq float64

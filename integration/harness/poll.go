@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Timeout limits every wait for something that must happen. It is far more than a busy machine needs.
+// Timeout limits every wait for something that must happen. It is far more than a busy machine
+// needs.
 const Timeout = 3 * time.Minute
 
 // Poll calls check until it returns nil. If ctx is done first, it returns the last error. The
@@ -60,7 +61,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// Get returns the body of a response. Any status but 200 is an error. A nil client is the default one.
+// Get returns the body of a response. Any status but 200 is an error. A nil client is the default
+// one.
 func Get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -45,7 +45,8 @@ func TestAnAddressIsHeldBetweenListeners(t *testing.T) {
 	}
 }
 
-// TestAnAddressIsFreeWhileProcessesStart listens at one address repeatedly while other goroutines start processes.
+// TestAnAddressIsFreeWhileProcessesStart listens at one address repeatedly while other goroutines
+// start processes.
 func TestAnAddressIsFreeWhileProcessesStart(t *testing.T) {
 	var others errgroup.Group
 	defer others.Wait()

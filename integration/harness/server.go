@@ -346,7 +346,8 @@ func (p *process) await(ctx context.Context, ready func(context.Context) error) 
 // closes: when the test ends, or when the test's process dies.
 const guard = `exec 3<&0; { read -r _ <&3; kill -9 0; } & exec "$@"`
 
-// Guarded returns a command that is killed with its children when input is closed or this process exits.
+// Guarded returns a command that is killed with its children when input is closed or this process
+// exits.
 func Guarded(command ...string) (cmd *exec.Cmd, input io.Closer, err error) {
 	cmd = exec.Command("sh", append([]string{"-c", guard, "guard"}, command...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

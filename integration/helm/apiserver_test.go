@@ -21,7 +21,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// apiServer is a Kubernetes API server with its etcd and the controllers of workloads. There is no scheduler or kubelet.
+// apiServer is a Kubernetes API server with its etcd and the controllers of workloads. There is no
+// scheduler or kubelet.
 type apiServer struct {
 	t      *testing.T
 	url    string

@@ -102,8 +102,8 @@ func TestSharedSettingsReachTheRolesThatHaveThem(t *testing.T) {
 	}
 }
 
-// TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes.md, starting from release 0.3.
-// Throughout, the kubelet fails the test if a node is stopped while another is down.
+// TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes.md, starting from
+// release 0.3. Throughout, the kubelet fails the test if a node is stopped while another is down.
 func TestARunningReleaseIsChanged(t *testing.T) {
 	harness.ParallelBusy(t)
 	r := installFirstChart(t)
@@ -147,7 +147,8 @@ func upgradeWhilePodsFail(t *testing.T, r *release) {
 	r.setBroken("prod-ursula-0", false)
 	r.awaitRollout()
 
-	// The last pod may be down, because it is updated first. The first pod fails before that is complete.
+	// The last pod may be down, because it is updated first. The first pod fails before that is
+	// complete.
 	r.breakPod("prod-ursula-2")
 	r.upgrade("image=ursula:new")
 	updated := r.awaitPod("prod-ursula-2", "is updated", func(p pod) bool { return p.Spec.Containers[0].Image == "ursula:new" })

@@ -74,7 +74,8 @@ func (p pod) ordinal() (n int, ok bool) {
 }
 
 // kubelet plays the scheduler and the kubelets. It runs the container of each pod as a process on a
-// loopback address of its own, which replaces the pod's DNS name, and reports the results of its probes.
+// loopback address of its own, which replaces the pod's DNS name, and reports the results of its
+// probes.
 type kubelet struct {
 	t       *testing.T
 	api     *apiServer
@@ -149,7 +150,8 @@ func startKubelet(t *testing.T, api *apiServer, images, secrets map[string]strin
 
 func (k *kubelet) address(ordinal int) string { return fmt.Sprint(k.network, ordinal+1) }
 
-// setBroken kills the pods whose names have a prefix and keeps them from starting, or lets them start again.
+// setBroken kills the pods whose names have a prefix and keeps them from starting, or lets them
+// start again.
 func (k *kubelet) setBroken(prefix string, broken bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -170,7 +172,8 @@ func (k *kubelet) isBroken(c *container) bool {
 	return false
 }
 
-// allowOutage says whether a node may be stopped while another is down. Otherwise that fails the test.
+// allowOutage says whether a node may be stopped while another is down. Otherwise that fails the
+// test.
 func (k *kubelet) allowOutage(allow bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -231,7 +234,8 @@ func (k *kubelet) syncPod(ctx context.Context, p pod) error {
 		// Only a pending pod gets its missing claims.
 		return nil
 	}
-	// The time of the transition is in the past, so that the test does not wait for minReadySeconds.
+	// The time of the transition is in the past, so that the test does not wait for
+	// minReadySeconds.
 	condition := object{"type": "Ready", "status": map[bool]string{true: "True", false: "False"}[ready], "lastTransitionTime": "2020-01-01T00:00:00Z"}
 	return k.api.try(ctx, "PATCH", path+"/status", object{"metadata": identity, "status": object{"phase": "Running", "podIP": c.address, "conditions": []object{condition}}}, nil)
 }

@@ -20,16 +20,17 @@ const (
 	pace = 5 * time.Millisecond
 	// again is the pause before a repetition. It is shorter than what Retry-After asks for.
 	again = 50 * time.Millisecond
-	// keepUsed is how long the server spares a connection after a request (docs/reference/limits.md).
+	// keepUsed is how long the server spares a connection after a request
+	// (docs/reference/limits.md).
 	keepUsed = 250 * time.Millisecond
 	// maxEvicted bounds the connections that one writer may lose.
 	maxEvicted = 3
 )
 
-// pair is two good clients: one writes a stream, and one follows it. Nothing that they
-// ask may fail. Only 503 and 429 may be repeated, as documented, and an append whose connection the
-// server may evict: a new one, or one idle for keepUsed. A starved writer has both, because net/http
-// does not reuse a connection whose write it cannot confirm within 50 ms.
+// pair is two good clients: one writes a stream, and one follows it. Nothing that they ask may
+// fail. Only 503 and 429 may be repeated, as documented, and an append whose connection the server
+// may evict: a new one, or one idle for keepUsed. A starved writer has both, because net/http does
+// not reuse a connection whose write it cannot confirm within 50 ms.
 type pair struct {
 	stream        string
 	writer, tail  *wire.Client

@@ -15,8 +15,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestPipelinesThatAreNeverRead sends appends and reads no response. The server must stop reading such a connection
-// instead of queueing its responses, and go on serving others.
+// TestPipelinesThatAreNeverRead sends appends and reads no response. The server must stop reading
+// such a connection instead of queueing its responses, and go on serving others.
 func TestPipelinesThatAreNeverRead(t *testing.T) {
 	harness.ParallelBusy(t)
 	// Socket buffers hold much less than mostSent.
@@ -50,8 +50,9 @@ func TestPipelinesThatAreNeverRead(t *testing.T) {
 	}
 }
 
-// TestPipelinesThatStallInABody stalls the second append on more connections than an event loop has large buffers. The
-// first appends are answered, others are served, and only the bodies that are completed later are stored.
+// TestPipelinesThatStallInABody stalls the second append on more connections than an event loop has
+// large buffers. The first appends are answered, others are served, and only the bodies that are
+// completed later are stored.
 func TestPipelinesThatStallInABody(t *testing.T) {
 	harness.Parallel(t)
 	const clients, size = 300, 8 << 10

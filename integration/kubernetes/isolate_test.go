@@ -30,8 +30,8 @@ const (
 
 func machine(t *testing.T) string { return harness.Path(t, "integration", "kubernetes", "machine.sh") }
 
-// isolate builds what needs the network, and runs this test again on a machine of its own. That ends, and is removed, also
-// if this process is killed.
+// isolate builds what needs the network, and runs this test again on a machine of its own. That
+// ends, and is removed, also if this process is killed.
 func isolate(t *testing.T) {
 	if _, err := os.Stat("/sys/fs/cgroup/memory/tasks"); err != nil || os.Geteuid() != 0 {
 		t.Skip("real kubelets need root on Linux with cgroup v1")

@@ -1,8 +1,9 @@
-// Package kubernetes follows docs/operate/kubernetes.md on a complete Kubernetes cluster: three hosts with real kubelets
-// and containerd, a scheduler, DNS and kube-proxy. Clients append throughout, and every append is checked.
+// Package kubernetes follows docs/operate/kubernetes.md on a complete Kubernetes cluster: three
+// hosts with real kubelets and containerd, a scheduler, DNS and kube-proxy. Clients append
+// throughout, and every append is checked.
 //
-// The cluster lives in namespaces, cgroups and a directory of its own (machine.sh), and needs root and cgroup v1.
-// Nothing enforces the NetworkPolicy or resizes volumes. To run one scenario:
+// The cluster lives in namespaces, cgroups and a directory of its own (machine.sh), and needs root
+// and cgroup v1. Nothing enforces the NetworkPolicy or resizes volumes. To run one scenario:
 //
 //	make test-kubernetes SCENARIO=restore
 package kubernetes
@@ -77,7 +78,8 @@ func replaceVolume(r *release) {
 	r.verify()
 }
 
-// restoreFromS3 loses all volumes, and installs the chart again as if nothing had happened. The first restore fails.
+// restoreFromS3 loses all volumes, and installs the chart again as if nothing had happened. The
+// first restore fails.
 func restoreFromS3(r *release) {
 	r.load.paused(func() { // S3 gets the last appends when the nodes stop
 		r.shell("helm uninstall ursula\nkubectl delete pvc --all")

@@ -18,7 +18,8 @@ import (
 // writers is enough to reach all groups.
 const writers = 12
 
-// load appends to streams until the test ends. Each writer repeats its append until it is acknowledged.
+// load appends to streams until the test ends. Each writer repeats its append until it is
+// acknowledged.
 type load struct {
 	t       *testing.T
 	token   string

@@ -82,7 +82,8 @@ func (r *release) requireRefusal(script, want string) {
 	}
 }
 
-// follow runs a block of commands from a section of the manual, without pauses. replacements are pairs of old and new text.
+// follow runs a block of commands from a section of the manual, without pauses. replacements are
+// pairs of old and new text.
 func (r *release) follow(heading string, block int, replacements ...string) string {
 	r.t.Helper()
 	page, err := os.ReadFile(harness.Path(r.t, "docs", "operate", "kubernetes.md"))
@@ -95,7 +96,8 @@ func (r *release) follow(heading string, block int, replacements ...string) stri
 	return r.shell(strings.NewReplacer(append(replacements, "NAMESPACE", r.namespace)...).Replace(blocks[block][1]))
 }
 
-// recover follows one of the manual's ways to rebuild the data, starts the nodes, and verifies them.
+// recover follows one of the manual's ways to rebuild the data, starts the nodes, and verifies
+// them.
 func (r *release) recover(way int, replacements ...string) {
 	r.t.Helper()
 	r.t.Log(r.follow("Recover a cluster", way, replacements...))

@@ -45,7 +45,8 @@ func values(header http.Header, name string) string {
 	return strings.Join(list, ", ")
 }
 
-// answersLikeANode sends the same requests to a node, and through all that can stand before a function.
+// answersLikeANode sends the same requests to a node, and through all that can stand before a
+// function.
 func answersLikeANode(c client, f *function, node string) {
 	const at, page = "/v1/stream/", "https://app.example"
 	behind := far(c.send(node, request{method: "HEAD", target: at + "large"}))

@@ -10,8 +10,8 @@ import (
 	"ursula/integration/s3server"
 )
 
-// appliesBucketSettings reads streams of buckets with message_offsets, yjs and compact_state. A function that has only the store
-// must answer like the node.
+// appliesBucketSettings reads streams of buckets with message_offsets, yjs and compact_state. A
+// function that has only the store must answer like the node.
 func appliesBucketSettings(t *testing.T, program string, s3 *s3server.Server) {
 	store, c := s3.NewStore(t, s3.URL), client{T: t}
 	node := harness.Start(t, harness.Config{Args: store.Serve("--cold-interval", "1s"), Env: store.Env})

@@ -11,7 +11,8 @@ import (
 	"ursula/integration/s3server"
 )
 
-// TestFolds reads a compacted and trimmed stream with message offsets from the store alone, and expects the answers of a node.
+// TestFolds reads a compacted and trimmed stream with message offsets from the store alone, and
+// expects the answers of a node.
 func TestFolds(t *testing.T) {
 	program, s3, keys := build(t), s3server.Start(t), credentials.New(t)
 	store, c := s3.NewStore(t, s3.URL), client{t, keys.Token}

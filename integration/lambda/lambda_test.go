@@ -85,14 +85,16 @@ func TestLambda(t *testing.T) {
 	})
 }
 
-// largeContent returns 64 MiB that repeat every 2 MiB. Only a quarter is compressible, so reading it takes many requests.
+// largeContent returns 64 MiB that repeat every 2 MiB. Only a quarter is compressible, so reading
+// it takes many requests.
 func largeContent() []byte {
 	unit := bytes.Repeat([]byte("0123456789abcdef"), 128<<10)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(unit[len(unit)/4:])
 	return bytes.Repeat(unit, 32)
 }
 
-// breaksOff reads a stream while the store fails after some requests: the response must not look whole.
+// breaksOff reads a stream while the store fails after some requests: the response must not look
+// whole.
 func breaksOff(c client, f *function, store *requests) {
 	var count atomic.Int64
 	store.Set(s3proxy.Rule{Fault: func(w http.ResponseWriter, r *http.Request, next http.Handler) {

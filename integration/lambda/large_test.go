@@ -39,7 +39,8 @@ with durable_streams.stream(sys.argv[1], live=False, params={"max_bytes": "1"}, 
     print(len(next(response.iter_json())))
 `
 
-// redirectsLargeMessages has each client read a message that a load balancer does not take from a function.
+// redirectsLargeMessages has each client read a message that a load balancer does not take from a
+// function.
 func redirectsLargeMessages(t *testing.T, program string, s3 *s3server.Server, keys *credentials.Credentials) {
 	store, c := s3.NewStore(t, s3.URL), client{t, keys.Token}
 	node := harness.Start(t, harness.Config{Args: store.Serve(append(keys.Flags(), "--cold-interval", "1s")...), Env: store.Env}).URL()

@@ -15,8 +15,8 @@ import (
 	"ursula/integration/s3server"
 )
 
-// requests are those for objects, but for the heartbeat and the files of the access policy, which are
-// read beside others.
+// requests are those for objects, but for the heartbeat and the files of the access policy, which
+// are read beside others.
 type requests struct {
 	*s3proxy.Proxy
 	mu   sync.Mutex
@@ -50,8 +50,9 @@ func (r *requests) forget() []string {
 // blockSize is that of cold objects (docs/internals/formats).
 const blockSize = 64 << 10
 
-// rounds is how many steps follow each other. The tables of a manifest are read at the same time, and count as one. A table
-// that a checkpoint has put behind the first block of its object takes a second request, for the object's block table.
+// rounds is how many steps follow each other. The tables of a manifest are read at the same time,
+// and count as one. A table that a checkpoint has put behind the first block of its object takes a
+// second request, for the object's block table.
 func rounds(t *testing.T, dir string, asked []string) int {
 	t.Helper()
 	at := slices.IndexFunc(asked, func(key string) bool { return path.Base(key) == "root.json" })

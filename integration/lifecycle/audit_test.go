@@ -8,7 +8,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// audited is a stream whose digest a client compares with the bytes that it reads, as docs/use/extensions.md says.
+// audited is a stream whose digest a client compares with the bytes that it reads, as
+// docs/use/extensions.md says.
 type audited struct {
 	name   string
 	json   bool

@@ -10,9 +10,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestABackupComesBackWithoutItsServer deletes and changes what a backup has, loses the server,
-// and makes another one from the backup, and one from a copy of it. The store is whole all along, and clients find the
-// digests that streams had.
+// TestABackupComesBackWithoutItsServer deletes and changes what a backup has, loses the server, and
+// makes another one from the backup, and one from a copy of it. The store is whole all along, and
+// clients find the digests that streams had.
 func TestABackupComesBackWithoutItsServer(t *testing.T) {
 	harness.Parallel(t)
 	s3 := s3server.Start(t)

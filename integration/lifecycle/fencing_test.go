@@ -20,7 +20,8 @@ func stopCleanly(t *testing.T, server *harness.Server) {
 	}
 }
 
-// TestAnOldDiskStaysRefused also shows that a stop writes a checkpoint: nothing else tells the store of the appends.
+// TestAnOldDiskStaysRefused also shows that a stop writes a checkpoint: nothing else tells the
+// store of the appends.
 func TestAnOldDiskStaysRefused(t *testing.T) {
 	harness.Parallel(t)
 	args := []string{"--cold", "dir:" + t.TempDir(), "--groups", "2", "--segment-bytes", "1MiB"}

@@ -23,8 +23,9 @@ const (
 	followRounds    = 10 // appends to each stream
 )
 
-// BenchmarkFollow compares clients that follow 1000 streams with one request each and with 1000 each. Without any readers
-// it measures the appends alone. Memory is live heap and stacks, without the kernel's socket buffers.
+// BenchmarkFollow compares clients that follow 1000 streams with one request each and with 1000
+// each. Without any readers it measures the appends alone. Memory is live heap and stacks, without
+// the kernel's socket buffers.
 func BenchmarkFollow(b *testing.B) {
 	for _, clients := range []int{1, 10} {
 		b.Run(fmt.Sprint("clients=", clients), func(b *testing.B) {
@@ -42,7 +43,8 @@ func BenchmarkFollow(b *testing.B) {
 	}
 }
 
-// opener connects one client to all streams, and returns functions that wait for the next bytes of one of its requests.
+// opener connects one client to all streams, and returns functions that wait for the next bytes of
+// one of its requests.
 type opener func(ctx context.Context, c *wire.Client) (readers []func() ([]byte, error), err error)
 
 func followSingly(ctx context.Context, c *wire.Client) (readers []func() ([]byte, error), err error) {
@@ -74,7 +76,8 @@ func followAsList(ctx context.Context, c *wire.Client) ([]func() ([]byte, error)
 	return []func() ([]byte, error){func() ([]byte, error) { r, err := reports.Next(); return r.Base64, err }}, err
 }
 
-// measureFollow returns the bytes by which a new server grows for its readers, and its microseconds of CPU for each append.
+// measureFollow returns the bytes by which a new server grows for its readers, and its microseconds
+// of CPU for each append.
 func measureFollow(b *testing.B, clients int, open opener) (heap, rss, cpu float64) {
 	s := harness.Start(b, harness.Config{Args: []string{"--pprof", "--sse-rotate", "1h"}})
 	defer s.Kill()
@@ -106,7 +109,8 @@ func measureFollow(b *testing.B, clients int, open opener) (heap, rss, cpu float
 	return heap - heapBefore, rss - rssBefore, (cpuOf(b, s) - began) / (followedStreams * followRounds)
 }
 
-// eachStream sends requests for all streams in turn, at most 2000 a second, so that all kinds of readers see the same load.
+// eachStream sends requests for all streams in turn, at most 2000 a second, so that all kinds of
+// readers see the same load.
 func eachStream(b *testing.B, rounds int, send func(name string) (wire.Reply, error)) {
 	var writers sync.WaitGroup
 	for w := range followWriters {
@@ -125,7 +129,8 @@ func eachStream(b *testing.B, rounds int, send func(name string) (wire.Reply, er
 	writers.Wait()
 }
 
-// memoryOf returns the live heap with the stacks, and the RSS, after garbage collections that also empty the pools.
+// memoryOf returns the live heap with the stacks, and the RSS, after garbage collections that also
+// empty the pools.
 func memoryOf(b *testing.B, s *harness.Server) (heap, rss float64) {
 	var profile []byte
 	for range 3 {

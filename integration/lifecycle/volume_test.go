@@ -10,8 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// freshVolume returns a directory with a lost+found that a store would refuse or fail on if it looked inside. Only
-// root can read it.
+// freshVolume returns a directory with a lost+found that a store would refuse or fail on if it
+// looked inside. Only root can read it.
 func freshVolume(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -8,7 +8,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// OnBucket reports whether the operation is on a bucket, whose name has a leading slash and no other.
+// OnBucket reports whether the operation is on a bucket, whose name has a leading slash and no
+// other.
 func (o *Op) OnBucket() bool { return strings.LastIndexByte(o.Stream, '/') == 0 }
 
 // bucketState is the model of a bucket: whether it exists, and which of its streams do.
@@ -23,8 +24,9 @@ type change struct {
 	stream uint64 // the stream's bit; 0 for the bucket
 }
 
-// bucketModel returns the sequential model of a bucket. As with streams, an operation of unknown outcome that
-// has no effect may be linearized only after all responses, because each other position would double the search.
+// bucketModel returns the sequential model of a bucket. As with streams, an operation of unknown
+// outcome that has no effect may be linearized only after all responses, because each other
+// position would double the search.
 func bucketModel(operations []porcupine.Operation) porcupine.Model {
 	type searched struct {
 		bucketState
@@ -50,8 +52,8 @@ func bucketModel(operations []porcupine.Operation) porcupine.Model {
 	}
 }
 
-// step reports whether c's response is valid in this state, and returns the next state. As with streams, an
-// operation of unknown outcome takes effect if it can.
+// step reports whether c's response is valid in this state, and returns the next state. As with
+// streams, an operation of unknown outcome takes effect if it can.
 func (s bucketState) step(c *change) (bool, bucketState) {
 	if c.stream == 0 {
 		return s.stepBucket(c.Op)
@@ -98,8 +100,8 @@ func (s bucketState) stepBucket(o *Op) (bool, bucketState) {
 	return s.exists, s
 }
 
-// checkBuckets checks that each bucket is linearizable together with its streams: no stream is created in a
-// missing bucket, and no bucket is deleted while it has streams.
+// checkBuckets checks that each bucket is linearizable together with its streams: no stream is
+// created in a missing bucket, and no bucket is deleted while it has streams.
 func checkBuckets(h *History, limit time.Duration) (v Verdict) {
 	names, changes := changesOf(h)
 	for _, bucket := range names {
@@ -142,7 +144,8 @@ func changesOf(h *History) (names []string, changes map[string][]porcupine.Opera
 	return names, changes
 }
 
-// describeBucketFailure describes a bucket's longest partial linearization, and the first response that it cannot explain.
+// describeBucketFailure describes a bucket's longest partial linearization, and the first response
+// that it cannot explain.
 func describeBucketFailure(all, explained []porcupine.Operation) string {
 	at, done := bucketState{}, map[*Op]bool{}
 	for _, operation := range explained {

@@ -7,8 +7,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// budget is the CPU time of one search. Porcupine's own limit is real time, with which the verdict would depend on how
-// busy the machine is.
+// budget is the CPU time of one search. Porcupine's own limit is real time, with which the verdict
+// would depend on how busy the machine is.
 type budget struct {
 	until time.Duration // deadline, as a value of cpuTime
 	steps int
@@ -17,7 +17,8 @@ type budget struct {
 
 func newBudget(limit time.Duration) *budget { return &budget{until: cpuTime() + limit} }
 
-// bound returns a model that allows no step once the budget is spent, so that the search unwinds and finds no order.
+// bound returns a model that allows no step once the budget is spent, so that the search unwinds
+// and finds no order.
 func (b *budget) bound(m porcupine.Model) porcupine.Model {
 	const stepsPerCheck = 1024
 	step := m.Step
@@ -34,7 +35,8 @@ func (b *budget) bound(m porcupine.Model) porcupine.Model {
 	return m
 }
 
-// search looks for an order of the operations. The result is Unknown if the budget does not suffice.
+// search looks for an order of the operations. The result is Unknown if the budget does not
+// suffice.
 func (b *budget) search(m porcupine.Model, operations []porcupine.Operation) (porcupine.CheckResult, porcupine.LinearizationInfo) {
 	result, info := porcupine.CheckOperationsVerbose(b.bound(m), operations, 0)
 	if b.spent {

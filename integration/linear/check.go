@@ -44,7 +44,8 @@ type Verdict struct {
 	Undecided []string // streams and buckets whose search timed out; the direct checks still ran
 }
 
-// Check returns the violations in a history. The search of each stream, and of each bucket, may take up to limit of the process's CPU time.
+// Check returns the violations in a history. The search of each stream, and of each bucket, may
+// take up to limit of the process's CPU time.
 func Check(h *History, limit time.Duration) Verdict {
 	v := checkBuckets(h, limit)
 	for _, s := range splitByStream(h) {
@@ -59,8 +60,9 @@ func Check(h *History, limit time.Duration) Verdict {
 	return v
 }
 
-// search first tries the orders in which few open operations take effect in a row. They are far fewer, and nearly
-// every history has one of them. Only the search of all orders can prove a violation.
+// search first tries the orders in which few open operations take effect in a row. They are far
+// fewer, and nearly every history has one of them. Only the search of all orders can prove a
+// violation.
 func (s *streamHistory) search(limit time.Duration) (porcupine.CheckResult, porcupine.LinearizationInfo) {
 	operations := s.operations()
 	for _, guesses := range []int{1, 2, 4} {
@@ -71,7 +73,8 @@ func (s *streamHistory) search(limit time.Duration) (porcupine.CheckResult, porc
 	return newBudget(limit).search(model(0), operations)
 }
 
-// describeFailure describes the longest partial linearization, and the first response that it cannot explain.
+// describeFailure describes the longest partial linearization, and the first response that it
+// cannot explain.
 func (s *streamHistory) describeFailure(info porcupine.LinearizationInfo) string {
 	order := longest(info)
 	explained := map[*Op]bool{}
@@ -143,7 +146,8 @@ func (f *faults) add(breach Breach, format string, args ...any) {
 	f.list = append(f.list, Fault{f.stream, breach, fmt.Sprintf(format, args...)})
 }
 
-// checkTails checks that each live reader received a prefix of the final content from its start position.
+// checkTails checks that each live reader received a prefix of the final content from its start
+// position.
 func (s *streamHistory) checkTails(f *faults) {
 	content := s.finals[0].Content
 	for _, tail := range s.tails {
@@ -170,8 +174,9 @@ func common(a, b string) int {
 	return min(len(a), len(b))
 }
 
-// checkTime checks that no operation reports a tail below one that was observed before its invocation. The
-// search implies this for operations, but this check also covers live readers, and names both observations.
+// checkTime checks that no operation reports a tail below one that was observed before its
+// invocation. The search implies this for operations, but this check also covers live readers, and
+// names both observations.
 func (s *streamHistory) checkTime(f *faults) {
 	sights := s.sights()
 	next, seen := 0, Sight{}

@@ -51,7 +51,8 @@ func (s *streamHistory) inherited() map[Token]bool {
 	return tokens
 }
 
-// checkContent compares one node's final content with what was sent and acknowledged. checkReplicas covers the other nodes.
+// checkContent compares one node's final content with what was sent and acknowledged. checkReplicas
+// covers the other nodes.
 func (s *streamHistory) checkContent(f *faults) {
 	places, err := locate([]byte(s.finals[0].Content))
 	if err != nil {
@@ -70,7 +71,8 @@ func (s *streamHistory) checkContent(f *faults) {
 	checkOrder(f, places, known)
 }
 
-// checkLocation checks that an append that was read belongs to the stream, and is at its acknowledged position.
+// checkLocation checks that an append that was read belongs to the stream, and is at its
+// acknowledged position.
 func (s *streamHistory) checkLocation(f *faults, where any, p Location, a *attempts, inherited map[Token]bool) {
 	switch {
 	case a == nil && !inherited[p.Token] || a != nil && !a.possible:
@@ -80,7 +82,8 @@ func (s *streamHistory) checkLocation(f *faults, where any, p Location, a *attem
 	}
 }
 
-// checkExcerpts checks the reads that the search leaves out. The final content locates the appends that had no answer.
+// checkExcerpts checks the reads that the search leaves out. The final content locates the appends
+// that had no answer.
 func (s *streamHistory) checkExcerpts(f *faults) {
 	if !slices.ContainsFunc(s.ops, func(o *Op) bool { return o.Excerpt != nil }) {
 		return
@@ -120,8 +123,8 @@ func checkLost(f *faults, known map[Token]*attempts, counts map[Token]int) {
 	}
 }
 
-// checkOrder checks that no append precedes one that was acknowledged before it was sent. It scans the content,
-// and compares each acknowledgement time with the latest send time so far.
+// checkOrder checks that no append precedes one that was acknowledged before it was sent. It scans
+// the content, and compares each acknowledgement time with the latest send time so far.
 func checkOrder(f *faults, places []Location, known map[Token]*attempts) {
 	var latest time.Duration
 	var by Token

@@ -1,8 +1,9 @@
-// Package linear checks that client histories are linearizable: some order of all operations, consistent with
-// real time, must explain every response.
+// Package linear checks that client histories are linearizable: some order of all operations,
+// consistent with real time, must explain every response.
 //
-// It defines the tokens that identify appends, the history and its file format, and sequential models of a stream and of
-// a bucket for the Porcupine checker. Direct checks, which need no search, name the kind of violation:
+// It defines the tokens that identify appends, the history and its file format, and sequential
+// models of a stream and of a bucket for the Porcupine checker. Direct checks, which need no
+// search, name the kind of violation:
 //
 //   - an acknowledged append is in the final content (lost), once (doubled), where
 //     its answer said (misplaced), and after all that was acknowledged before it was
@@ -17,13 +18,16 @@
 //     an eighth of the TTL (lingered);
 //   - at the end all nodes give the same answer (diverged).
 //
-// An operation without a definite response may take effect at any later time up to its Deadline, or never. A definite rejection
-// has no effect. The search lets a stream with a TTL expire once, at any time; a direct check verifies the time.
+// An operation without a definite response may take effect at any later time up to its Deadline, or
+// never. A definite rejection has no effect. The search lets a stream with a TTL expire once, at
+// any time; a direct check verifies the time.
 //
-// Two streams that only transactions write, always with the same data, count as one stream, so their reads
-// reveal a partial or duplicated transaction. A series of snapshots that each add one append also counts as a
-// stream: publishing is an append, and fetching the newest snapshot is a full read.
+// Two streams that only transactions write, always with the same data, count as one stream, so
+// their reads reveal a partial or duplicated transaction. A series of snapshots that each add one
+// append also counts as a stream: publishing is an append, and fetching the newest snapshot is a
+// full read.
 //
-// Apart from the search's CPU limit, the checks are pure functions of the history, and independent of HTTP,
-// nodes and injected faults. The tests plant errors in a recorded history to show that each check detects them.
+// Apart from the search's CPU limit, the checks are pure functions of the history, and independent
+// of HTTP, nodes and injected faults. The tests plant errors in a recorded history to show that
+// each check detects them.
 package linear

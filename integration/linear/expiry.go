@@ -2,7 +2,8 @@ package linear
 
 import "time"
 
-// slackShare allows a stream to outlive its TTL by TTL/slackShare; see docs/internals/decisions, 0006.
+// slackShare allows a stream to outlive its TTL by TTL/slackShare; see
+// docs/internals/decisions, 0006.
 const slackShare = 8
 
 // expiry returns the stream's TTL, or 0 if it has none.
@@ -15,8 +16,9 @@ func (s *streamHistory) expiry() time.Duration {
 	return 0
 }
 
-// checkExpiry checks that a stream expires neither early nor late. Each leader uses its own clock, and clocks
-// differ by at most skew. The stream's history must have no deletion, so that absence implies expiry.
+// checkExpiry checks that a stream expires neither early nor late. Each leader uses its own clock,
+// and clocks differ by at most skew. The stream's history must have no deletion, so that absence
+// implies expiry.
 func (s *streamHistory) checkExpiry(f *faults, skew time.Duration) {
 	ttl := s.expiry()
 	if ttl == 0 {
@@ -49,8 +51,8 @@ func (s *streamHistory) between(from, to time.Duration) (ops []*Op) {
 	return ops
 }
 
-// usedBefore returns the latest operation that certainly renewed the TTL and returned before o was invoked. A
-// HEAD does not renew it, and an empty GET at the tail is recorded as a HEAD.
+// usedBefore returns the latest operation that certainly renewed the TTL and returned before o was
+// invoked. A HEAD does not renew it, and an empty GET at the tail is recorded as a HEAD.
 func (s *streamHistory) usedBefore(o *Op) (last *Op) {
 	for _, use := range s.ops {
 		renewed := (use.Outcome == OK || use.Outcome == Repeated) && !use.Unrenewed
@@ -61,8 +63,9 @@ func (s *streamHistory) usedBefore(o *Op) (last *Op) {
 	return last
 }
 
-// lastUse returns the latest time at which another operation, invoked before o returned, may have renewed the
-// TTL. known is false if one of them has an unknown outcome, since it may take effect at any time.
+// lastUse returns the latest time at which another operation, invoked before o returned, may have
+// renewed the TTL. known is false if one of them has an unknown outcome, since it may take effect
+// at any time.
 func (s *streamHistory) lastUse(o *Op) (at time.Duration, known bool) {
 	for _, use := range s.ops {
 		switch {

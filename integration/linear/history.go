@@ -15,7 +15,8 @@ type Sight struct {
 	Tail int64
 }
 
-// Tail is what one live reader received from a stream over all its connections, starting at position From.
+// Tail is what one live reader received from a stream over all its connections, starting at
+// position From.
 type Tail struct {
 	Reader  int
 	Stream  string
@@ -113,7 +114,8 @@ func (h *History) add(l line) error {
 // Kind is the type of an operation.
 type Kind string
 
-// The kinds of operations. The search includes a successful Read only if it returned the whole stream and was up to date.
+// The kinds of operations. The search includes a successful Read only if it returned the whole
+// stream and was up to date.
 const (
 	Create Kind = "create"
 	Append Kind = "append"
@@ -129,7 +131,8 @@ type Outcome string
 // The outcomes. All but Unknown are definite; those after Repeated had no effect.
 const (
 	OK Outcome = "ok"
-	// Repeated means that the request took effect, possibly earlier: a producer's duplicate, a stream that exists.
+	// Repeated means that the request took effect, possibly earlier: a producer's duplicate, a
+	// stream that exists.
 	Repeated Outcome = "repeated"
 	Absent   Outcome = "absent" // there is no such stream
 	Closed   Outcome = "closed" // the stream is closed
@@ -138,7 +141,8 @@ const (
 	// Exists means that the name is taken by a stream of another configuration, or by a bucket.
 	Exists   Outcome = "exists"
 	NotEmpty Outcome = "filled" // the bucket has streams
-	// Part is a read of less than the stream: it proves that the stream was there, and has an Excerpt.
+	// Part is a read of less than the stream: it proves that the stream was there, and has an
+	// Excerpt.
 	Part    Outcome = "part"
 	Refused Outcome = "refused" // refused for a reason unrelated to the stream's state
 	Unknown Outcome = "unknown" // the request may have taken effect, or may still do so
@@ -147,7 +151,8 @@ const (
 // MaxProducers bounds the producers of a history; they are numbered from 1.
 const MaxProducers = 16
 
-// Op is one request on a stream or bucket, with its result. Times are relative to the start of the history, on one monotonic clock.
+// Op is one request on a stream or bucket, with its result. Times are relative to the start of the
+// history, on one monotonic clock.
 type Op struct {
 	Client   int
 	Node     int    // the node that was asked, for human readers only
@@ -164,11 +169,12 @@ type Op struct {
 	Closes   bool    `json:",omitzero"` // Append: it also closes the stream
 	Source   string  `json:",omitzero"` // Create: the source of a fork
 	Inherits []Token `json:",omitempty"`
-	// Base is, for Create, the number of bytes that a fork inherits, or that the request's body has.
+	// Base is, for Create, the number of bytes that a fork inherits, or that the request's body
+	// has.
 	Base int64 `json:",omitzero"`
 
-	// Deadline, if set, is the last moment at which an operation of Unknown outcome can take effect, because
-	// all servers have crashed by then.
+	// Deadline, if set, is the last moment at which an operation of Unknown outcome can take
+	// effect, because all servers have crashed by then.
 	Deadline time.Duration `json:",omitzero"`
 
 	// A Conditional append takes effect only if the stream has IfTail bytes.
@@ -208,7 +214,8 @@ func (o *Op) String() string {
 	return fmt.Sprintf("%s tail %d closed %v", text, o.Tail, o.Closed)
 }
 
-// Token identifies an append across all streams, by its client and that client's increasing counter. Retries keep the token.
+// Token identifies an append across all streams, by its client and that client's increasing
+// counter. Retries keep the token.
 type Token struct{ Client, Seq int }
 
 func (t Token) String() string { return fmt.Sprintf("%d.%d", t.Client, t.Seq) }

@@ -8,7 +8,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// state is the model of one stream. It is compared with ==, so it holds a digest instead of the content.
+// state is the model of one stream. It is compared with ==, so it holds a digest instead of the
+// content.
 type state struct {
 	present bool
 	expires bool // the stream has a TTL
@@ -18,7 +19,8 @@ type state struct {
 	next    [MaxProducers + 1]int32 // each producer's next number
 }
 
-// move is an operation prepared for the search, which visits it many times. Its digest is therefore precomputed.
+// move is an operation prepared for the search, which visits it many times. Its digest is therefore
+// precomputed.
 type move struct {
 	*Op
 	content uint64 // digest of Content, or of what a creation inherits
@@ -43,7 +45,8 @@ type progress struct {
 	guesses int           // open operations that took effect since the last other one
 }
 
-// model returns the sequential model of a stream. guesses limits the open operations that take effect in a row; 0 means no limit.
+// model returns the sequential model of a stream. guesses limits the open operations that take
+// effect in a row; 0 means no limit.
 func model(guesses int) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return progress{} },
@@ -59,8 +62,9 @@ func model(guesses int) porcupine.Model {
 	}
 }
 
-// step gives no effect to an operation that is linearized after its deadline. An open operation without an
-// effect may be linearized only after all responses, because each other position would double the search.
+// step gives no effect to an operation that is linearized after its deadline. An open operation
+// without an effect may be linearized only after all responses, because each other position would
+// double the search.
 func (p progress) step(o *move) (bool, progress) {
 	switch {
 	case o.crash:
@@ -86,9 +90,10 @@ func (p progress) step(o *move) (bool, progress) {
 
 func (s state) hash() uint64 { return s.digest*31 + uint64(s.tail) }
 
-// step reports whether o's response is valid in this state, and returns the next state. An operation of unknown
-// outcome takes effect if it can; linearizing it last is equivalent to it never happening. A stream with a TTL
-// is created only once, so after one operation has found it absent, it stays expired.
+// step reports whether o's response is valid in this state, and returns the next state. An
+// operation of unknown outcome takes effect if it can; linearizing it last is equivalent to it
+// never happening. A stream with a TTL is created only once, so after one operation has found it
+// absent, it stays expired.
 func (s state) step(o *move) (bool, state) {
 	switch {
 	case o.Outcome == Unknown:
@@ -157,8 +162,8 @@ func (s state) append(o *move) (bool, state) {
 	return !s.closed && o.Producer > 0 && int32(o.Seq) > s.next[o.Producer], s
 }
 
-// repeat handles a response that reports a duplicate. The append may still be new: a server that resends it to
-// the leader reports it as a duplicate of itself.
+// repeat handles a response that reports a duplicate. The append may still be new: a server that
+// resends it to the leader reports it as a duplicate of itself.
 func (s state) repeat(o *Op) (bool, state) {
 	if s.isDuplicate(o) {
 		return true, s

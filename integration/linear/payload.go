@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// An append consists of cells "cccc.ssssssss.zzzzz+": its token, and the number of its bytes from this cell on. The first cell
-// ends with "|" instead, and a line feed cuts the last one short.
+// An append consists of cells "cccc.ssssssss.zzzzz+": its token, and the number of its bytes from
+// this cell on. The first cell ends with "|" instead, and a line feed cuts the last one short.
 const (
 	cellLength = 20
 	countAt    = 14 // where zzzzz begins
@@ -23,8 +23,9 @@ const (
 // ErrTorn says that content is not a sequence of whole appends.
 var ErrTorn = errors.New("an append is not whole")
 
-// Payload returns the bytes of an append. Each cell encodes the token and its own position, so bytes from
-// another append or position never match. The history maps the token to its stream, incarnation and position.
+// Payload returns the bytes of an append. Each cell encodes the token and its own position, so
+// bytes from another append or position never match. The history maps the token to its stream,
+// incarnation and position.
 func Payload(token Token, size int) []byte {
 	size = min(max(size, MinSize), MaxSize)
 	data := fmt.Appendf(make([]byte, 0, size+cellLength), "%04d.%08d.%05d|", token.Client, token.Seq, size)
@@ -44,7 +45,8 @@ type Location struct {
 	End   int64
 }
 
-// Parse returns the tokens of the appends in content. With ErrTorn it returns those before the damage.
+// Parse returns the tokens of the appends in content. With ErrTorn it returns those before the
+// damage.
 func Parse(content []byte) ([]Token, error) {
 	places, err := locate(content)
 	tokens := make([]Token, len(places))
@@ -66,8 +68,8 @@ func locate(content []byte) ([]Location, error) {
 	return places, err
 }
 
-// Excerpt returns the appends in a part of a stream. The part begins with an append, at the position from, and may end inside
-// one. With ErrTorn it returns those before the damage.
+// Excerpt returns the appends in a part of a stream. The part begins with an append, at the
+// position from, and may end inside one. With ErrTorn it returns those before the damage.
 func Excerpt(from int64, part []byte) (places []Location, _ error) {
 	for len(part) >= cellLength {
 		number := func(from, to int) int {

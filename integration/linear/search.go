@@ -21,7 +21,8 @@ type streamHistory struct {
 	finals []*Final
 }
 
-// splitByStream splits a history by streams, in the order in which they first appear. It skips operations on buckets.
+// splitByStream splits a history by streams, in the order in which they first appear. It skips
+// operations on buckets.
 func splitByStream(h *History) []*streamHistory {
 	byName := map[string]*streamHistory{}
 	var all []*streamHistory
@@ -53,8 +54,9 @@ func splitByStream(h *History) []*streamHistory {
 	return all
 }
 
-// operations returns the input of the search, without operations that neither changed nor observed the stream. An operation of unknown
-// outcome stays open to the end, unless the history bounds the time at which it can take effect: each open one can double the search.
+// operations returns the input of the search, without operations that neither changed nor observed
+// the stream. An operation of unknown outcome stays open to the end, unless the history bounds the
+// time at which it can take effect: each open one can double the search.
 func (s *streamHistory) operations() []porcupine.Operation {
 	places := s.positions()
 	ends := s.ends(places)
@@ -96,9 +98,10 @@ func (s *streamHistory) operations() []porcupine.Operation {
 	return list
 }
 
-// mayReachTwoIncarnations reports whether an append that was not refused may be in two incarnations of the stream. A server resends a
-// producer's append if the answer is lost. A stream that was deleted and created again in between does not know the
-// producer, and accepts its first append once more.
+// mayReachTwoIncarnations reports whether an append that was not refused may be in two incarnations
+// of the stream. A server resends a producer's append if the answer is lost. A stream that was
+// deleted and created again in between does not know the producer, and accepts its first append
+// once more.
 func (s *streamHistory) mayReachTwoIncarnations(o *Op) bool {
 	return o.Kind == Append && o.Producer > 0 && o.Seq == 0 &&
 		slices.ContainsFunc(s.ops, func(d *Op) bool {
@@ -106,8 +109,9 @@ func (s *streamHistory) mayReachTwoIncarnations(o *Op) bool {
 		})
 }
 
-// open returns the operations of unknown outcome. With a single incarnation, it keeps only the first attempt of
-// each: that may take effect as late as any retry, and at most one attempt has an effect.
+// open returns the operations of unknown outcome. With a single incarnation, it keeps only the
+// first attempt of each: that may take effect as late as any retry, and at most one attempt has an
+// effect.
 func (s *streamHistory) open() (list []*Op) {
 	first := map[attempt]*Op{}
 	for _, o := range s.ops {
@@ -135,8 +139,9 @@ type attempt struct {
 	deadline time.Duration
 }
 
-// begin returns the earliest time at which an operation can take effect. A single incarnation only grows, so an append
-// of unknown outcome follows every read that lacks it, and every response with a tail before its known end.
+// begin returns the earliest time at which an operation can take effect. A single incarnation only
+// grows, so an append of unknown outcome follows every read that lacks it, and every response with
+// a tail before its known end.
 func (s *streamHistory) begin(m *move) time.Duration {
 	at := m.Invoked
 	if !s.single || m.Kind != Append || m.Outcome != Unknown {
@@ -158,8 +163,9 @@ func (s *streamHistory) end(o *Op, ends map[Token]time.Duration) time.Duration {
 	return never
 }
 
-// matters reports whether an operation of unknown outcome can explain any response. An append that was never observed
-// cannot, if the stream has a single incarnation whose final content was read. An expired stream has no final content.
+// matters reports whether an operation of unknown outcome can explain any response. An append that
+// was never observed cannot, if the stream has a single incarnation whose final content was read.
+// An expired stream has no final content.
 func (s *streamHistory) matters(o *Op, end time.Duration) bool {
 	if !o.writes() {
 		return false
@@ -167,8 +173,8 @@ func (s *streamHistory) matters(o *Op, end time.Duration) bool {
 	return o.Kind != Append || !s.single || len(s.finals) == 0 || end != never
 }
 
-// positions maps appends to the end positions at which they were read. This prunes the search, since no order that
-// puts an append elsewhere can explain the reads.
+// positions maps appends to the end positions at which they were read. This prunes the search,
+// since no order that puts an append elsewhere can explain the reads.
 func (s *streamHistory) positions() map[Token]int64 {
 	places := map[Token]int64{}
 	if !s.single || len(s.finals) == 0 {
@@ -181,7 +187,8 @@ func (s *streamHistory) positions() map[Token]int64 {
 	return places
 }
 
-// positionsInReads locates appends without a final content. It omits those of producers, which each incarnation may store again.
+// positionsInReads locates appends without a final content. It omits those of producers, which each
+// incarnation may store again.
 func (s *streamHistory) positionsInReads() map[Token]int64 {
 	appends, places := map[Token]*Op{}, map[Token]int64{}
 	for _, o := range s.ops {
@@ -202,8 +209,9 @@ func (s *streamHistory) positionsInReads() map[Token]int64 {
 	return places
 }
 
-// ends maps each append to the earliest time at which it was certainly stored: a read contained it, a response had a tail at or
-// beyond its end, or an attempt was acknowledged. With a single incarnation, no attempt has an effect after that time.
+// ends maps each append to the earliest time at which it was certainly stored: a read contained it,
+// a response had a tail at or beyond its end, or an attempt was acknowledged. With a single
+// incarnation, no attempt has an effect after that time.
 func (s *streamHistory) ends(places map[Token]int64) map[Token]time.Duration {
 	ends := map[Token]time.Duration{}
 	seen := func(token Token, at time.Duration) {

@@ -118,8 +118,8 @@ func TestEveryExampleIsRunOrMarked(t *testing.T) {
 	}
 }
 
-// TestTheUsersPagesRunInReadingOrder checks that reading.scenario has all examples of the README and
-// of docs/use, each page from top to bottom, and the pages in the order of the manual's index.
+// TestTheUsersPagesRunInReadingOrder checks that reading.scenario has all examples of the README
+// and of docs/use, each page from top to bottom, and the pages in the order of the manual's index.
 func TestTheUsersPagesRunInReadingOrder(t *testing.T) {
 	harness.Parallel(t)
 	pages := []string{"README.md"}

@@ -129,7 +129,8 @@ func (k *keys) user(tenant string) string {
 	return newJWT(`{"alg":"EdDSA","kid":"k"}`, c, func(signed []byte) []byte { return ed25519.Sign(k.issuerKey, signed) })
 }
 
-// signURL returns the token of a signed URL, as an application's backend creates it. The bucket "" is the built-in one.
+// signURL returns the token of a signed URL, as an application's backend creates it. The bucket ""
+// is the built-in one.
 func signURL(bucket, path string, may []right) pass {
 	if bucket == "" {
 		return sign(claims{"stream": path, "may": may})

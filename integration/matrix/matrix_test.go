@@ -1,5 +1,6 @@
-// Package matrix checks that features combine. It sends every operation, in every URL form, with every kind of credential, to
-// streams in every state, through a node and through an edge. A small model predicts each response and the stream after it.
+// Package matrix checks that features combine. It sends every operation, in every URL form, with
+// every kind of credential, to streams in every state, through a node and through an edge. A small
+// model predicts each response and the stream after it.
 package matrix
 
 import (
@@ -16,7 +17,8 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// mostReported limits the failures that are printed for each operation. One fault usually fails hundreds of cases.
+// mostReported limits the failures that are printed for each operation. One fault usually fails
+// hundreds of cases.
 const mostReported = 5
 
 // cell is one case of the matrix.
@@ -135,7 +137,8 @@ func (c *cell) run(ctx context.Context, s *site) error {
 	return err
 }
 
-// checkResponse compares a response with the model, and follows its link as a client would: with the same headers, and the URL as it is.
+// checkResponse compares a response with the model, and follows its link as a client would: with
+// the same headers, and the URL as it is.
 func (c *cell) checkResponse(ctx context.Context, client client, got *response, want *outcome) error {
 	if got.status != want.Status || !slices.Equal(got.messages, want.Messages) {
 		return fmt.Errorf("got %d %.30q %s, want %d %.30q", got.status, got.messages, got.problem, want.Status, want.Messages)
@@ -163,13 +166,15 @@ func (c *cell) checkResponse(ctx context.Context, client client, got *response, 
 	return nil
 }
 
-// samePosition compares two offsets without their incarnations, which differ between a fork and its source.
+// samePosition compares two offsets without their incarnations, which differ between a fork and its
+// source.
 func samePosition(a, b string) bool {
 	a, _, _ = strings.Cut(a, "_")
 	return strings.HasPrefix(b, a+"_")
 }
 
-// keepsSecrets returns an error if a shared cache could pass the response, or the token, on to another client.
+// keepsSecrets returns an error if a shared cache could pass the response, or the token, on to
+// another client.
 func keepsSecrets(got *response, p pass, public bool) error {
 	caching, whole := got.header.Get("Cache-Control"), fmt.Sprint(got.header, got.problem)
 	switch {

@@ -47,7 +47,8 @@ func (s *stream) readFrom(record int) outcome {
 	return content(s.messages[record:]...)
 }
 
-// readAll is a read at offset -1. Only a snapshot makes a trimmed stream refuse it: its messages are useless without it.
+// readAll is a read at offset -1. Only a snapshot makes a trimmed stream refuse it: its messages
+// are useless without it.
 func (s *stream) readAll() outcome {
 	if s.snapshot > 0 {
 		return s.readFrom(0)

@@ -37,7 +37,8 @@ func send(method, body string, headers ...string) func(*fixture) request {
 	}
 }
 
-// extension returns a request to an extension of the stream, at the offset of a record if that is not 0.
+// extension returns a request to an extension of the stream, at the offset of a record if that is
+// not 0.
 func extension(method, name string, record int, body string) func(*fixture) request {
 	return func(f *fixture) request {
 		at := ""
@@ -129,7 +130,8 @@ func appends() []*operation {
 	}
 }
 
-// transaction returns a request that appends one message to each of some streams below the fixture's affinity key.
+// transaction returns a request that appends one message to each of some streams below the
+// fixture's affinity key.
 func transaction(f *fixture, names ...string) request {
 	operations := ""
 	for _, name := range names {

@@ -67,7 +67,8 @@ func (p place) extension(name, offset string) string {
 	return "/v1/stream/__ds/" + name + "/" + path + "?offset=" + offset
 }
 
-// listing returns path and query of a list that has this stream only. No name is a prefix of another.
+// listing returns path and query of a list that has this stream only. No name is a prefix of
+// another.
 func (p place) listing() string {
 	bucket, path := p.split()
 	if bucket == "" {

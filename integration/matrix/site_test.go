@@ -54,7 +54,8 @@ func (s *site) operator(server string) client {
 // newName returns a name that no stream has, and that is no prefix of another.
 func (s *site) newName() string { return fmt.Sprintf("s%06d", s.names.Add(1)) }
 
-// configure sends a request of the operator. A new cluster answers 503 until it has agreed on its feature version.
+// configure sends a request of the operator. A new cluster answers 503 until it has agreed on its
+// feature version.
 func (s *site) configure(t *testing.T, r request) {
 	t.Helper()
 	check(t, await(t.Context(), r.method+" "+r.target, func() (bool, error) {
@@ -86,8 +87,8 @@ func (s *site) prepare(t *testing.T, fixtures []*fixture) {
 	s.awaitDirectReads(t, fixtures[slices.IndexFunc(fixtures, func(f *fixture) bool { return f.state.cold && f.state.stream.closed })])
 }
 
-// awaitDirectReads returns when the edge reads a closed stream from the object store without the node. That is a path of its own,
-// which a new edge does not take yet.
+// awaitDirectReads returns when the edge reads a closed stream from the object store without the
+// node. That is a path of its own, which a new edge does not take yet.
 func (s *site) awaitDirectReads(t *testing.T, closed *fixture) {
 	check(t, await(t.Context(), "the edge reads from the object store", func() (bool, error) {
 		_, err := s.operator(s.edge).must(t.Context(), get("offset=-1")(closed))
@@ -95,7 +96,8 @@ func (s *site) awaitDirectReads(t *testing.T, closed *fixture) {
 	}))
 }
 
-// evict leaves all bytes so far in the object store only: a restarted node does not load what it has flushed.
+// evict leaves all bytes so far in the object store only: a restarted node does not load what it
+// has flushed.
 func (s *site) evict(t *testing.T) {
 	node := s.cluster.Node(1)
 	check(t, await(t.Context(), "flush", func() (bool, error) { return node.Metric("ursula_unflushed_bytes") == 0, nil }))

@@ -11,7 +11,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// keepBytes is the bucket setting that trims streams of large messages to their last one, and leaves all others whole.
+// keepBytes is the bucket setting that trims streams of large messages to their last one, and
+// leaves all others whole.
 const keepBytes = 1000
 
 // state is the history of a stream before an operation.
@@ -70,7 +71,8 @@ func (s *setup) do(ctx context.Context, r request) (next string) {
 	return got.header.Get("Stream-Next-Offset")
 }
 
-// forkAndDelete creates a stream with one message, forks it and deletes it. Only a fork in its own bucket holds its name.
+// forkAndDelete creates a stream with one message, forks it and deletes it. Only a fork in its own
+// bucket holds its name.
 func (s *setup) forkAndDelete(ctx context.Context, source *fixture, fork place, message string) (next string) {
 	s.do(ctx, send("PUT", message)(source))
 	next = s.do(ctx, request{method: "PUT", target: fork.path(), headers: []string{"Stream-Forked-From", source.path()}})
@@ -81,7 +83,8 @@ func (s *setup) forkAndDelete(ctx context.Context, source *fixture, fork place, 
 	return next
 }
 
-// build creates the stream. Trimming by keep_bytes and eviction happen later, for all streams at once.
+// build creates the stream. Trimming by keep_bytes and eviction happen later, for all streams at
+// once.
 func (f *fixture) build(ctx context.Context) error {
 	f.offsets, f.etag = [4]string{wire.Start, wire.Start, wire.Start, wire.Start}, `"absent"`
 	want, s := f.state.stream, setup{operator: f.site.operator(f.site.node)}

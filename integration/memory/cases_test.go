@@ -15,8 +15,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// cases returns the cases of each operation. A case prepares a site, and returns the requests to send. The limits are those
-// of docs/reference/limits.md.
+// cases returns the cases of each operation. A case prepares a site, and returns the requests to
+// send. The limits are those of docs/reference/limits.md.
 func cases() map[string][]func(*site) pressure {
 	return map[string][]func(*site) pressure{
 		"createStream":      {createWithAttributes, createWithBodies, createForks, createForPatterns},
@@ -181,7 +181,8 @@ func replaceAttributes(s *site) pressure {
 	return expect(204, func(i int) request { return request{path: s.name(i), body: []byte(attributes())} })
 }
 
-// at returns a request about the end of a stream's first message, in the way that the site's URL takes it.
+// at returns a request about the end of a stream's first message, in the way that the site's URL
+// takes it.
 func (s *site) at(i int, offset string, body []byte) request {
 	r := request{path: s.name(i), offset: offset, body: body}
 	switch {
@@ -268,8 +269,8 @@ func onSubscription(status int, body string) func(*site) pressure {
 	}
 }
 
-// report returns the request that acknowledges all streams of a claim or a webhook request. The fields of later documents
-// replace those of earlier ones.
+// report returns the request that acknowledges all streams of a claim or a webhook request. The
+// fields of later documents replace those of earlier ones.
 func (s *site) report(documents ...[]byte) func(int) request {
 	var lease struct {
 		WakeID        string `json:"wake_id"`
@@ -321,7 +322,8 @@ func reportOnWebhook(s *site) pressure {
 		"type": "webhook", "pattern": "*", "lease_ttl_ms": 600_000, "webhook": map[string]string{"url": padded(endpoint.URL+"/", 2048)},
 	}))
 	s.until("the webhook was called", func() bool { return len(wakes) > 0 })
-	// The request has only the pending stream, but a callback may acknowledge every stream at its cursor.
+	// The request has only the pending stream, but a callback may acknowledge every stream at its
+	// cursor.
 	links := strings.ReplaceAll(string(s.do(http.MethodGet, s.subscription(0), nil).Body), "acked_offset", "tail_offset")
 	return expect(200, s.report(<-wakes, []byte(links)))
 }

@@ -15,7 +15,8 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 const mib = 1 << 20
 
-// ownCgroup returns the directory of this process's cgroup, and the name of the file that limits memory.
+// ownCgroup returns the directory of this process's cgroup, and the name of the file that limits
+// memory.
 func ownCgroup(t *testing.T) (dir, limit string) {
 	text, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -32,8 +33,8 @@ func ownCgroup(t *testing.T) (dir, limit string) {
 	return dir, "memory.max"
 }
 
-// limited returns a program that runs ursula in a new cgroup with so many bytes of memory. Call it before any server
-// is started, so that the cgroups are removed after the servers have been killed.
+// limited returns a program that runs ursula in a new cgroup with so many bytes of memory. Call it
+// before any server is started, so that the cgroups are removed after the servers have been killed.
 func limited(t *testing.T, bytes int) string {
 	t.Helper()
 	own, limit := ownCgroup(t)

@@ -62,8 +62,8 @@ func (l *load) total() (bytes int64) {
 	return bytes
 }
 
-// write runs writers, each with a stream of its own, and spread over the servers, until the function that it returns
-// is called. The servers may push back, and give no other errors.
+// write runs writers, each with a stream of its own, and spread over the servers, until the
+// function that it returns is called. The servers may push back, and give no other errors.
 func (l *load) write(prefix string, writers, size int) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	body := make([]byte, size)

@@ -191,7 +191,8 @@ func TestADirectoryOfALargerMachine(t *testing.T) {
 	l.verify()
 }
 
-// Each group's log has a time at which that group had most of the hot bytes. They do not fit together.
+// Each group's log has a time at which that group had most of the hot bytes. They do not fit
+// together.
 func TestGroupsThatPeakedOneAfterAnotherAreReplayedSo(t *testing.T) {
 	harness.ParallelBusy(t)
 	small := limited(t, 256*mib)

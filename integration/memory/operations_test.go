@@ -25,15 +25,17 @@ const (
 	maxBody = 8 * mib
 	// maxCounted is for the hot bytes, stream entries and subscriptions, which metrics report.
 	maxCounted = (32 + 34 + 16) * mib
-	// maxCaches is for recent events, awareness messages, queued changes and indexes. No case fills them all.
+	// maxCaches is for recent events, awareness messages, queued changes and indexes. No case fills
+	// them all.
 	maxCaches  = 16 * mib
 	maxAnswers = 8 * mib
 	// maxLive is for live readers, whose number is limited as if each took 8 KiB.
 	maxLive = 2100 * 8 << 10
 )
 
-// TestEveryOperationKeepsToTheBudgets has many clients repeat each operation of openapi.yaml at its limits, and leave their last
-// response unread. The live heap may grow only by what the server has counted, and the kernel ends a server whose peak is too high.
+// TestEveryOperationKeepsToTheBudgets has many clients repeat each operation of openapi.yaml at its
+// limits, and leave their last response unread. The live heap may grow only by what the server has
+// counted, and the kernel ends a server whose peak is too high.
 func TestEveryOperationKeepsToTheBudgets(t *testing.T) {
 	spec, err := openapi3.NewLoader().LoadFromFile(harness.Path(t, "docs", "openapi.yaml"))
 	if err != nil {
@@ -120,8 +122,9 @@ func (s *site) heap(server *harness.Server) (live, counted float64) {
 	return server.Metric("go_memstats_heap_alloc_bytes"), server.Metric("ursula_hot_bytes") + server.Metric("ursula_state_memory_bytes")
 }
 
-// wantUncountedWithin waits until background work has freed its buffers. It gives up before the server would drop clients
-// that do not read. Samples are counted instead of time, so that a slow machine gets longer.
+// wantUncountedWithin waits until background work has freed its buffers. It gives up before the
+// server would drop clients that do not read. Samples are counted instead of time, so that a slow
+// machine gets longer.
 func (s *site) wantUncountedWithin(limit float64, when string) {
 	s.t.Helper()
 	for i, server := range s.servers {
@@ -198,7 +201,8 @@ func (s *site) press(p pressure) {
 	s.wantUncountedWithin(maxCaches, "afterwards")
 }
 
-// wantAnswer repeats a request until it is not refused, and so shows that the case reaches its operation.
+// wantAnswer repeats a request until it is not refused, and so shows that the case reaches its
+// operation.
 func (s *site) wantAnswer(transport http.RoundTripper, p pressure) {
 	s.until("a request was answered", func() bool {
 		response := s.send(transport, s.servers[0], p.request(0))
@@ -218,7 +222,8 @@ func (s *site) wantAnswer(transport http.RoundTripper, p pressure) {
 	})
 }
 
-// send returns a response whose body is unread, or nil if the connection was closed, as a refusal may do during an upload.
+// send returns a response whose body is unread, or nil if the connection was closed, as a refusal
+// may do during an upload.
 func (s *site) send(transport http.RoundTripper, to *harness.Server, r request) *http.Response {
 	target := strings.NewReplacer(
 		"{bucket}", cmp.Or(r.bucket, s.bucket), "{path}", r.path, "{affinity}", r.path, "{id}", r.id, "{offset}", r.offset,

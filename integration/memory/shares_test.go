@@ -12,7 +12,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// GOMEMLIMIT is the remedy for a limit that the server cannot see, so the servers must stay within 256 MiB by themselves.
+// GOMEMLIMIT is the remedy for a limit that the server cannot see, so the servers must stay within
+// 256 MiB by themselves.
 func TestGOMEMLIMITHoldsWithTheLongestBodies(t *testing.T) {
 	for _, nodes := range []int{1, 3}[:harness.Scale(1, 2)] {
 		t.Run(fmt.Sprint(nodes, "nodes"), func(t *testing.T) {

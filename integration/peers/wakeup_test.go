@@ -16,7 +16,8 @@ import (
 const (
 	pairs     = 8   // streams, each with a writer and two readers
 	exchanges = 300 // appends to each
-	// stallTimeout limits one step of a test, not the sum of its steps, which depends on the machine's load.
+	// stallTimeout limits one step of a test, not the sum of its steps, which depends on the
+	// machine's load.
 	stallTimeout = 60 * time.Second
 )
 
@@ -25,7 +26,8 @@ const (
 // to have reached the reader. A lost wake-up leaves both waiting for good.
 func TestNoWakeUpIsLost(t *testing.T) {
 	harness.Parallel(t)
-	// No timer of the server may wake a reader before stallTimeout, or end a slow run's SSE connection.
+	// No timer of the server may wake a reader before stallTimeout, or end a slow run's SSE
+	// connection.
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "5m", "--sse-heartbeat", "5m", "--sse-rotate", "1h"}})
 	for _, mode := range []struct {
 		name string

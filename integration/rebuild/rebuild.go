@@ -1,6 +1,7 @@
 // Package rebuild restores a server from the object store of another.
 //
-// A test that compares the two servers must first call AwaitCheckpoints. The package does not check the streams' content.
+// A test that compares the two servers must first call AwaitCheckpoints. The package does not check
+// the streams' content.
 package rebuild
 
 import (
@@ -20,13 +21,14 @@ import (
 )
 
 const (
-	// markers is the number of streams written per round. Repeated rounds eventually reach every group.
+	// markers is the number of streams written per round. Repeated rounds eventually reach every
+	// group.
 	markers      = 64
 	pollInterval = 250 * time.Millisecond
 )
 
-// AwaitCheckpoints waits until every group has a checkpoint that includes its current state. It keeps writing,
-// because an unchanged group gets no new checkpoint.
+// AwaitCheckpoints waits until every group has a checkpoint that includes its current state. It
+// keeps writing, because an unchanged group gets no new checkpoint.
 func AwaitCheckpoints(t testing.TB, client *wire.Client, store s3server.Store) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
@@ -41,7 +43,8 @@ func AwaitCheckpoints(t testing.TB, client *wire.Client, store s3server.Store) {
 	}
 }
 
-// change writes to one round of new streams. It ignores temporary failures, as after a full disk; a later round reaches those groups.
+// change writes to one round of new streams. It ignores temporary failures, as after a full disk; a
+// later round reaches those groups.
 func change(ctx context.Context, client *wire.Client, first int) error {
 	for i := range markers {
 		name := fmt.Sprint("marker/", first+i)
@@ -105,7 +108,8 @@ func Verify(t testing.TB, store s3server.Store) (superfluous int) {
 	return superfluous
 }
 
-// Start restores a server into a new directory, and starts it on the same store. It adds the store's flags to config.
+// Start restores a server into a new directory, and starts it on the same store. It adds the
+// store's flags to config.
 func Start(t testing.TB, store s3server.Store, config harness.Config) *harness.Server {
 	t.Helper()
 	config.Dir = filepath.Join(t.TempDir(), "data")

@@ -68,8 +68,8 @@ func (h *history) recoverFromSeveral() {
 	h.grow(old)
 }
 
-// isolate cuts a node off under load. It stays behind as a follower, and as a leader it keeps entries
-// that are never committed. The store may get ahead of it.
+// isolate cuts a node off under load. It stays behind as a follower, and as a leader it keeps
+// entries that are never committed. The store may get ahead of it.
 func (h *history) isolate(w *workload, node *sim.Server) {
 	others := slices.DeleteFunc(h.living(), func(n *sim.Server) bool { return n == node })
 	w.begin(5)
@@ -82,7 +82,8 @@ func (h *history) isolate(w *workload, node *sim.Server) {
 	h.count(cutOff, 1)
 }
 
-// crash kills all nodes under load, after a time without checkpoints, and returns their directories.
+// crash kills all nodes under load, after a time without checkpoints, and returns their
+// directories.
 func (h *history) crash(w *workload) disks {
 	if h.s3 {
 		h.faults = append(h.faults, h.cluster.AddStoreFault(func(r sim.StoreRequest) sim.StoreFault {
@@ -129,7 +130,8 @@ func (h *history) createBackup() {
 	h.backups = append(h.backups, b)
 }
 
-// restoreBackup goes back to a backup, which may be of an earlier cluster, in place or in another store.
+// restoreBackup goes back to a backup, which may be of an earlier cluster, in place or in another
+// store.
 func (h *history) restoreBackup() {
 	if len(h.backups) == 0 {
 		h.createBackup()
@@ -276,8 +278,8 @@ func (h *history) forgetCold() {
 	h.verifyIntact()
 }
 
-// restartWithDefaultGrace lets a restore read the store beside the cluster. With the short grace period
-// of the plan, objects would be deleted under a slow reader.
+// restartWithDefaultGrace lets a restore read the store beside the cluster. With the short grace
+// period of the plan, objects would be deleted under a slow reader.
 func (h *history) restartWithDefaultGrace() {
 	h.stopAll()
 	for _, node := range h.cluster.Nodes() {
@@ -314,7 +316,8 @@ func (h *history) restoreLiveStore() {
 }
 
 // forceTakeover takes the store from a cluster under load. Its nodes stop by themselves, and their
-// directories have everything that they acknowledged, also if the other cluster has served meanwhile.
+// directories have everything that they acknowledged, also if the other cluster has served
+// meanwhile.
 func (h *history) forceTakeover() {
 	h.restartWithDefaultGrace()
 	w := h.load()

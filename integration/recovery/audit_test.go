@@ -68,8 +68,8 @@ func (m *model) match(name string, content wire.Reply, allowed []*state, report 
 // theFork is how the report of a recovery names a fork.
 func theFork(name string) string { return "the fork " + strconv.Quote("v1/"+name) }
 
-// removeTrimmedFork checks a fork that has lost what it inherited, and deletes it, because the model
-// has no trimmed streams.
+// removeTrimmedFork checks a fork that has lost what it inherited, and deletes it, because the
+// model has no trimmed streams.
 func (a audit) removeTrimmedFork(ctx context.Context, s *stream, allowed []*state) error {
 	refusal, err := a.client.Read(ctx, s.Name, "0000000000000000_0000000000000000")
 	if err != nil || refusal.Status != http.StatusGone {

@@ -8,7 +8,8 @@ import (
 	"ursula/integration/sim"
 )
 
-// TestAForkIsRestoredWithoutItsSource has the audit check a trimmed fork, which random histories rarely do.
+// TestAForkIsRestoredWithoutItsSource has the audit check a trimmed fork, which random histories
+// rarely do.
 func TestAForkIsRestoredWithoutItsSource(t *testing.T) {
 	t.Parallel()
 	const sourceGroup = 1

@@ -141,8 +141,8 @@ func (h *history) await(what string, holds func() bool) {
 	}
 }
 
-// checkpoint waits until the store must have everything that is acknowledged: for an election, and for
-// several checkpoint intervals. No request may be open.
+// checkpoint waits until the store must have everything that is acknowledged: for an election, and
+// for several checkpoint intervals. No request may be open.
 func (h *history) checkpoint() {
 	time.Sleep(15 * time.Second)
 	h.model.secureAcknowledged()
@@ -277,8 +277,8 @@ func (h *history) restore(allowed outcomes, flags ...string) {
 	h.startFirst(disk, allowed, report)
 }
 
-// startFirst starts the first node of a new cluster as a standalone server, and verifies it. As with the
-// default settings, it neither writes a checkpoint nor deletes an object soon.
+// startFirst starts the first node of a new cluster as a standalone server, and verifies it. As
+// with the default settings, it neither writes a checkpoint nor deletes an object soon.
 func (h *history) startFirst(disk *sim.Disk, allowed outcomes, report string) {
 	h.model.generation++
 	h.configure(h.first)
@@ -288,8 +288,8 @@ func (h *history) startFirst(disk *sim.Disk, allowed outcomes, report string) {
 	h.verify(allowed, report)
 }
 
-// grow turns the recovered node into a cluster of the former size. Before that, the streams grow past
-// what was lost, and the node may crash and be recovered once more.
+// grow turns the recovered node into a cluster of the former size. Before that, the streams grow
+// past what was lost, and the node may crash and be recovered once more.
 func (h *history) grow(old disks) {
 	if h.random.IntN(3) == 0 {
 		survivors := h.crash(h.load()).of(h.first)
@@ -312,7 +312,8 @@ func (h *history) grow(old disks) {
 	h.verifyIntact()
 }
 
-// addMembers starts the first node as a member and adds the others. An old member tries to join first.
+// addMembers starts the first node as a member and adds the others. An old member tries to join
+// first.
 func (h *history) addMembers(old disks) {
 	others := h.cluster.Nodes()[1:]
 	h.configure(h.first, h.first)

@@ -48,7 +48,8 @@ func (l *ledger) work(operations int) {
 	w.abort()
 }
 
-// verify checks that each stream is in one of the allowed states, and continues the model from there.
+// verify checks that each stream is in one of the allowed states, and continues the model from
+// there.
 func (l *ledger) verify(allowed outcomes, report string) {
 	l.audit(func(ctx context.Context, a audit, s *stream) error { return a.settle(ctx, s, allowed[s.Name], report) })
 	l.audit(func(ctx context.Context, a audit, s *stream) error { return a.checkTokens(ctx, s) })
@@ -80,9 +81,9 @@ func (l *ledger) acknowledged() outcomes {
 	return l.model.outcomes()
 }
 
-// survived returns the outcomes in which nothing acknowledged is lost that the given journal segments
-// have, or that the store is known to have. Cold objects and the block cache do not count: they can
-// have bytes that no state refers to.
+// survived returns the outcomes in which nothing acknowledged is lost that the given journal
+// segments have, or that the store is known to have. Cold objects and the block cache do not count:
+// they can have bytes that no state refers to.
 func (l *ledger) survived(segments [][]byte) outcomes {
 	if len(segments) == 0 {
 		l.t.Fatalf("there is no journal")

@@ -18,8 +18,9 @@ type state = clients.Write
 // markers matches the beginning of any record, which is unique in a history.
 func markers() *regexp.Regexp { return regexp.MustCompile(`\d{4}\.\d{8}\.\d{5}\|`) }
 
-// marker returns a text that proves that a journal has a state, or "". A write that was sent twice may also be in
-// an entry that was discarded. Nodes resend too: an append with producer headers, once an election has replaced the leader.
+// marker returns a text that proves that a journal has a state, or "". A write that was sent twice
+// may also be in an entry that was discarded. Nodes resend too: an append with producer headers,
+// once an election has replaced the leader.
 func marker(s *state) string {
 	if s.Record != s || s.Attempts != 1 || s.Producer != 0 && s.Took >= time.Second {
 		return ""
@@ -141,8 +142,8 @@ func (m *model) note(w *state) error {
 }
 
 // sourceAtRisk reports whether a fork inherits bytes that may not have survived. The fork may then
-// lose these, but not its own, and the recovery must say so. A deleted source is removed with its last
-// fork, so a fork that comes back after its own deletion may also find it gone.
+// lose these, but not its own, and the recovery must say so. A deleted source is removed with its
+// last fork, so a fork that comes back after its own deletion may also find it gone.
 func (m *model) sourceAtRisk(s *state) bool {
 	from := source(s)
 	return from != nil && (!m.of(from).safe || m.of(s.Life).deleted && m.of(from.Life).deleted || m.sourceAtRisk(from))
@@ -206,7 +207,8 @@ func (m *model) outcomes() outcomes {
 	return all
 }
 
-// renew records that a recovery from directories may give the last record of each state a new offset.
+// renew records that a recovery from directories may give the last record of each state a new
+// offset.
 func (m *model) renew(o outcomes) outcomes {
 	for _, states := range o {
 		for _, s := range states {

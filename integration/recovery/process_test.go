@@ -15,8 +15,8 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// TestCommandsOnRealProcesses kills a cluster under load and recovers it from one directory. Then it
-// restores the recovered node from S3.
+// TestCommandsOnRealProcesses kills a cluster under load and recovers it from one directory. Then
+// it restores the recovered node from S3.
 func TestCommandsOnRealProcesses(t *testing.T) {
 	harness.Parallel(t)
 	flags := []string{"--segment-bytes", "1MiB", "--hot-bytes", "16MiB", "--flush-at", "0.01", "--evict-at", "0.02"}

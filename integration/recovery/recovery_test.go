@@ -36,8 +36,8 @@ func plan(seed uint64) (shape, []action) {
 	return s, deck[:length]
 }
 
-// swarmPlan is plan for exploration. Most seeds use only one or two kinds of actions, so that an action also meets
-// what an earlier one of its kind has left.
+// swarmPlan is plan for exploration. Most seeds use only one or two kinds of actions, so that an
+// action also meets what an earlier one of its kind has left.
 func swarmPlan(seed uint64) (shape, []action) {
 	s, steps := plan(seed)
 	kinds := []int{1, 2, 2, len(steps)}[seed%4]
@@ -120,8 +120,8 @@ func TestTwoOfThreeNodesAreLostUnderLoad(t *testing.T) {
 	}
 }
 
-// TestNodesAreLostWhileGroupsSplit recovers from two of four nodes. Each has only some of the groups, and
-// one was cut off while groups split and moved.
+// TestNodesAreLostWhileGroupsSplit recovers from two of four nodes. Each has only some of the
+// groups, and one was cut off while groups split and moved.
 func TestNodesAreLostWhileGroupsSplit(t *testing.T) {
 	t.Parallel()
 	s := shape{4, true}
@@ -145,8 +145,8 @@ func (h *history) loseNodesWhileGroupsSplit() {
 	h.verifyIntact()
 }
 
-// TestAForgottenDirectoryIsReported recovers a cluster of four nodes from one directory, which lacks some groups, and
-// then from two, which have all between them.
+// TestAForgottenDirectoryIsReported recovers a cluster of four nodes from one directory, which
+// lacks some groups, and then from two, which have all between them.
 func TestAForgottenDirectoryIsReported(t *testing.T) {
 	t.Parallel()
 	s := shape{4, true}
@@ -165,7 +165,8 @@ func TestAForgottenDirectoryIsReported(t *testing.T) {
 	})
 }
 
-// TestABackupIsRestoredTwice lets two histories continue from one state. They must not share offsets or ETags.
+// TestABackupIsRestoredTwice lets two histories continue from one state. They must not share
+// offsets or ETags.
 func TestABackupIsRestoredTwice(t *testing.T) {
 	t.Parallel()
 	s := shape{1, true}

@@ -35,13 +35,14 @@ func backends() []backend {
 	))
 }
 
-// session is the Authorization header of the backends' only user, who may use every stream but "secret".
+// session is the Authorization header of the backends' only user, who may use every stream but
+// "secret".
 const session = "Bearer session"
 
 func pythonPath(t *testing.T) string { return "PYTHONPATH=" + harness.Path(t, "bin", "python-relays") }
 
-// install writes the manual's files, unchanged, to a new directory. That is below the packages, because Next.js follows no
-// link out of its project.
+// install writes the manual's files, unchanged, to a new directory. That is below the packages,
+// because Next.js follows no link out of its project.
 func (b backend) install(t *testing.T) string {
 	dir, err := os.MkdirTemp(harness.Path(t, "integration", "relays", b.packages), ".app-")
 	check(t, err)

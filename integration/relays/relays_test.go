@@ -1,4 +1,5 @@
-// Package relays runs the relays of docs/operate/proxies.md, as published, in their real frameworks.
+// Package relays runs the relays of docs/operate/proxies.md, as published, in their real
+// frameworks.
 package relays
 
 import (
@@ -27,10 +28,12 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// patient returns flags with which the server ends no live read, so an event that is held back never arrives.
+// patient returns flags with which the server ends no live read, so an event that is held back
+// never arrives.
 func patient() []string { return []string{"--sse-rotate", "1h", "--long-poll-timeout", "5m"} }
 
-// browser sends requests as the page of a user who has signed in. net/http asks for gzip, and decodes it.
+// browser sends requests as the page of a user who has signed in. net/http asks for gzip, and
+// decodes it.
 type browser struct{}
 
 func (browser) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -126,7 +129,8 @@ func (r *relay) passesHeaders(t *testing.T) {
 	r.expect(t, 404, "GET", "a/b", "")
 }
 
-// streams appends each message only after the reader has the one before. A long run is silent for over a heartbeat.
+// streams appends each message only after the reader has the one before. A long run is silent for
+// over a heartbeat.
 func (r *relay) streams(t *testing.T) {
 	silence := harness.Scale(0, 17*time.Second)
 	ctx, cancel := context.WithTimeout(t.Context(), silence+harness.Timeout)

@@ -17,7 +17,8 @@ type figure struct {
 	Unit  string  `json:"unit"`
 }
 
-// record prints figures, and saves them as a report. Further rounds of a run need a suffix, such as ".2".
+// record prints figures, and saves them as a report. Further rounds of a run need a suffix, such as
+// ".2".
 func record(b *testing.B, run, target string, figures ...figure) {
 	b.Helper()
 	var words []string

@@ -78,7 +78,8 @@ func (r *rig) flush() {
 	harness.Command(r.b, nil, "ctl", "backup", "create", "b"+strconv.Itoa(r.backups), "--admin", r.node.AdminURL(), "--secret-file", r.node.AdminSecret())
 }
 
-// evict restores the node from the store, which leaves no bytes of streams in its memory or journal.
+// evict restores the node from the store, which leaves no bytes of streams in its memory or
+// journal.
 func (r *rig) evict() {
 	r.node.Kill()
 	r.evicted.Store(true)
@@ -120,7 +121,8 @@ func (r *rig) startEdge() *harness.Server {
 	return edge
 }
 
-// startFunction starts an instance of the Lambda function, and returns the URL of its load balancer.
+// startFunction starts an instance of the Lambda function, and returns the URL of its load
+// balancer.
 func (r *rig) startFunction() (url string, stop func()) {
 	runtime := lambda.NewRuntime()
 	api, balancer := httptest.NewServer(runtime), httptest.NewServer(lambda.Balancer{Runtime: runtime, Multi: true})

@@ -13,7 +13,8 @@ import (
 // roundTrip is long beside the work of a read, and shorter than a follower waits for its leader.
 const roundTrip = 100 * time.Millisecond
 
-// BenchmarkTrips counts serial round trips between servers, by the time that delayed links add to a read.
+// BenchmarkTrips counts serial round trips between servers, by the time that delayed links add to a
+// read.
 func BenchmarkTrips(b *testing.B) {
 	c := cluster.Start(b, cluster.Config{Args: []string{"--groups", "3"}})
 	w := newWriter(b, c.Node(1).URL())

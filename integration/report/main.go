@@ -1,8 +1,10 @@
-// Command report reads the output of go test -json, and prints what go test prints without that flag: the verdicts of packages,
-// and the messages of tests that failed. It adds a line for each skipped test, and the slowest tests.
-// With -quick DURATION, it instead names each test that took longer, which is no failure.
+// Command report reads the output of go test -json, and prints what go test prints without that
+// flag: the verdicts of packages, and the messages of tests that failed. It adds a line for each
+// skipped test, and the slowest tests. With -quick DURATION, it instead names each test that took
+// longer, which is no failure.
 //
-// It fails if a package failed or none was tested. With CI=true, it also fails if a test was skipped unexpectedly.
+// It fails if a package failed or none was tested. With CI=true, it also fails if a test was
+// skipped unexpectedly.
 package main
 
 import (
@@ -101,7 +103,8 @@ func (r *report) ofPackage(e event) {
 		}
 	case "fail":
 		r.failed = true
-		// After a timeout or a crash, the running tests have no verdicts, and one of them has the stacks.
+		// After a timeout or a crash, the running tests have no verdicts, and one of them has the
+		// stacks.
 		for _, test := range slices.Sorted(maps.Keys(r.output[e.Package])) {
 			fmt.Fprintf(r.out, "%s %s did not finish:\n%s", e.Package, test, strings.Join(r.output[e.Package][test], ""))
 		}
@@ -141,7 +144,8 @@ func (r *report) ofTest(e event) {
 	delete(r.output[e.Package], e.Test)
 }
 
-// skipped prints a line that stages.sh collects. The reason is the first line of the test's last message.
+// skipped prints a line that stages.sh collects. The reason is the first line of the test's last
+// message.
 func (r *report) skipped(e event, output []string) {
 	reason := "no reason is given"
 	for _, line := range output {
@@ -156,7 +160,8 @@ func (r *report) skipped(e event, output []string) {
 	}
 }
 
-// printSlowest prints the tests that are no longer quick, in lines that stages.sh collects, or else the slowest ones.
+// printSlowest prints the tests that are no longer quick, in lines that stages.sh collects, or else
+// the slowest ones.
 func (r *report) printSlowest() {
 	const shown, leastSeconds = 15, 5
 	slices.SortFunc(r.passed, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })

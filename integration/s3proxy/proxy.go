@@ -1,7 +1,9 @@
-// Package s3proxy is a proxy for package s3server that counts requests, and injects the faults of networks and overloaded stores.
+// Package s3proxy is a proxy for package s3server that counts requests, and injects the faults of
+// networks and overloaded stores.
 //
-// Rules may change at any time, and requests that match none are forwarded. The proxy presents the server's certificate. Clients
-// sign for the proxy's address, which the server accepts. Package flaky is a simpler proxy for Ursula's own protocol.
+// Rules may change at any time, and requests that match none are forwarded. The proxy presents the
+// server's certificate. Clients sign for the proxy's address, which the server accepts. Package
+// flaky is a simpler proxy for Ursula's own protocol.
 package s3proxy
 
 import (
@@ -144,8 +146,8 @@ func operation(r *http.Request) Operation {
 // Fault handles a request in place of the store, to which it may forward it.
 type Fault func(w http.ResponseWriter, r *http.Request, store http.Handler)
 
-// Refuse responds with an S3 error without executing the request: 500 with "InternalError", 503 with
-// "ServiceUnavailable" or "SlowDown", or 403 with "AccessDenied".
+// Refuse responds with an S3 error without executing the request: 500 with "InternalError", 503
+// with "ServiceUnavailable" or "SlowDown", or 403 with "AccessDenied".
 func Refuse(status int, code string) Fault {
 	return func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -209,7 +211,8 @@ func Every(n int64, fault Fault) Fault {
 
 var errTruncated = errors.New("half of the answer is enough")
 
-// truncatingWriter fails after half of the body, which makes the reverse proxy close the connection.
+// truncatingWriter fails after half of the body, which makes the reverse proxy close the
+// connection.
 type truncatingWriter struct {
 	http.ResponseWriter
 	written int

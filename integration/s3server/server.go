@@ -1,9 +1,9 @@
 // Package s3server runs a real S3 server for tests: versitygw, over HTTPS on loopback, with its
 // buckets in a temporary directory. Programs get its credentials from the environment.
 //
-// The folder versitygw pins the server's version in a module of its own, so that its
-// dependencies are not Ursula's. Those that both have should have the same versions, so that they are compiled once.
-// The first use builds it, which takes minutes.
+// The folder versitygw pins the server's version in a module of its own, so that its dependencies
+// are not Ursula's. Those that both have should have the same versions, so that they are compiled
+// once. The first use builds it, which takes minutes.
 //
 // Package infra/aws/s3/s3test opens object stores on it for the product's unit tests.
 package s3server
@@ -33,7 +33,8 @@ const (
 	secretKey = "not-a-secret"
 )
 
-// Program returns the path of versitygw: the one in URSULA_TEST_S3_SERVER, which the Makefile sets, or else one from the build cache.
+// Program returns the path of versitygw: the one in URSULA_TEST_S3_SERVER, which the Makefile sets,
+// or else one from the build cache.
 func Program(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv("URSULA_TEST_S3_SERVER"); path != "" {
@@ -74,7 +75,8 @@ var build = sync.OnceValues(func() (string, error) {
 // Server is a running S3 server. Its methods may be called concurrently.
 type Server struct {
 	URL string // https://127.0.0.1:PORT
-	// Certificate is a PEM file with the key and the self-signed certificate, which proxies use, too.
+	// Certificate is a PEM file with the key and the self-signed certificate, which proxies use,
+	// too.
 	Certificate string
 	Client      *http.Client // trusts only that certificate
 	// Buckets is the root directory: buckets are subdirectories, and objects are files.
@@ -82,7 +84,8 @@ type Server struct {
 	made    atomic.Int64
 }
 
-// Start starts a server and waits until it is ready. It stops when the test ends. The flags are for versitygw's posix backend.
+// Start starts a server and waits until it is ready. It stops when the test ends. The flags are for
+// versitygw's posix backend.
 func Start(t testing.TB, flags ...string) *Server {
 	t.Helper()
 	path := Program(t)
@@ -94,7 +97,8 @@ func Start(t testing.TB, flags ...string) *Server {
 	command := []string{path, "--port", address, "--access", accessKey, "--secret", secretKey,
 		"--cert", pem, "--key", pem, "--keep-alive", "--quiet", "--health", "/health", "posix"}
 	command = append(command, flags...)
-	// With extended attributes, an object and its metadata change in one step. Separate files are the fallback.
+	// With extended attributes, an object and its metadata change in one step. Separate files are
+	// the fallback.
 	if unix.Setxattr(s.Buckets, "user.ursula", []byte("test"), 0) != nil {
 		command = append(command, "--sidecar", t.TempDir())
 	}
@@ -105,7 +109,8 @@ func Start(t testing.TB, flags ...string) *Server {
 	return s
 }
 
-// Environment returns the variables that the AWS SDK's default chain needs for the server. They override the user's own settings.
+// Environment returns the variables that the AWS SDK's default chain needs for the server. They
+// override the user's own settings.
 func (s *Server) Environment() map[string]string {
 	return map[string]string{
 		"AWS_ACCESS_KEY_ID":           accessKey,

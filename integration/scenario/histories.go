@@ -12,8 +12,8 @@ import (
 	"ursula/integration/sim/exact"
 )
 
-// Histories runs the seeded histories of a package's tests, with the flags of the simulations. The names of such tests begin
-// with TestSeeds, and the flags apply to each of them:
+// Histories runs the seeded histories of a package's tests, with the flags of the simulations. The
+// names of such tests begin with TestSeeds, and the flags apply to each of them:
 //
 //	go run ./integration/sim/exact/gotest ./core/cold ./core/restore -v -run TestSeeds -sim.seed 1000 -sim.for 1m
 type Histories struct {
@@ -32,12 +32,14 @@ func NewHistories() *Histories {
 	return h
 }
 
-// PlaysAllHere reports whether Run plays all fixed seeds in this process, so that a test can check what they have covered.
+// PlaysAllHere reports whether Run plays all fixed seeds in this process, so that a test can check
+// what they have covered.
 func (h *Histories) PlaysAllHere() bool { return h.fixed() && !testing.Short() && !exact.Enabled }
 
 func (h *Histories) fixed() bool { return h.first == 0 && h.count == 0 && h.wallTime == 0 }
 
-// Run plays consecutive seeds of a top-level test, each in a bubble of its own. Without flags, their number is Seeds(fixed).
+// Run plays consecutive seeds of a top-level test, each in a bubble of its own. Without flags,
+// their number is Seeds(fixed).
 func (h *Histories) Run(t *testing.T, fixed uint64, play func(t *testing.T, seed uint64)) {
 	if os.Getenv(childVariable) != "" {
 		defer exact.Begin(h.first, collectEvery).End()

@@ -6,8 +6,9 @@ import (
 	"ursula/integration/harness"
 )
 
-// Large marks a test that is slow because of its sizes or its simulated time, and that makes one call at a time. Smaller
-// tests show the same goroutines to the race detector, so only a long run repeats this one under it.
+// Large marks a test that is slow because of its sizes or its simulated time, and that makes one
+// call at a time. Smaller tests show the same goroutines to the race detector, so only a long run
+// repeats this one under it.
 func Large(t *testing.T) {
 	t.Helper()
 	if race && !harness.Long() {

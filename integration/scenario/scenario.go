@@ -1,5 +1,6 @@
-// Package scenario runs data-driven tests from text files, and scales seeded tests. A file consists of blocks separated
-// by empty lines. A block has lines of input, a line "----" and the expected output. The caller interprets the input.
+// Package scenario runs data-driven tests from text files, and scales seeded tests. A file consists
+// of blocks separated by empty lines. A block has lines of input, a line "----" and the expected
+// output. The caller interprets the input.
 package scenario
 
 import (
@@ -10,8 +11,9 @@ import (
 	"testing"
 )
 
-// PlayAll runs each of testdata/scenarios/*.txt as a subtest. begin returns the function that executes one
-// file's blocks in order. With rewrite, the expected output is updated instead of compared.
+// PlayAll runs each of testdata/scenarios/*.txt as a subtest. begin returns the function that
+// executes one file's blocks in order. With rewrite, the expected output is updated instead of
+// compared.
 func PlayAll(t *testing.T, rewrite bool, begin func(t *testing.T) (play func(input string) string)) {
 	t.Helper()
 	PlayDir(t, "testdata/scenarios", rewrite, begin)

@@ -97,7 +97,8 @@ func (o *operator) holdsBackup(s *Server) bool {
 	return o.backups[firstBackup] != nil && o.backups[firstBackup].holder == s
 }
 
-// moveBackups notes where the backups are after a change of store. They move to S3, and never to the members' disks.
+// moveBackups notes where the backups are after a change of store. They move to S3, and never to
+// the members' disks.
 func (o *operator) moveBackups() {
 	if o.store == "" {
 		delete(o.backups, namedBackup)
@@ -120,8 +121,8 @@ func (c *Cluster) backupsIn(url string) (names []string, err error) {
 	return names, err
 }
 
-// checkBackups restores each backup in place of the successor s. A backup must have what was acknowledged before it was
-// requested, and nothing that the successor lacks.
+// checkBackups restores each backup in place of the successor s. A backup must have what was
+// acknowledged before it was requested, and nothing that the successor lacks.
 func (o *operator) checkBackups(ctx context.Context, s *Server) error {
 	final := map[string][]byte{}
 	for _, b := range o.backups {

@@ -29,7 +29,8 @@ func (s *scene) expect(n *Server, method, path string, want int) {
 	}
 }
 
-// TestADeletionAndACreationDoNotLivelock creates a stream at each moment of its bucket's deletion. Exactly one of them wins.
+// TestADeletionAndACreationDoNotLivelock creates a stream at each moment of its bucket's deletion.
+// Exactly one of them wins.
 func TestADeletionAndACreationDoNotLivelock(t *testing.T) {
 	p := scenePlan(1)
 	p.Config.Groups, p.SyncLatency = 2, 5*time.Millisecond
@@ -74,7 +75,8 @@ func TestSplitGroupsAreAskedConcurrently(t *testing.T) {
 		s.expect(node, http.MethodPut, "/bucket", http.StatusCreated)
 		began := time.Now()
 		s.expect(node, http.MethodDelete, "/bucket", http.StatusNoContent)
-		// There are four passes over all groups: two that close the creation fences, one for leftovers, and one that removes the fences.
+		// There are four passes over all groups: two that close the creation fences, one for
+		// leftovers, and one that removes the fences.
 		const passes = 4
 		if took := time.Since(began); took > passes*100*p.NetworkLatency {
 			s.must(fmt.Errorf("the deletion takes %v", took))

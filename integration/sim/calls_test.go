@@ -37,8 +37,8 @@ func callFaults() []fault {
 	}
 }
 
-// striker chooses the calls that an incident strikes. It limits the rate for each kind of call, so that rare kinds
-// are struck nearly always, and frequent ones still make progress.
+// striker chooses the calls that an incident strikes. It limits the rate for each kind of call, so
+// that rare kinds are struck nearly always, and frequent ones still make progress.
 type striker struct {
 	witness
 	pace
@@ -112,7 +112,8 @@ func onStoreCalls(choose func(*striker) StoreFault) func(*incident) bool {
 	}
 }
 
-// flipStoreBits spares the probes and checks of a store: a server rightly refuses a store that fails them.
+// flipStoreBits spares the probes and checks of a store: a server rightly refuses a store that
+// fails them.
 func (in *incident) flipStoreBits() bool {
 	s := in.newStriker()
 	return s.finish(in.lasting.Done(), in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {

@@ -20,7 +20,8 @@ import (
 // lie changes the answers to some requests, and names the violation that the clients must report.
 type lie struct {
 	request string // matches the method and the URL
-	// from is a pattern in the status and the body, which are joined by a space, or "Header: text"; to is its replacement.
+	// from is a pattern in the status and the body, which are joined by a space, or "Header: text";
+	// to is its replacement.
 	from, to  string
 	violation string
 }
@@ -102,8 +103,8 @@ func (w withoutEvents) Read(p []byte) (int, error) {
 	}
 }
 
-// TestWrongAnswersAreReported shows that the checks which the clients make themselves can fail. Package
-// linear tests those of the history.
+// TestWrongAnswersAreReported shows that the checks which the clients make themselves can fail.
+// Package linear tests those of the history.
 func TestWrongAnswersAreReported(t *testing.T) {
 	t.Parallel()
 	p := NewPlan(1, 20*time.Minute)

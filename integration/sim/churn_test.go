@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// churnMode names the mode as a feature. In it, the operator changes the members without a pause, while groups split,
-	// nodes take snapshots, and new edges replace the old ones.
+	// churnMode names the mode as a feature. In it, the operator changes the members without a
+	// pause, while groups split, nodes take snapshots, and new edges replace the old ones.
 	churnMode  = "mode/churn"
 	churnShare = 6
 
@@ -62,8 +62,8 @@ func (o *operator) churn(ctx context.Context) {
 	all.Wait()
 }
 
-// snapshot asks all nodes to take a Raft snapshot of each replica, with that step of a scrub. It reports whether one
-// has done so within a few seconds.
+// snapshot asks all nodes to take a Raft snapshot of each replica, with that step of a scrub. It
+// reports whether one has done so within a few seconds.
 func (c *Cluster) snapshot(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

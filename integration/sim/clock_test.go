@@ -18,8 +18,9 @@ type sceneLease struct {
 	Token      string `json:"token"`
 }
 
-// TestALeaseOfAClockThatWasAheadEndsInTime sets the clocks of running nodes ahead for a few seconds, in which a worker
-// claims a lease and dies. The next worker must get the work in time, and the first must be fenced.
+// TestALeaseOfAClockThatWasAheadEndsInTime sets the clocks of running nodes ahead for a few
+// seconds, in which a worker claims a lease and dies. The next worker must get the work in time,
+// and the first must be fenced.
 func TestALeaseOfAClockThatWasAheadEndsInTime(t *testing.T) {
 	const subscription, ttl = "__ds/subscriptions/s", 5 * time.Second
 	for _, ahead := range []time.Duration{50 * time.Second, 24 * time.Hour} {

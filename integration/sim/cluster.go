@@ -27,7 +27,8 @@ import (
 	"ursula/integration/sim/exact"
 )
 
-// Cluster is a set of servers and their simulated environment. Run creates it. It is safe for concurrent use.
+// Cluster is a set of servers and their simulated environment. Run creates it. It is safe for
+// concurrent use.
 type Cluster struct {
 	Plan Plan
 	Dir  string // directory for files that explain a failure; removed after a success

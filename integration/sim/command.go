@@ -32,8 +32,9 @@ func (c *Cluster) machine(on *Disk) storecmd.Machine {
 	return storecmd.Machine{FS: on, Open: open, OpenForReading: open}
 }
 
-// runCommand runs a command, and returns the resulting disk. If disturbsCommands is set, each of the first
-// attempts gets a fault, at a later call each time. A failed attempt is retried, and the first success is final.
+// runCommand runs a command, and returns the resulting disk. If disturbsCommands is set, each of
+// the first attempts gets a fault, at a later call each time. A failed attempt is retried, and the
+// first success is final.
 func (c *Cluster) runCommand(on *Disk, run command) (*Disk, error) {
 	if !c.disturbsCommands.Load() {
 		return on, run(c.machine(on))
@@ -42,7 +43,8 @@ func (c *Cluster) runCommand(on *Disk, run command) (*Disk, error) {
 	r := c.Plan.Rand(fmt.Sprint("command at ", time.Now()))
 	stride, spared := pick(r, 10, 40, 40, 120), 0
 	var settled time.Time // when the last late request arrives
-	// unsure is set if an attempt crashed or had an I/O error, and may have completed its directory.
+	// unsure is set if an attempt crashed or had an I/O error, and may have completed its
+	// directory.
 	unsure := false
 	// A directory that a retry refuses is complete. A node that starts on it makes that durable.
 	outcome := func(err error) error {

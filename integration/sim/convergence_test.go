@@ -11,7 +11,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// convergeWithin bounds the time from the last write of a seed until all voters have applied it. It includes reconnecting.
+// convergeWithin bounds the time from the last write of a seed until all voters have applied it. It
+// includes reconnecting.
 const convergeWithin = 3 * time.Second
 
 // appliedByVoters returns the applied indexes of each group's voters that have it open.
@@ -34,8 +35,8 @@ func (w *watch) appliedByVoters() map[uint32]map[string]uint64 {
 	return groups
 }
 
-// awaitConvergence fails unless each voter applies, within a limit, what any has applied by now. It looks inside the servers,
-// because a request could prompt the replication.
+// awaitConvergence fails unless each voter applies, within a limit, what any has applied by now. It
+// looks inside the servers, because a request could prompt the replication.
 func (c *Cluster) awaitConvergence(limit time.Duration) error {
 	began := time.Now()
 	for id, voters := range c.watch.appliedByVoters() {
@@ -52,7 +53,8 @@ func (c *Cluster) awaitConvergence(limit time.Duration) error {
 	return nil
 }
 
-// checkConvergence checks that the replicas converge after the clients' last write. It then lets a node miss a backlog, and checks again.
+// checkConvergence checks that the replicas converge after the clients' last write. It then lets a
+// node miss a backlog, and checks again.
 func (l *load) checkConvergence() error {
 	c, r := l.cluster, l.cluster.Plan.Rand("convergence")
 	if err := c.awaitConvergence(convergeWithin); err != nil || len(c.Nodes()) < 3 {
@@ -98,7 +100,8 @@ func lagCauses() map[string]func(*Cluster, *Server) (heal func()) {
 	}
 }
 
-// backlogScene plays a scenario on three nodes with one group, whose log is compacted after a few segments.
+// backlogScene plays a scenario on three nodes with one group, whose log is compacted after a few
+// segments.
 func backlogScene(t *testing.T, segmentBytes int64, scenario func(s *scene, leader *Server, followers []*Server)) {
 	p := scenePlan(3)
 	p.Config.Groups, p.Config.Hot.Bytes, p.Config.SegmentBytes = 1, 64<<20, segmentBytes
@@ -139,7 +142,8 @@ func TestAFollowerCatchesUpWithoutNewWrites(t *testing.T) {
 				backlogScene(t, backlog.segmentBytes, func(s *scene, leader *Server, followers []*Server) {
 					heal := begin(s.Cluster, followers[0])
 					if kind != "Compacted" { // there, Raft is to try snapshots instead
-						// Sleep until Raft waits for an unreachable follower, with a request that lacks the backlog.
+						// Sleep until Raft waits for an unreachable follower, with a request that
+						// lacks the backlog.
 						time.Sleep(7 * time.Second)
 					}
 					s.appendBacklog(leader, backlog.count, backlog.size)
@@ -176,7 +180,8 @@ func TestADistantFollowerCatchesUpAsFastAsTheBacklogWasWritten(t *testing.T) {
 	})
 }
 
-// The only other follower is down, so the append needs the one that restarts. No further entry can prompt Raft to resend it.
+// The only other follower is down, so the append needs the one that restarts. No further entry can
+// prompt Raft to resend it.
 func TestALostRequestIsResentWithoutANewEntry(t *testing.T) {
 	backlogScene(t, 1<<20, func(s *scene, leader *Server, followers []*Server) {
 		followers[1].Kill()

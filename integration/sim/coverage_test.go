@@ -17,8 +17,9 @@ import (
 // extraSeeds bounds the seeds of completeCoverage.
 const extraSeeds = 150
 
-// completeCoverage fails unless every fault has had an effect, every operation and action has succeeded, and every
-// mark was reached. It runs more seeds, with the missing features on, until they have.
+// completeCoverage fails unless every fault has had an effect, every operation and action has
+// succeeded, and every mark was reached. It runs more seeds, with the missing features on, until
+// they have.
 func (e *exploration) completeCoverage(ctx context.Context) {
 	missing, last := required(e.t), e.next+extraSeeds
 	update := func() { missing = slices.DeleteFunc(missing, func(name string) bool { return e.sum.Counts[name] > 0 }) }
@@ -64,7 +65,8 @@ func required(t *testing.T) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return name == markPrefix+turnMark || name == markPrefix+laterObjectMark })
 }
 
-// These marks take more bytes than a seed appends. The scenarios in memory_test.go fail unless they reach them.
+// These marks take more bytes than a seed appends. The scenarios in memory_test.go fail unless they
+// reach them.
 const (
 	turnMark        = "raftgroup: a group waits for its turn to apply entries"
 	laterObjectMark = "cold: an object is deleted, because an earlier one of its flush failed"

@@ -11,7 +11,8 @@ import (
 	"ursula/cmd/ursula/config"
 )
 
-// TestWritersAtAFollowerTakeTurns has more writers than a leader takes calls from one node. With net/http, each append is a call.
+// TestWritersAtAFollowerTakeTurns has more writers than a leader takes calls from one node. With
+// net/http, each append is a call.
 func TestWritersAtAFollowerTakeTurns(t *testing.T) {
 	p := scenePlan(3)
 	p.Config.Groups, p.Config.HTTPFront, p.SyncLatency = 1, config.HTTPStandard, 100*time.Millisecond

@@ -7,7 +7,8 @@ const (
 	largestSmallPage = 8 << 10
 )
 
-// fitDensity makes most dense clusters small, because CPU time grows with the servers and groups. The others can still split.
+// fitDensity makes most dense clusters small, because CPU time grows with the servers and groups.
+// The others can still split.
 func fitDensity(p Plan) Plan {
 	if p.Dense && !p.Mix.Has("mode/any size", 6) {
 		p.Nodes, p.Edges, p.PerNode, p.Config.Groups = min(p.Nodes, 3), min(p.Edges, 1), 1, min(p.Config.Groups, 2)
@@ -15,7 +16,8 @@ func fitDensity(p Plan) Plan {
 	return p
 }
 
-// fitLimits draws limits that ordinary appends exceed. Saturation needs the throughput of the usual ones.
+// fitLimits draws limits that ordinary appends exceed. Saturation needs the throughput of the usual
+// ones.
 func fitLimits(p Plan) Plan {
 	if !p.Dense || p.UploadTime > 0 {
 		return p

@@ -12,7 +12,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// The bytes of a sync that a fault has failed are not written by the next one, and leave the cache sooner, later or never.
+// The bytes of a sync that a fault has failed are not written by the next one, and leave the cache
+// sooner, later or never.
 func TestAFailingDiskLosesPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		content := bytes.Repeat([]byte{1}, 3*faultfs.PageSize)

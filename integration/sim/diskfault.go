@@ -64,7 +64,8 @@ func (s *Server) addDiskFault(f diskFault) (remove func() bool) {
 	}
 }
 
-// applyDiskFaults applies the machine's disk faults before an operation. It stops waiting when the process exits.
+// applyDiskFaults applies the machine's disk faults before an operation. It stops waiting when the
+// process exits.
 func (p *process) applyDiskFaults(kind access, name string) error {
 	s := p.server
 	s.mu.Lock()

@@ -22,7 +22,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// The tests of this file check that a server which cannot serve sends its clients away, and that no other does.
+// The tests of this file check that a server which cannot serve sends its clients away, and that no
+// other does.
 
 // dismissLimit is how long a live read may last once its server fails /readyz.
 const dismissLimit = 5 * time.Second
@@ -34,7 +35,8 @@ func patientPlan() Plan {
 	return p
 }
 
-// TestAServerThatCannotServeLetsItsReadersGo also wants a node that stays ready to keep its readers through the elections.
+// TestAServerThatCannotServeLetsItsReadersGo also wants a node that stays ready to keep its readers
+// through the elections.
 func TestAServerThatCannotServeLetsItsReadersGo(t *testing.T) {
 	cut := func(s *scene, r rule, match func(from, to netip.Addr) bool) {
 		r.match = func(from, to netip.Addr) bool { return s.linksOf(s.Servers()...)(from, to) && match(from, to) }
@@ -79,7 +81,8 @@ func TestAServerThatCannotServeLetsItsReadersGo(t *testing.T) {
 	}
 }
 
-// TestARemovedNodeIsUnreadyAtOnce removes one of four nodes that have all groups, and one of five that share them.
+// TestARemovedNodeIsUnreadyAtOnce removes one of four nodes that have all groups, and one of five
+// that share them.
 func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
 	for nodes, store := range map[int]string{4: "", 5: StoreURL} {
 		t.Run(fmt.Sprint(nodes, "Nodes"), func(t *testing.T) {
@@ -180,7 +183,8 @@ func TestAnEdgeWithAStoreKeepsItsReaders(t *testing.T) {
 	})
 }
 
-// TestARollingRestartRefusesNoRequest restarts all servers behind a TCP balancer that follows /readyz with a delay.
+// TestARollingRestartRefusesNoRequest restarts all servers behind a TCP balancer that follows
+// /readyz with a delay.
 func TestARollingRestartRefusesNoRequest(t *testing.T) {
 	p := patientPlan()
 	p.Config.DrainDelay = 5 * time.Second
@@ -270,8 +274,8 @@ func (l *liveReads) expect(all bool) error {
 	return nil
 }
 
-// TestNoAppendCrossesTheEndOfItsLeader appends through an edge at the moment when a node exits. The edge has sent nothing since
-// that node handed its leaderships over.
+// TestNoAppendCrossesTheEndOfItsLeader appends through an edge at the moment when a node exits. The
+// edge has sent nothing since that node handed its leaderships over.
 func TestNoAppendCrossesTheEndOfItsLeader(t *testing.T) {
 	play(t, patientPlan(), func(s *scene) {
 		s.write(1)

@@ -119,7 +119,8 @@ func TestAnEdgeLoadsTheManifestOnlyForItsReaders(t *testing.T) {
 			s.succeed(reader.Read(ctx, "done", "-1"))
 			time.Sleep(300 * time.Millisecond)
 		}
-		// Four heartbeats at most have been due. The first read also needed a root, a table and an object.
+		// Four heartbeats at most have been due. The first read also needed a root, a table and an
+		// object.
 		expectRequests("in 30 s of reads", 4+3)
 		_, metrics, err := s.admin(edge, "/metrics")
 		s.must(err)

@@ -203,14 +203,16 @@ func (in *incident) crashAtVote() bool {
 	})
 }
 
-// crashAtSnapshot leaves a node little space, which makes it take snapshots, and cuts its power meanwhile.
+// crashAtSnapshot leaves a node little space, which makes it take snapshots, and cuts its power
+// meanwhile.
 func (in *incident) crashAtSnapshot(s *Server) bool {
 	defer in.limitSpace(s, in.cluster.Plan.Config.SegmentBytes, trapWait)()
 	return in.withTraps([]*Server{s}, inFile("/groups/"), 8, func() {})
 }
 
-// damageIndex kills a node, and damages the footer of each table of its index. It has no effect while a node has
-// damaged files, because the operator may wipe a second disk at any time, and a repair needs one intact replica.
+// damageIndex kills a node, and damages the footer of each table of its index. It has no effect
+// while a node has damaged files, because the operator may wipe a second disk at any time, and a
+// repair needs one intact replica.
 func (in *incident) damageIndex(s *Server) (damaged bool) {
 	if slices.ContainsFunc(in.cluster.Nodes(), (*Server).hasDamage) {
 		return false
@@ -300,7 +302,8 @@ func someAccess(r *rand.Rand) (access, string) {
 	return pick(r, syncs, writes, reads, queries, anyAccess), ""
 }
 
-// someFiles draws the snapshots, the index, the block cache, the cold objects on the disk, or the small files.
+// someFiles draws the snapshots, the index, the block cache, the cold objects on the disk, or the
+// small files.
 func someFiles(r *rand.Rand) (access, string) {
 	return pick(r, syncs, writes, reads, anyAccess, anyAccess), pick(r, "/groups", datadir.IndexPath("/"), "/cache", "/cold", ".json")
 }
@@ -318,7 +321,8 @@ func (in *incident) flapDisk(s *Server) (met bool) {
 	}
 }
 
-// failDisk fails all syncs or writes. The node may exit, and is then started again every few seconds.
+// failDisk fails all syncs or writes. The node may exit, and is then started again every few
+// seconds.
 func (in *incident) failDisk(s *Server) bool {
 	met := in.onDisk(s, diskFault{of: pick(in.random, syncs, writes), err: syscall.EIO}, func() {
 		for sleep(in.lasting, 5*time.Second) {
@@ -331,10 +335,12 @@ func (in *incident) failDisk(s *Server) bool {
 	return met
 }
 
-// fillDisk leaves a node little or no space. In a dense plan, the node may also have to start with that.
+// fillDisk leaves a node little or no space. In a dense plan, the node may also have to start with
+// that.
 func (in *incident) fillDisk(s *Server) bool {
 	free, mustRun := pick[int64](in.random, 0, 0, 8<<10, 100<<10), s.last().serves()
-	// A start that is under way begins again: it may have freed files already, and the limit would take that space.
+	// A start that is under way begins again: it may have freed files already, and the limit would
+	// take that space.
 	if in.cluster.Plan.Dense && (!mustRun || in.random.IntN(2) == 0) {
 		pick(in.random, s.Kill, s.PowerOff)()
 		free, mustRun = max(free, s.spaceToStart()), true

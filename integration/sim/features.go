@@ -8,7 +8,8 @@ import (
 	"ursula/integration/sim/exact"
 )
 
-// uses reports whether the plan's mix enables a feature of probability 1/n, and records it for the reduction of a failure.
+// uses reports whether the plan's mix enables a feature of probability 1/n, and records it for the
+// reduction of a failure.
 func (c *Cluster) uses(feature string, n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,8 +42,8 @@ func (c *Cluster) recordFeature(feature string, on bool) {
 // usesPrefix begins the lines of the schedule that name a feature.
 const usesPrefix = "uses "
 
-// HoldGoroutines delays the servers' goroutines before locks, selects and sends, until stop is called. It
-// applies to half of the dense plans, and only with exact replay.
+// HoldGoroutines delays the servers' goroutines before locks, selects and sends, until stop is
+// called. It applies to half of the dense plans, and only with exact replay.
 func (c *Cluster) HoldGoroutines() (stop func()) {
 	if !exact.Enabled || !c.Plan.Dense || !c.uses("mode/holds", 2) {
 		return func() {}
@@ -57,7 +58,8 @@ func (c *Cluster) HoldGoroutines() (stop func()) {
 	})
 }
 
-// points is the simulation's buggify.Injector. delays returns a point's delay, and failures returns nonzero to fail it. Both may be nil.
+// points is the simulation's buggify.Injector. delays returns a point's delay, and failures returns
+// nonzero to fail it. Both may be nil.
 type points struct {
 	delays, failures atomic.Pointer[func(point string) time.Duration]
 }

@@ -14,16 +14,19 @@ import (
 	"time"
 )
 
-// A ground is a simulation in which a hunt looks for failures. Its test has the flags -sim.seed and -sim.seeds.
+// A ground is a simulation in which a hunt looks for failures. Its test has the flags -sim.seed and
+// -sim.seeds.
 type ground struct {
 	name  string
 	pkg   string
 	args  []string
 	seeds uint64 // seeds per trial
 	share int    // share of the time, relative to the other grounds
-	// slow says that a trial takes too long to run it with each suspect, so the suspects are bisected.
+	// slow says that a trial takes too long to run it with each suspect, so the suspects are
+	// bisected.
 	slow bool
-	// racy says that a failure rarely survives a change of the schedule, so most trials have a single mutant.
+	// racy says that a failure rarely survives a change of the schedule, so most trials have a
+	// single mutant.
 	racy bool
 
 	// Guarded by the hunt's mutex.
@@ -47,8 +50,9 @@ type outcome struct {
 	reached []string // the mutants whose code has run, in that order
 }
 
-// A hunt runs new trials with all mutants that are not caught yet. A mutant is caught if a trial that has failed has the
-// same symptom with that mutant alone, and passes without any. The hunt knows only the mutants' names, so it favours none.
+// A hunt runs new trials with all mutants that are not caught yet. A mutant is caught if a trial
+// that has failed has the same symptom with that mutant alone, and passes without any. The hunt
+// knows only the mutants' names, so it favours none.
 type hunt struct {
 	attempt func(ctx context.Context, t trial, active []string) outcome // called concurrently
 	grounds []*ground
@@ -117,7 +121,8 @@ func (h *hunt) mutantsOf(t trial) []string {
 	return []string{pick(seeded(t.seed, "mutant"), open...)}
 }
 
-// explore runs a trial again after each catch, because one mutant's failure may have hidden another's.
+// explore runs a trial again after each catch, because one mutant's failure may have hidden
+// another's.
 func (h *hunt) explore(ctx context.Context, t trial) {
 	known := map[string]outcome{} // a trial replays, so it runs once with each set of mutants
 	with := func(active ...string) outcome {
@@ -153,9 +158,11 @@ func (h *hunt) explore(ctx context.Context, t trial) {
 	}
 }
 
-// attribute returns a mutant that causes the symptom of a failure by itself, or "". with runs the trial.
+// attribute returns a mutant that causes the symptom of a failure by itself, or "". with runs the
+// trial.
 func (g *ground) attribute(failure outcome, with func(active ...string) outcome) string {
-	// Code that runs in every seed is reached early, so the mutants that were reached last are the likeliest.
+	// Code that runs in every seed is reached early, so the mutants that were reached last are the
+	// likeliest.
 	for g.slow && len(failure.reached) > few {
 		middle := len(failure.reached) / 2
 		early, late := failure.reached[:middle], failure.reached[middle:]

@@ -11,8 +11,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestALaggingFollowerPassesReadsOn slows a follower's disk, but not so much that the node is suspended, and replaces a
-// stream behind a backlog. Readers that wait there, and new ones, get the new state long before the replica has it.
+// TestALaggingFollowerPassesReadsOn slows a follower's disk, but not so much that the node is
+// suspended, and replaces a stream behind a backlog. Readers that wait there, and new ones, get the
+// new state long before the replica has it.
 func TestALaggingFollowerPassesReadsOn(t *testing.T) {
 	p := scenePlan(3)
 	p.Config.Groups = 1

@@ -22,8 +22,9 @@ const (
 	besidePrefix = "beside sick nodes/"
 )
 
-// fitLiveness gives a plan with the liveness mode a cluster that can do without a node, and whose members are upgraded.
-// Half of the clusters of five then have five voters in each group, so that they can do without two.
+// fitLiveness gives a plan with the liveness mode a cluster that can do without a node, and whose
+// members are upgraded. Half of the clusters of five then have five voters in each group, so that
+// they can do without two.
 func fitLiveness(p Plan) Plan {
 	if !p.Mix.Has(livenessMode, livenessShare) {
 		return p
@@ -38,8 +39,9 @@ func fitLiveness(p Plan) Plan {
 	return p
 }
 
-// outlast is the liveness mode. A minority of the nodes gets faults that stay on, during a last episode of the ordinary
-// ones. From its end on, the clients use the other nodes and the edges, and treat the cluster as healthy.
+// outlast is the liveness mode. A minority of the nodes gets faults that stay on, during a last
+// episode of the ordinary ones. From its end on, the clients use the other nodes and the edges, and
+// treat the cluster as healthy.
 func (l *load) outlast(e *episodes, op *operator) error {
 	c, r := l.cluster, l.cluster.Plan.Rand("liveness")
 	kinds := c.chooseFaults("permanent", nodeFaults(), pick(r, 1, 1, 2, 3))
@@ -81,7 +83,8 @@ func (l *load) outlast(e *episodes, op *operator) error {
 			in.run()
 		})
 	}
-	// A node with a damaged index is not healthy. And if a third node of five is away, its groups may move to both sick ones.
+	// A node with a damaged index is not healthy. And if a third node of five is away, its groups
+	// may move to both sick ones.
 	e.coarse = slices.DeleteFunc(e.coarse, func(f fault) bool { return f.name == damagedIndexFault })
 	if len(sick) == 1 || !slices.ContainsFunc(groups, func(g placement.GroupStatus) bool { return len(g.Voters) < len(c.Nodes()) }) {
 		e.runOne()
@@ -122,8 +125,9 @@ func (l *load) outlast(e *episodes, op *operator) error {
 	return nil
 }
 
-// actionsBeside returns what the operator does while some nodes stay sick. It changes the members only beside a single
-// one, because the groups of one might move to the other. It does not scrub or compare replicas, which needs all disks.
+// actionsBeside returns what the operator does while some nodes stay sick. It changes the members
+// only beside a single one, because the groups of one might move to the other. It does not scrub or
+// compare replicas, which needs all disks.
 func (o *operator) actionsBeside(sick []*Server) []action {
 	dispensable := len(sick) == 1 && o.departed == nil && !o.holdsBackup(sick[0])
 	expel := func(depart func(*Server) error) func() error {
@@ -157,7 +161,8 @@ func (l *load) undisturbed() time.Duration {
 	return time.Since(l.disturbed)
 }
 
-// minority draws as many nodes as leave each group a majority of its voters. A node with damaged files comes first.
+// minority draws as many nodes as leave each group a majority of its voters. A node with damaged
+// files comes first.
 func minority(r *rand.Rand, nodes []*Server, groups []placement.GroupStatus) (sick []*Server) {
 	r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	if i := slices.IndexFunc(nodes, (*Server).hasDamage); i >= 0 {

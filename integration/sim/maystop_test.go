@@ -104,7 +104,8 @@ func TestAFollowerThatIsBehindGetsNoLeadership(t *testing.T) {
 	})
 }
 
-// TestSteadyLoadKeepsAClusterHealthy has writers that never pause, and a distant follower that keeps up with them.
+// TestSteadyLoadKeepsAClusterHealthy has writers that never pause, and a distant follower that
+// keeps up with them.
 func TestSteadyLoadKeepsAClusterHealthy(t *testing.T) {
 	for name, c := range map[string]struct {
 		size int
@@ -160,7 +161,8 @@ func (s *scene) saysHealthy(n *Server) error {
 	return nil
 }
 
-// stopPromptly stops a node in order, and wants the appends through another one to succeed within stopDelay.
+// stopPromptly stops a node in order, and wants the appends through another one to succeed within
+// stopDelay.
 func (s *scene) stopPromptly(n, through *Server) {
 	finish := s.keepAppending(through, 10, 100*time.Millisecond)
 	n.Stop()
@@ -168,7 +170,8 @@ func (s *scene) stopPromptly(n, through *Server) {
 	s.must(finish())
 }
 
-// keepAppending runs two writers until finish is called, which fails if an append has failed or exceeded stopDelay.
+// keepAppending runs two writers until finish is called, which fails if an append has failed or
+// exceeded stopDelay.
 func (s *scene) keepAppending(through *Server, size int, pause time.Duration) (finish func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all errgroup.Group
@@ -190,7 +193,8 @@ func (s *scene) keepAppending(through *Server, size int, pause time.Duration) (f
 	}
 }
 
-// playWithSlowDisks adds a delay to the syncs of the last nodes of three, while four groups get 40 appends a second.
+// playWithSlowDisks adds a delay to the syncs of the last nodes of three, while four groups get 40
+// appends a second.
 func playWithSlowDisks(t *testing.T, nodes int, scenario func(*scene, diskFault)) {
 	for _, delay := range []time.Duration{150 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(delay.String(), func(t *testing.T) {

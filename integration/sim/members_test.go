@@ -12,10 +12,12 @@ import (
 	"ursula/control/admin"
 )
 
-// This file has the operator's procedures that change the members, their leaderships, and the edges.
+// This file has the operator's procedures that change the members, their leaderships, and the
+// edges.
 
 const (
-	// growthPrefix begins the names of the modes in which a standalone node grows into a cluster, as features and as statistics.
+	// growthPrefix begins the names of the modes in which a standalone node grows into a cluster,
+	// as features and as statistics.
 	growthPrefix = "mode/growth with "
 	growthShare  = 24 // share of each growth mode
 )
@@ -113,7 +115,8 @@ func (o *operator) join() error {
 	return nil
 }
 
-// victim returns a node whose disk may be lost. Even an impatient operator waits until no group depends on one disk.
+// victim returns a node whose disk may be lost. Even an impatient operator waits until no group
+// depends on one disk.
 func (o *operator) victim() (*Server, error) {
 	return pick(o.random, slices.DeleteFunc(o.Nodes(), o.holdsBackup)...), o.Await(admin.AllVoters)
 }
@@ -219,7 +222,8 @@ func (o *operator) transfer() error {
 	})
 }
 
-// replaceEdge starts a new edge, which the clients use at once, and ends the oldest. It may run beside other actions.
+// replaceEdge starts a new edge, which the clients use at once, and ends the oldest. It may run
+// beside other actions.
 func (o *operator) replaceEdge() error {
 	defer o.lockEdges()()
 	old, s := o.Edges()[0], o.AddEdge()

@@ -15,7 +15,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// largePlan is a standalone node that flushes nothing for lack of memory, and takes no snapshot, for tens of MiB.
+// largePlan is a standalone node that flushes nothing for lack of memory, and takes no snapshot,
+// for tens of MiB.
 func largePlan(groups int) Plan {
 	p := scenePlan(1)
 	p.Config.Groups, p.Config.Hot.Bytes, p.Config.SegmentBytes = groups, 128<<20, 4<<20
@@ -43,7 +44,8 @@ func reached(mark string) error {
 	return nil
 }
 
-// TestGroupsTakeTurnsAtAStartWithLessMemory restarts a node whose logs have more unflushed bytes than its new budget.
+// TestGroupsTakeTurnsAtAStartWithLessMemory restarts a node whose logs have more unflushed bytes
+// than its new budget.
 func TestGroupsTakeTurnsAtAStartWithLessMemory(t *testing.T) {
 	play(t, largePlan(4), func(s *scene) {
 		node := s.Nodes()[0]
@@ -57,7 +59,8 @@ func TestGroupsTakeTurnsAtAStartWithLessMemory(t *testing.T) {
 	})
 }
 
-// TestAFlushOfTwoObjectsLosesTheFirst holds one upload until two more objects are due, and refuses the first of those.
+// TestAFlushOfTwoObjectsLosesTheFirst holds one upload until two more objects are due, and refuses
+// the first of those.
 func TestAFlushOfTwoObjectsLosesTheFirst(t *testing.T) {
 	p := largePlan(1)
 	p.Config.Cold.Store.URL = StoreURL

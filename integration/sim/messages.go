@@ -14,14 +14,16 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// message describes a request or an answer on its way: a frame between servers, or one write on a connection without frames.
+// message describes a request or an answer on its way: a frame between servers, or one write on a
+// connection without frames.
 type message struct {
 	kind string // such as "call 16" or "answer to raft 18"
-	// alone is set if later messages of the connection may overtake it. In a real process, the goroutine that
-	// handles it is not scheduled for a while.
+	// alone is set if later messages of the connection may overtake it. In a real process, the
+	// goroutine that handles it is not scheduled for a while.
 	alone bool
-	// unreliable is set if the sender has a timeout or expects no answer, and the receiver must cope with a repetition.
-	// That holds for Raft's messages and for notices. Calls are delivered at most once.
+	// unreliable is set if the sender has a timeout or expects no answer, and the receiver must
+	// cope with a repetition. That holds for Raft's messages and for notices. Calls are delivered
+	// at most once.
 	unreliable bool
 
 	from           netip.Addr
@@ -35,7 +37,8 @@ type fate struct {
 	repeat time.Duration // if not 0, an unreliable message arrives again so much later
 }
 
-// intercept lets decide choose the fate of each message until remove is called. It is called with the network's lock.
+// intercept lets decide choose the fate of each message until remove is called. It is called with
+// the network's lock.
 func (n *network) intercept(decide func(message) fate) (remove func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -47,7 +50,8 @@ func (n *network) intercept(decide func(message) fate) (remove func()) {
 	}
 }
 
-// framing is what one end of a connection between servers has written so far. See docs/internals/formats/transport.md.
+// framing is what one end of a connection between servers has written so far. See
+// docs/internals/formats/transport.md.
 type framing struct {
 	greeted bool              // the handshake is complete
 	framed  bool              // frames follow it
@@ -114,7 +118,8 @@ func (c *conn) transmit(p []byte) {
 	f.partial = slices.Clone(p)
 }
 
-// unpack returns the frames in what was written. Blocks refer to earlier ones, so only frames can be dropped or reordered.
+// unpack returns the frames in what was written. Blocks refer to earlier ones, so only frames can
+// be dropped or reordered.
 func (f *framing) unpack(p []byte) []byte {
 	if f.blocks == nil {
 		return p
@@ -190,7 +195,8 @@ func (c *conn) dispatch(data []byte, describe func() message) {
 	case c.err != nil, f.drop && m.unreliable:
 		return
 	case f.drop:
-		// What was sent before this message still arrives, and each end learns of the reset in its own time.
+		// What was sent before this message still arrives, and each end learns of the reset in its
+		// own time.
 		c.send(segment{sent: time.Now(), end: syscall.ECONNRESET}, f.delay)
 		c.abort()
 		return

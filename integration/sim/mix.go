@@ -8,13 +8,14 @@ import (
 	"strings"
 )
 
-// Mix says which features a seed uses. A feature is a kind of fault, of client, of operator action, or a point of
-// package buggify, and is named "category/kind". Each seed uses few, so that each gets much of the run, and no
-// feature always hides the effects of another (Groce et al., "Swarm Testing", 2012).
+// Mix says which features a seed uses. A feature is a kind of fault, of client, of operator action,
+// or a point of package buggify, and is named "category/kind". Each seed uses few, so that each
+// gets much of the run, and no feature always hides the effects of another (Groce et al., "Swarm
+// Testing", 2012).
 type Mix struct {
 	Seed uint64
-	// On and Off name features, or whole categories as "category/". They override the seed, and change nothing
-	// about the other features.
+	// On and Off name features, or whole categories as "category/". They override the seed, and
+	// change nothing about the other features.
 	On, Off []string
 }
 

@@ -19,16 +19,19 @@ import (
 
 var mutantTime = flag.Duration("sim.mutants", 0, "real time for the hunt of TestMutants; 0 skips the test, and less than 0 only the hunt")
 
-// mutantVariable names the mutants that are active in a build with all of them, separated by spaces.
+// mutantVariable names the mutants that are active in a build with all of them, separated by
+// spaces.
 const mutantVariable = "URSULA_SIM_MUTANT"
 
-// reachedVariable names a file, to which a process appends the name of an active mutant when it first reaches its code.
+// reachedVariable names a file, to which a process appends the name of an active mutant when it
+// first reaches its code.
 const reachedVariable = "URSULA_SIM_REACHED"
 
 // mutantDir has the test binaries with the mutants. They stay, so that a failure can be repeated.
 const mutantDir = "bin/mutants"
 
-// mutants are bugs that were fixed, as changes of today's source. testdata/mutants has a file for each:
+// mutants are bugs that were fixed, as changes of today's source. testdata/mutants has a file for
+// each:
 //
 //	a line that describes it
 //	test: path/of/a/package TestThatCatchesIt
@@ -46,7 +49,8 @@ type mutant struct {
 	pkg, test         string // the regression test, which catches it without the simulation
 }
 
-// chosen reports whether the simulation was tuned to catch the mutant. It may miss any of the others.
+// chosen reports whether the simulation was tuned to catch the mutant. It may miss any of the
+// others.
 func (bug mutant) chosen() bool {
 	return !strings.HasPrefix(bug.name, "random-") && !strings.HasPrefix(bug.name, "drawn-") && !strings.HasPrefix(bug.name, "safety-")
 }
@@ -91,7 +95,8 @@ func (m mutants) replace(path, old, replacement string) error {
 	return err
 }
 
-// switchSource is added to each package that has a mutant. It uses no map and no lock, which would change the schedule.
+// switchSource is added to each package that has a mutant. It uses no map and no lock, which would
+// change the schedule.
 const switchSource = `package %s
 
 import ("os"; "slices"; "strings"; "sync/atomic"; "syscall")
@@ -128,7 +133,8 @@ func TestMutantsFitTheSource(t *testing.T) {
 	}
 }
 
-// TestMutants checks the regression tests of the selected mutants, and then hunts for all of these mutants together.
+// TestMutants checks the regression tests of the selected mutants, and then hunts for all of these
+// mutants together.
 func TestMutants(t *testing.T) {
 	if *mutantTime == 0 {
 		t.Skip("`make sim-mutants` runs it")
@@ -177,7 +183,8 @@ func TestMutants(t *testing.T) {
 // allowedMisses is how many chosen mutants may survive: the goal is nine of ten.
 const allowedMisses = 1
 
-// build writes the test binaries of the grounds, and those of some mutants' regression tests, and returns their directory.
+// build writes the test binaries of the grounds, and those of some mutants' regression tests, and
+// returns their directory.
 func (m mutants) build(t *testing.T, selected []mutant) string {
 	dir, err := filepath.Abs(filepath.Join(moduleRoot, mutantDir))
 	if err != nil {
@@ -210,8 +217,8 @@ func mutantCommand(ctx context.Context, dir, pkg string, active []string, args .
 	return run
 }
 
-// checkRegressionTest requires that the mutant's test passes without it and fails with it. That also shows that the mutant
-// still puts its bug back.
+// checkRegressionTest requires that the mutant's test passes without it and fails with it. That
+// also shows that the mutant still puts its bug back.
 func checkRegressionTest(t *testing.T, dir string, bug mutant) {
 	run := func(active ...string) ([]byte, error) {
 		return mutantCommand(t.Context(), dir, bug.pkg, active, "-test.run=^"+bug.test+"$", "-test.timeout=5m").CombinedOutput()

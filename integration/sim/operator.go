@@ -27,7 +27,8 @@ func (s *Server) Peer() membership.Peer {
 	return membership.Peer{ID: s.ID, Address: s.address(clusterPort)}
 }
 
-// SetPeers sets the nodes that the server contacts at its next start. A node without any is standalone.
+// SetPeers sets the nodes that the server contacts at its next start. A node without any is
+// standalone.
 func (s *Server) SetPeers(peers ...*Server) {
 	var named, addresses []string
 	for _, p := range peers {
@@ -69,8 +70,8 @@ func secret(nodes []*Server) string {
 	return ""
 }
 
-// Admin returns an admin client for the given nodes, or all by default. As the manual advises, it uses faulty
-// nodes only as a last resort.
+// Admin returns an admin client for the given nodes, or all by default. As the manual advises, it
+// uses faulty nodes only as a last resort.
 func (c *Cluster) Admin(nodes ...*Server) *admin.Client {
 	if len(nodes) == 0 {
 		nodes = c.Nodes()
@@ -125,7 +126,8 @@ func (c *Cluster) Await(goal admin.Goal, nodes ...*Server) error {
 // AwaitHealthy waits until every group has all its replicas, and all have caught up.
 func (c *Cluster) AwaitHealthy() error { return c.Await(admin.Healthy) }
 
-// change asks the nodes other than s for a change of the members. It returns the version of the member list.
+// change asks the nodes other than s for a change of the members. It returns the version of the
+// member list.
 func (c *Cluster) change(what string, s *Server, ask func(context.Context, *admin.Client) (uint64, error)) (list uint64, err error) {
 	c.Logf("operator: %s %s", what, s)
 	err = c.retryStep(what+" "+s.ID, func(ctx context.Context) (err error) {
@@ -139,7 +141,8 @@ func (c *Cluster) others(s *Server) []*Server {
 	return slices.DeleteFunc(c.Nodes(), func(other *Server) bool { return other == s })
 }
 
-// AddMember lets a node with an empty disk join, starts it unless it runs, and waits until it is active.
+// AddMember lets a node with an empty disk join, starts it unless it runs, and waits until it is
+// active.
 func (c *Cluster) AddMember(s *Server) error {
 	list, err := c.change("add", s, func(ctx context.Context, a *admin.Client) (uint64, error) {
 		list, err := a.Add(ctx, s.Peer())
@@ -164,7 +167,8 @@ func (c *Cluster) RemoveMember(s *Server) error {
 	return c.Await(admin.Left(s.ID, list), c.others(s)...)
 }
 
-// unlessDone returns err, unless it has a refusal which shows that an earlier attempt has made the change.
+// unlessDone returns err, unless it has a refusal which shows that an earlier attempt has made the
+// change.
 func unlessDone(err error, refusals ...string) error {
 	if err != nil && slices.ContainsFunc(refusals, func(text string) bool { return strings.Contains(err.Error(), text) }) {
 		return nil
@@ -172,7 +176,8 @@ func unlessDone(err error, refusals ...string) error {
 	return err
 }
 
-// ReplaceNode puts a started node with an empty disk in the place of a member, and waits until that has left.
+// ReplaceNode puts a started node with an empty disk in the place of a member, and waits until that
+// has left.
 func (c *Cluster) ReplaceNode(old, by *Server) error {
 	list, err := c.change("replace", old, func(ctx context.Context, a *admin.Client) (uint64, error) {
 		list, err := a.Replace(ctx, old.ID, by.Peer())
@@ -198,7 +203,8 @@ func (c *Cluster) ReplaceDisk(s *Server, started func()) error {
 	return c.Await(admin.Replaced(s.ID, s.ID, list), c.others(s)...)
 }
 
-// Split lets the largest group split, if the cluster has more members than replicas. It reports whether one did before ctx ended.
+// Split lets the largest group split, if the cluster has more members than replicas. It reports
+// whether one did before ctx ended.
 func (c *Cluster) Split(ctx context.Context) bool {
 	defer c.splitting.Store(false)
 	for before := 0; sleep(ctx, 300*time.Millisecond); {

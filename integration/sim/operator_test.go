@@ -15,11 +15,12 @@ import (
 	"ursula/control/rollout"
 )
 
-// operatorPrefix begins the names of actions, as features and as the statistics that count the completed ones.
+// operatorPrefix begins the names of actions, as features and as the statistics that count the
+// completed ones.
 const operatorPrefix = "operator/"
 
-// operator changes a cluster through the admin API while faults happen. Each change must complete, and
-// the clients' history shows whether it lost anything.
+// operator changes a cluster through the admin API while faults happen. Each change must complete,
+// and the clients' history shows whether it lost anything.
 type operator struct {
 	*Cluster
 	load   *load
@@ -171,7 +172,8 @@ func (o *operator) perform(prefix string, a action) {
 	o.Count(prefix+a.name, 1)
 }
 
-// scrub removes deleted bytes at once. It gets more time than other actions, because a saturated node rewrites one object in a round.
+// scrub removes deleted bytes at once. It gets more time than other actions, because a saturated
+// node rewrites one object in a round.
 func (o *operator) scrub() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*operatorTimeout)
 	defer cancel()
@@ -250,8 +252,8 @@ func useStore(s *Server, url string) {
 	s.Config.Cold.Store, s.Config.Cold.Local = coldstore.Description{URL: url}, url == "" && !s.edge
 }
 
-// migrate moves the cold objects to a new object store or to the nodes' disks, and purges the former
-// store. Whatever was not copied is then lost.
+// migrate moves the cold objects to a new object store or to the nodes' disks, and purges the
+// former store. Whatever was not copied is then lost.
 func (o *operator) migrate() error {
 	o.stores++
 	toDisks := o.store != "" && len(o.Nodes()) <= 5 && o.Plan.UploadTime == 0 && o.random.IntN(3) == 0
@@ -283,8 +285,9 @@ func (o *operator) migrate() error {
 				purge.WithBackups = toDisks || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(o.deleted, name) })
 			}
 			_, err = o.Admin(s).Purge(ctx, purge)
-			// A leader may save its roots in the former store after other groups have left it. Those groups do not note the
-			// backup, so their parts stay behind, and the purge asks for consent.
+			// A leader may save its roots in the former store after other groups have left it.
+			// Those groups do not note the backup, so their parts stay behind, and the purge asks
+			// for consent.
 			if err != nil && strings.Contains(err.Error(), "a named backup (backups/before-loss-") {
 				o.Logf("operator: %v", err)
 				purge.WithBackups = true
@@ -315,8 +318,8 @@ func (o *operator) replicateToAll() error {
 	})
 }
 
-// finish compares the replicas, stops the cluster, and lets the clients check a node that is created
-// from what is left.
+// finish compares the replicas, stops the cluster, and lets the clients check a node that is
+// created from what is left.
 func (o *operator) finish(ctx context.Context) error {
 	if err := o.AwaitHealthy(); err != nil {
 		return err

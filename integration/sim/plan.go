@@ -26,22 +26,25 @@ type Plan struct {
 	PerNode    int // see server.Environment.GroupsPerNode
 	BatchBytes int // see server.Environment.BatchBytes
 
-	// Dense gives more episodes with fewer requests each, holds goroutines, restarts nodes on full disks, and adds forks.
+	// Dense gives more episodes with fewer requests each, holds goroutines, restarts nodes on full
+	// disks, and adds forks.
 	Dense bool
 
-	// Steady makes a few clients work without a pause, instead of many in bursts. The network is slow then, so that a
-	// client is nearly always in the middle of a request, at little cost in CPU time.
+	// Steady makes a few clients work without a pause, instead of many in bursts. The network is
+	// slow then, so that a client is nearly always in the middle of a request, at little cost in
+	// CPU time.
 	Steady bool
 
-	// FeatureVersion is the highest that the initial members support. 0 stands for that of this build.
+	// FeatureVersion is the highest that the initial members support. 0 stands for that of this
+	// build.
 	FeatureVersion uint64
 
 	Skew time.Duration // the most by which two clocks differ
 
 	// The usual latencies. Each operation takes between once and twice as long.
 	NetworkLatency, SyncLatency, StoreLatency time.Duration
-	// UploadTime is how much longer the upload of a new cold object takes while the clients work. If it is not 0,
-	// the flushers are saturated.
+	// UploadTime is how much longer the upload of a new cold object takes while the clients work.
+	// If it is not 0, the flushers are saturated.
 	UploadTime time.Duration
 
 	// Grows says that the standalone node becomes one of three members.
@@ -75,9 +78,10 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	c.Limits.CacheStreams = 1 + int(seed%4)
 	c.Hot.Bytes = pick[int64](r, 256<<10, 512<<10, 4<<20)
 	if p.StoreLatency > time.Millisecond {
-		// Bytes leave memory only after they are in the store, and no flush runs during a checkpoint: about five requests,
-		// or 75 to 150 ms here. A burst appends over 200 KB in that time, and only half of the budget is above the flush
-		// watermark. A smaller budget must refuse appends with 503, which the clients would report as an outage.
+		// Bytes leave memory only after they are in the store, and no flush runs during a
+		// checkpoint: about five requests, or 75 to 150 ms here. A burst appends over 200 KB in
+		// that time, and only half of the budget is above the flush watermark. A smaller budget
+		// must refuse appends with 503, which the clients would report as an outage.
 		c.Hot.Bytes = max(c.Hot.Bytes, 1<<20)
 	}
 	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
@@ -90,8 +94,8 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	return p
 }
 
-// NewSwarmPlan is NewPlan for the exploration of seeds. Every third seed has five nodes, a shared store and
-// edges, and some clusters begin with the feature version of a release.
+// NewSwarmPlan is NewPlan for the exploration of seeds. Every third seed has five nodes, a shared
+// store and edges, and some clusters begin with the feature version of a release.
 func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	p := NewPlan(seed, length)
 	r := p.Rand("swarm")

@@ -12,7 +12,8 @@ import (
 	"ursula/control/placement"
 )
 
-// A freezing machine stops for freezeLength in every freezePeriod: too briefly to be slow, but long enough for elections.
+// A freezing machine stops for freezeLength in every freezePeriod: too briefly to be slow, but long
+// enough for elections.
 const freezeLength, freezePeriod = 4 * time.Second, 15 * time.Second
 
 // freeze holds all traffic of a machine, since goroutines cannot be stopped.
@@ -75,7 +76,8 @@ func (s *scene) sentTo(n *Server) (count int) {
 	return count
 }
 
-// requireBlamed wants the status of a node to name the given members as slow or on probation, and no others.
+// requireBlamed wants the status of a node to name the given members as slow or on probation, and
+// no others.
 func (s *scene) requireBlamed(asked *Server, want ...string) {
 	status, err := s.Admin(asked).Status(context.Background())
 	s.must(err)
@@ -86,7 +88,8 @@ func (s *scene) requireBlamed(asked *Server, want ...string) {
 	}
 }
 
-// TestLeadershipAvoidsANodeThatCannotDial also drains a healthy node, whose groups have only one place to go.
+// TestLeadershipAvoidsANodeThatCannotDial also drains a healthy node, whose groups have only one
+// place to go.
 func TestLeadershipAvoidsANodeThatCannotDial(t *testing.T) {
 	playBalanced(t, func(s *scene) {
 		sick := s.leader()
@@ -98,7 +101,8 @@ func TestLeadershipAvoidsANodeThatCannotDial(t *testing.T) {
 			s.must(s.serveBy(time.Now().Add(time.Second), others...))
 			time.Sleep(5 * time.Second)
 		}
-		// A transfer that fails takes an election timeout, and the node knows of its fault after 6 s.
+		// A transfer that fails takes an election timeout, and the node knows of its fault after 6
+		// s.
 		if sent := s.sentTo(sick); sent > settled || sent-before > 12 {
 			s.must(fmt.Errorf("%s was sent %d leaderships in 20 s, and %d later", sick, settled-before, sent-settled))
 		}
@@ -110,8 +114,8 @@ func TestLeadershipAvoidsANodeThatCannotDial(t *testing.T) {
 	})
 }
 
-// TestLeadershipAvoidsANodeThatFreezes lasts through probations of 30 s, 60 s and most of 120 s. The node loses its group
-// twice before the first, and once after each.
+// TestLeadershipAvoidsANodeThatFreezes lasts through probations of 30 s, 60 s and most of 120 s.
+// The node loses its group twice before the first, and once after each.
 func TestLeadershipAvoidsANodeThatFreezes(t *testing.T) {
 	playBalanced(t, func(s *scene) {
 		sick := s.leader()
@@ -125,7 +129,8 @@ func TestLeadershipAvoidsANodeThatFreezes(t *testing.T) {
 			thaw()
 			time.Sleep(freezePeriod - freezeLength)
 		}
-		// It gets a group when a probation ends, and after each loss until that is classified. Both peers may send one.
+		// It gets a group when a probation ends, and after each loss until that is classified. Both
+		// peers may send one.
 		if sent := s.sentTo(sick) - before; led > 5 || sent > 14 {
 			s.must(fmt.Errorf("%s was sent %d leaderships, and led at %d of 15 freezes", sick, sent, led))
 		}
@@ -133,8 +138,8 @@ func TestLeadershipAvoidsANodeThatFreezes(t *testing.T) {
 	})
 }
 
-// TestOnlyCrashesCauseAProbation restarts each node twice in order, and then kills one twice. All runs are too long for
-// a crash loop.
+// TestOnlyCrashesCauseAProbation restarts each node twice in order, and then kills one twice. All
+// runs are too long for a crash loop.
 func TestOnlyCrashesCauseAProbation(t *testing.T) {
 	playBalanced(t, func(s *scene) {
 		restart := func(n *Server, end func()) {
@@ -159,7 +164,8 @@ func TestOnlyCrashesCauseAProbation(t *testing.T) {
 	})
 }
 
-// TestAMemberMayPassALeadershipOn sends a node more than its share, so that it returns groups before their sender looks.
+// TestAMemberMayPassALeadershipOn sends a node more than its share, so that it returns groups
+// before their sender looks.
 func TestAMemberMayPassALeadershipOn(t *testing.T) {
 	playBalanced(t, func(s *scene) {
 		heir := s.Nodes()[1]

@@ -36,9 +36,11 @@ const (
 
 	// roundTime bounds a round of a node's jobs in the store, besides their requests.
 	roundTime = 3 * time.Second
-	// handOffTime is the time for a leader to notice that it cannot write a checkpoint, and to be replaced.
+	// handOffTime is the time for a leader to notice that it cannot write a checkpoint, and to be
+	// replaced.
 	handOffTime = 30 * time.Second
-	// journalSegments is the limit per shard: 17, and one each for an idle shard, a large append and a snapshot.
+	// journalSegments is the limit per shard: 17, and one each for an idle shard, a large append
+	// and a snapshot.
 	journalSegments = 20
 	// stalledJournal multiplies journalSegments on a node with a group that cannot take snapshots.
 	stalledJournal = 4
@@ -47,9 +49,9 @@ const (
 
 func progressKinds() []string { return []string{checkedCheckpoint, checkedDeletion, checkedJournal} }
 
-// progress checks that background work keeps to the bounds of the manual. It looks at the object store and the disks, and
-// believes no report of a server. A bound applies once the cluster, or its majority in the liveness mode, has been healthy for
-// calm, also to work that became due before.
+// progress checks that background work keeps to the bounds of the manual. It looks at the object
+// store and the disks, and believes no report of a server. A bound applies once the cluster, or its
+// majority in the liveness mode, has been healthy for calm, also to work that became due before.
 type progress struct {
 	*Cluster
 	load *load
@@ -61,9 +63,11 @@ type progress struct {
 	roots  map[uint32]*checkpoint
 	split  time.Time // when the last new group was seen
 	moving bool      // the cluster has changed its store, and not recovered yet
-	// inherited holds the objects from before a split or a change of store, which other groups or backups in another store may keep.
+	// inherited holds the objects from before a split or a change of store, which other groups or
+	// backups in another store may keep.
 	inherited map[string]bool
-	// objects maps each object that has had bytes of a stream to the time since when nothing needs it; zero while something does.
+	// objects maps each object that has had bytes of a stream to the time since when nothing needs
+	// it; zero while something does.
 	objects map[string]time.Time
 
 	long map[*process]time.Time // when each journal exceeded its limit
@@ -135,7 +139,8 @@ func (p *progress) recovered() time.Time {
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
-// turns returns how long a job that is due may take, with its wait for the jobs of the other groups.
+// turns returns how long a job that is due may take, with its wait for the jobs of the other
+// groups.
 func (p *progress) turns() time.Duration {
 	wait := time.Duration(max(len(p.roots), p.Plan.Config.Groups)+1) * (roundTime + 2*p.Plan.UploadTime)
 	if len(*p.load.serving.Load()) < len(p.Servers()) || slices.ContainsFunc(p.Nodes(), (*Server).hasDamage) {
@@ -181,8 +186,9 @@ func (p *progress) checkStore() error {
 	return errors.Join(p.checkCheckpoints(), p.checkDeletions(present, pinned))
 }
 
-// storeRecovered is recovered for work in the store. A node with an erratic store keeps its leaderships until enough requests
-// have failed, which is a matter of chance, so no time is certain to suffice.
+// storeRecovered is recovered for work in the store. A node with an erratic store keeps its
+// leaderships until enough requests have failed, which is a matter of chance, so no time is certain
+// to suffice.
 func (p *progress) storeRecovered() time.Time {
 	p.Cluster.mu.Lock()
 	erratic := p.counts[erraticStore] > 0
@@ -193,7 +199,8 @@ func (p *progress) storeRecovered() time.Time {
 	return p.recovered()
 }
 
-// readRoot keeps the last root that it could read. While a cluster changes its store, the tables may be in the former one.
+// readRoot keeps the last root that it could read. While a cluster changes its store, the tables
+// may be in the former one.
 func (p *progress) readRoot(ctx context.Context, store coldstore.Store, group uint32) {
 	root, err := manifest.ReadRoot(ctx, store, group)
 	last := p.roots[group]
@@ -241,8 +248,9 @@ func (p *progress) checkCheckpoints() error {
 	return nil
 }
 
-// checkDeletions wants an object without live bytes deleted after the grace period, which begins again with each election. pinned
-// has the highest number of an object that a backup may keep, by group.
+// checkDeletions wants an object without live bytes deleted after the grace period, which begins
+// again with each election. pinned has the highest number of an object that a backup may keep, by
+// group.
 func (p *progress) checkDeletions(present map[string]bool, pinned map[uint32]uint64) error {
 	needed := map[string]bool{}
 	for _, root := range p.roots {
@@ -273,7 +281,8 @@ func (p *progress) checkDeletions(present map[string]bool, pinned map[uint32]uin
 	return nil
 }
 
-// checkJournals wants the journal of each node with a working disk within its limit. It may be longer while groups take snapshots.
+// checkJournals wants the journal of each node with a working disk within its limit. It may be
+// longer while groups take snapshots.
 func (p *progress) checkJournals() error {
 	if time.Now().Before(p.recovered()) {
 		clear(p.long)

@@ -23,7 +23,8 @@ const raftMode = "mode/raft"
 
 func (p Plan) runsRaftAlone() bool { return slices.Contains(p.Mix.On, raftMode) }
 
-// raftPlan returns the plan of the Raft mode that has the seed, the length, the density and the mix of another.
+// raftPlan returns the plan of the Raft mode that has the seed, the length, the density and the mix
+// of another.
 func raftPlan(of Plan) Plan {
 	p := NewPlan(of.Seed, of.Length)
 	p.Dense = of.Dense
@@ -109,7 +110,8 @@ func (r *raftRun) runEpisode() error {
 	return r.checkRecovery()
 }
 
-// lose cuts the power of a node after the incident's length. It prefers the leader, which may be in the middle of a change.
+// lose cuts the power of a node after the incident's length. It prefers the leader, which may be in
+// the middle of a change.
 func (r *raftRun) lose(in *incident) {
 	time.Sleep(in.length)
 	nodes, leader := r.Nodes(), r.group.Leader()

@@ -16,8 +16,9 @@ import (
 	"ursula/core/base/buggify"
 )
 
-// TestAFailedReadIsNeverCalledDamage fails the first read of a kind of file in one life of a node, a later one in the next, and
-// so on. The node may exit, but must not report damage, and must have all data afterwards.
+// TestAFailedReadIsNeverCalledDamage fails the first read of a kind of file in one life of a node,
+// a later one in the next, and so on. The node may exit, but must not report damage, and must have
+// all data afterwards.
 func TestAFailedReadIsNeverCalledDamage(t *testing.T) {
 	for _, files := range []string{".json", "journal/.seg", "groups/.snap", "index/.sst", "cold/.cold"} {
 		t.Run(strings.ReplaceAll(files, "/", ""), func(t *testing.T) {
@@ -45,8 +46,8 @@ func TestAFailedReadIsNeverCalledDamage(t *testing.T) {
 	}
 }
 
-// restartWithFailedRead restarts the node and reads its streams, while the n-th read of some files fails. It reports
-// whether there were so many.
+// restartWithFailedRead restarts the node and reads its streams, while the n-th read of some files
+// fails. It reports whether there were so many.
 func (s *scene) restartWithFailedRead(files string, n int) (failed bool) {
 	last, seen := n, 0
 	if strings.HasPrefix(files, "index/") { // it tries three times
@@ -66,7 +67,8 @@ func (s *scene) restartWithFailedRead(files string, n int) (failed bool) {
 	return failed
 }
 
-// requireNoDamageReported looks at all that the servers have logged, and at the errors with which they exited.
+// requireNoDamageReported looks at all that the servers have logged, and at the errors with which
+// they exited.
 func (s *scene) requireNoDamageReported() {
 	damage := regexp.MustCompile(`(?i)damaged|corrupt|from a backup|ctl recover|delete it`)
 	log, err := os.ReadFile(filepath.Join(s.Dir, "servers.log"))

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// reduceSeed looks for a smaller plan that fails with the same symptom, until ctx ends, and describes it. dir has the files of the failure.
+// reduceSeed looks for a smaller plan that fails with the same symptom, until ctx ends, and
+// describes it. dir has the files of the failure.
 func reduceSeed(ctx context.Context, p Plan, dir, symptom string) string {
 	// Without the schedule, only the length is reduced.
 	schedule, _ := os.ReadFile(filepath.Join(dir, "schedule.txt"))
@@ -38,7 +39,8 @@ func reduceSeed(ctx context.Context, p Plan, dir, symptom string) string {
 		p.Seed, reduced.Length, len(left), len(features), left, kept)
 }
 
-// reduce shortens a failing plan and turns its features off, in ever smaller portions, as long as it still fails.
+// reduce shortens a failing plan and turns its features off, in ever smaller portions, as long as
+// it still fails.
 func reduce(p Plan, features []string, fails func(Plan) bool) (reduced Plan, left []string) {
 	try := func(candidate Plan) bool {
 		failed := fails(candidate)

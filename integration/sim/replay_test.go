@@ -15,7 +15,8 @@ import (
 
 var replays = flag.Int("sim.replays", 0, "number of seeds that TestReplay runs twice; 0 skips the test")
 
-// TestReplay requires equal traces: of each seed twice, and of the first one ten times more under CPU load.
+// TestReplay requires equal traces: of each seed twice, and of the first one ten times more under
+// CPU load.
 func TestReplay(t *testing.T) {
 	if *replays == 0 {
 		t.Skip("`make sim-replay` runs it")

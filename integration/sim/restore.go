@@ -26,7 +26,8 @@ const (
 	storesDir = "/stores" // parent directory of the dir: stores
 )
 
-// directoryOf returns the URL of a dir: store on a node's disk. Each has its own path, so that one machine can mount all.
+// directoryOf returns the URL of a dir: store on a node's disk. Each has its own path, so that one
+// machine can mount all.
 func directoryOf(node string) string { return "dir:" + path.Join(storesDir, node) }
 
 // mount copies a directory of another disk to a path.
@@ -87,7 +88,8 @@ func (c *Cluster) restoreOn(disk *Disk, s *Server, from string, flags []string) 
 // OldDir is where Recover mounts the data directory of its i-th disk.
 func OldDir(i int) string { return fmt.Sprint("/old/", i) }
 
-// Recover creates the disk of a node from the disks of stopped nodes, and returns the command's output.
+// Recover creates the disk of a node from the disks of stopped nodes, and returns the command's
+// output.
 func (c *Cluster) Recover(s *Server, from []*Disk, flags ...string) (*Disk, string, error) {
 	disk, args := faultfs.New(), []string{"--into", dataDir, "--node-id", s.ID}
 	for i, old := range from {
@@ -99,8 +101,8 @@ func (c *Cluster) Recover(s *Server, from []*Disk, flags ...string) (*Disk, stri
 	return c.create(disk, "recover", append(args, flags...))
 }
 
-// create runs a command that creates a data directory, and then cuts the power. The command must not
-// change old directories, nor leave files behind after a refusal or a dry run.
+// create runs a command that creates a data directory, and then cuts the power. The command must
+// not change old directories, nor leave files behind after a refusal or a dry run.
 func (c *Cluster) create(disk *Disk, command string, args []string) (*Disk, string, error) {
 	before := Files(disk, "/old")
 	var out string

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// outliveRot flips bits in the files of one node, restarts it, and later replaces its disk. The node may exit or
-// refuse to start, but no client and no other replica may get a wrong byte from it.
+// outliveRot flips bits in the files of one node, restarts it, and later replaces its disk. The
+// node may exit or refuse to start, but no client and no other replica may get a wrong byte from
+// it.
 func (o *operator) outliveRot() error {
 	s, err := o.victim()
 	if err != nil {
@@ -34,8 +35,9 @@ func (o *operator) outliveRot() error {
 	return o.ReplaceDisk(s, release)
 }
 
-// flipBits flips n bits in bytes that are not zero, as most of a journal segment is. It spares the journal of a running
-// node: hashicorp/raft stops the process with a panic if it cannot read a committed entry, which would end the simulation.
+// flipBits flips n bits in bytes that are not zero, as most of a journal segment is. It spares the
+// journal of a running node: hashicorp/raft stops the process with a panic if it cannot read a
+// committed entry, which would end the simulation.
 func (o *operator) flipBits(s *Server, n int) {
 	disk := s.FS()
 	files := Files(disk, s.Config.Data)

@@ -13,18 +13,21 @@ import (
 )
 
 const (
-	// saturationMode names the mode as a feature, and the statistic that counts the runs of saturatedUploads.
+	// saturationMode names the mode as a feature, and the statistic that counts the runs of
+	// saturatedUploads.
 	saturationMode  = "mode/saturation"
 	saturationShare = 6
-	// saturatedUploads is how many uploads a server must make in a row, without as much rest between two as one takes.
+	// saturatedUploads is how many uploads a server must make in a row, without as much rest
+	// between two as one takes.
 	saturatedUploads = 20
 
 	// fedLine is the size of a feeder's appends, and above the flush watermark.
 	fedLine = 64
 )
 
-// fitSaturation gives a plan with the saturation mode a slow store and a flush watermark below one append. Memory
-// is ample, so that no append is refused, but flushed bytes leave it as early as in other plans.
+// fitSaturation gives a plan with the saturation mode a slow store and a flush watermark below one
+// append. Memory is ample, so that no append is refused, but flushed bytes leave it as early as in
+// other plans.
 func fitSaturation(p Plan) Plan {
 	if !p.Mix.Has(saturationMode, saturationShare) || p.Grows && !p.Config.Cold.Store.Shared() {
 		return p
@@ -38,7 +41,8 @@ func fitSaturation(p Plan) Plan {
 	return p
 }
 
-// feeder appends to a stream of its own faster than an object is uploaded. So its group has more to flush whenever a flush ends.
+// feeder appends to a stream of its own faster than an object is uploaded. So its group has more to
+// flush whenever a flush ends.
 type feeder struct {
 	load   *load
 	random *rand.Rand
@@ -46,7 +50,8 @@ type feeder struct {
 	lines  int // acknowledged
 }
 
-// newFeeders creates the streams of the feeders, if the plan has any. One saturates one group, and eight most of them.
+// newFeeders creates the streams of the feeders, if the plan has any. One saturates one group, and
+// eight most of them.
 func newFeeders(l *load) (feeders []*feeder, _ error) {
 	c := l.cluster
 	if c.Plan.UploadTime == 0 || !c.uses(saturationMode, saturationShare) {
@@ -82,7 +87,8 @@ func (l *load) saturate(ctx context.Context) {
 	all.Wait()
 }
 
-// slowUploads delays the first upload of each cold object. Copies are quick, so that a change of store ends in time.
+// slowUploads delays the first upload of each cold object. Copies are quick, so that a change of
+// store ends in time.
 func (c *Cluster) slowUploads() (remove func()) {
 	type run struct {
 		uploads int

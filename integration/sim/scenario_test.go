@@ -52,7 +52,8 @@ func TestAnIsolatedNodeIsNotReady(t *testing.T) {
 	})
 }
 
-// TestANewDiskOutwaitsAStalePeer replaces a disk while the node reaches only a peer that has not heard of that.
+// TestANewDiskOutwaitsAStalePeer replaces a disk while the node reaches only a peer that has not
+// heard of that.
 func TestANewDiskOutwaitsAStalePeer(t *testing.T) {
 	p := scenePlan(5)
 	p.Config.Groups = 1
@@ -70,8 +71,8 @@ func TestANewDiskOutwaitsAStalePeer(t *testing.T) {
 	})
 }
 
-// TestADeletedBackupStaysDeleted deletes one of two backups after a change of store. The former store keeps
-// its parts, which must not appear in the store that the cluster ends up with.
+// TestADeletedBackupStaysDeleted deletes one of two backups after a change of store. The former
+// store keeps its parts, which must not appear in the store that the cluster ends up with.
 func TestADeletedBackupStaysDeleted(t *testing.T) {
 	const first, second = "s3://simulation/first", "s3://simulation/second"
 	for name, c := range map[string]struct {
@@ -266,7 +267,8 @@ func TestFiveNodesDoWithoutTwo(t *testing.T) {
 	})
 }
 
-// TestTheHeartbeatNamesAllGroups has one node write what it learns from the leaders of other groups.
+// TestTheHeartbeatNamesAllGroups has one node write what it learns from the leaders of other
+// groups.
 func TestTheHeartbeatNamesAllGroups(t *testing.T) {
 	p := scenePlan(3)
 	p.Config.Groups, p.Config.Cold.Store.URL = 6, StoreURL
@@ -490,8 +492,9 @@ func (s *scene) requireWritten() {
 	}
 }
 
-// TestANodeReportsItsOwnRemoval sends the commands to the node that leaves, as an operator on its host does. The others
-// close its connections when it has left, so it never gets the member list without it.
+// TestANodeReportsItsOwnRemoval sends the commands to the node that leaves, as an operator on its
+// host does. The others close its connections when it has left, so it never gets the member list
+// without it.
 func TestANodeReportsItsOwnRemoval(t *testing.T) {
 	p := scenePlan(5)
 	p.Config.Groups = 1

@@ -74,8 +74,8 @@ type seams struct {
 	deciders []*func(call) callFate
 }
 
-// add lets decide choose the effect on each call until remove is called. Calls of decide do not overlap, and some hold
-// the network's lock.
+// add lets decide choose the effect on each call until remove is called. Calls of decide do not
+// overlap, and some hold the network's lock.
 func (s *seams) add(decide func(call) callFate) (remove func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +105,8 @@ func (s *seams) decide(c call) (all callFate) {
 	return all
 }
 
-// fateOf is the seam of the messages between servers. One that is delayed for long takes effect after its call has failed.
+// fateOf is the seam of the messages between servers. One that is delayed for long takes effect
+// after its call has failed.
 func (s *seams) fateOf(m message) fate {
 	if !m.betweenServers {
 		return fate{}
@@ -114,8 +115,8 @@ func (s *seams) fateOf(m message) fate {
 	return fate{drop: e.fault != 0, delay: e.delay}
 }
 
-// intercept returns the fate of a call by the process. A stopping or reserved process gets no I/O errors, because it
-// is not expected to crash.
+// intercept returns the fate of a call by the process. A stopping or reserved process gets no I/O
+// errors, because it is not expected to crash.
 func (p *process) intercept(kind callKind, possible buggify.Fault) callFate {
 	if p.dead.Load() {
 		return callFate{}
@@ -172,8 +173,8 @@ func isInjected(err error) bool {
 	return err != nil && strings.Contains(err.Error(), buggify.ErrInjected.Error())
 }
 
-// useDisk is the seam of the disk. A sync that fails leaves its data to be written later. A server that stops abandons
-// a stalled disk and reports that, so its operations do not wait.
+// useDisk is the seam of the disk. A sync that fails leaves its data to be written later. A server
+// that stops abandons a stalled disk and reports that, so its operations do not wait.
 func (p *process) useDisk(kind access, name string) error {
 	if err := p.applyDiskFaults(kind, name); err != nil || kind == queries {
 		return err

@@ -23,7 +23,8 @@ func (in *incident) atSeams(s *striker, choose func(call) callFate) bool {
 	}))
 }
 
-// delayCalls delays the calls of Raft and to the disk. Messages and the store have faults of their own for that.
+// delayCalls delays the calls of Raft and to the disk. Messages and the store have faults of their
+// own for that.
 func (in *incident) delayCalls() bool {
 	s := in.newStriker()
 	s.longest = min(s.longest, 2*time.Second) // there are many kinds
@@ -35,8 +36,8 @@ func (in *incident) delayCalls() bool {
 	})
 }
 
-// failCalls fails calls in the ways that are possible for them. One node has all I/O errors, since a repair needs
-// an intact replica.
+// failCalls fails calls in the ways that are possible for them. One node has all I/O errors, since
+// a repair needs an intact replica.
 func (in *incident) failCalls() bool {
 	s, broken := in.newStriker(), pick(in.random, in.cluster.Nodes()...)
 	s.gap = max(s.gap, time.Second)
@@ -52,9 +53,10 @@ func (in *incident) failCalls() bool {
 	})
 }
 
-// marksman chooses a few calls, and prefers those that are steps of a procedure. It knows no procedure, only that
-// the kinds of their calls are rare: the n-th call of a kind in a seed has a chance of about 1/n. Each seed has a
-// quarter of the kinds, so that the later steps of a procedure get their turn.
+// marksman chooses a few calls, and prefers those that are steps of a procedure. It knows no
+// procedure, only that the kinds of their calls are rare: the n-th call of a kind in a seed has a
+// chance of about 1/n. Each seed has a quarter of the kinds, so that the later steps of a procedure
+// get their turn.
 type marksman struct {
 	*striker
 	left int // strikes
@@ -102,8 +104,9 @@ func aimedFaults(c *Cluster) []fault {
 	return slices.DeleteFunc(nodeFaults(), func(f fault) bool { return !slices.Contains(names, f.name) || !f.applies(c) })
 }
 
-// aim begins a fault at the moment of a call, mostly on the server that makes it. The call waits until the fault has
-// begun, or for so long that another leader has taken over when it goes on, or it fails.
+// aim begins a fault at the moment of a call, mostly on the server that makes it. The call waits
+// until the fault has begun, or for so long that another leader has taken over when it goes on, or
+// it fails.
 func (in *incident) aim() bool {
 	m, kinds := in.newMarksman(), aimedFaults(in.cluster)
 	var blows sync.WaitGroup

@@ -20,8 +20,8 @@ func playAtSeams(t *testing.T, scenario func(*scene)) {
 	play(t, p, scenario)
 }
 
-// TestAPanicOfRaftIsACrash fails the first read of the log in one start, the second in the next, and so on. Raft panics at
-// some of them.
+// TestAPanicOfRaftIsACrash fails the first read of the log in one start, the second in the next,
+// and so on. Raft panics at some of them.
 func TestAPanicOfRaftIsACrash(t *testing.T) {
 	playAtSeams(t, func(s *scene) {
 		node := s.Nodes()[0]

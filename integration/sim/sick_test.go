@@ -19,7 +19,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// The tests of this file are scenarios with a node that hangs or is slow. Their limits are in simulated time.
+// The tests of this file are scenarios with a node that hangs or is slow. Their limits are in
+// simulated time.
 
 const (
 	// resumeLimit bounds the time until appends and reads succeed through the other nodes.
@@ -28,7 +29,8 @@ const (
 	handOffLimit = 30 * time.Second // time until a slow node leads nothing
 )
 
-// TestAHungLeaderIsReplaced stops the disk of the node that leads most groups, and later lets it go on.
+// TestAHungLeaderIsReplaced stops the disk of the node that leads most groups, and later lets it go
+// on.
 func TestAHungLeaderIsReplaced(t *testing.T) {
 	for name, f := range map[string]diskFault{
 		"JournalSyncs": {of: syncs, files: datadir.JournalPath("/")},
@@ -70,7 +72,8 @@ func TestAHungLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// TestAnEdgeReadsPastAHungMember hangs the member that an edge without an object store asks first for cold objects.
+// TestAnEdgeReadsPastAHungMember hangs the member that an edge without an object store asks first
+// for cold objects.
 func TestAnEdgeReadsPastAHungMember(t *testing.T) {
 	p := scenePlan(3)
 	p.Edges = 1
@@ -129,7 +132,8 @@ func TestLeadershipDoesNotFollowACrashLoop(t *testing.T) {
 	})
 }
 
-// TestLeadersLeaveABrokenLink cuts the link between two nodes. All three must serve every stream again.
+// TestLeadersLeaveABrokenLink cuts the link between two nodes. All three must serve every stream
+// again.
 func TestLeadersLeaveABrokenLink(t *testing.T) {
 	play(t, scenePlan(3), func(s *scene) {
 		s.write(1)
@@ -184,7 +188,8 @@ func TestAHungNodeIsDrainedAndReplaced(t *testing.T) {
 	}
 }
 
-// TestAStandaloneNodeOutwaitsItsDisk wants an answer to each write while the disk hangs, and no write stored twice afterwards.
+// TestAStandaloneNodeOutwaitsItsDisk wants an answer to each write while the disk hangs, and no
+// write stored twice afterwards.
 func TestAStandaloneNodeOutwaitsItsDisk(t *testing.T) {
 	play(t, scenePlan(1), func(s *scene) {
 		s.write(5)
@@ -216,7 +221,8 @@ func TestAStandaloneNodeOutwaitsItsDisk(t *testing.T) {
 	})
 }
 
-// TestEquallySlowMembersKeepTheirPlaces slows all disks or all links down at once, and lets them recover at once.
+// TestEquallySlowMembersKeepTheirPlaces slows all disks or all links down at once, and lets them
+// recover at once.
 func TestEquallySlowMembersKeepTheirPlaces(t *testing.T) {
 	for name, slow := range slownesses(300*time.Millisecond, 3*time.Second) {
 		t.Run(name, func(t *testing.T) {
@@ -247,7 +253,8 @@ func TestEquallySlowMembersKeepTheirPlaces(t *testing.T) {
 	}
 }
 
-// TestASlowMemberLosesItsLeaderships slows down the disk or the links of the node that leads most groups.
+// TestASlowMemberLosesItsLeaderships slows down the disk or the links of the node that leads most
+// groups.
 func TestASlowMemberLosesItsLeaderships(t *testing.T) {
 	for name, slow := range slownesses(300 * time.Millisecond) {
 		t.Run(name, func(t *testing.T) {
@@ -298,8 +305,8 @@ func TestLeadershipLeavesAnErraticStore(t *testing.T) {
 	}
 }
 
-// TestMembersOnProbationTakeOver has three outages of the store for all nodes, so that their probation lasts two minutes.
-// The last one does not end for one node.
+// TestMembersOnProbationTakeOver has three outages of the store for all nodes, so that their
+// probation lasts two minutes. The last one does not end for one node.
 func TestMembersOnProbationTakeOver(t *testing.T) {
 	play(t, storePlan(), func(s *scene) {
 		outage := func() {
@@ -334,7 +341,8 @@ func (s *scene) awaitStores(want placement.StoreState) {
 	}))
 }
 
-// slownesses returns ways to slow nodes down, by name: 200 ms of delay on their links to other servers, or syncs that take longer.
+// slownesses returns ways to slow nodes down, by name: 200 ms of delay on their links to other
+// servers, or syncs that take longer.
 func slownesses(syncTimes ...time.Duration) map[string]func(*scene, []*Server) (cure func()) {
 	all := map[string]func(*scene, []*Server) func(){
 		"Links": func(s *scene, nodes []*Server) func() {
@@ -358,8 +366,8 @@ func slownesses(syncTimes ...time.Duration) map[string]func(*scene, []*Server) (
 	return all
 }
 
-// hang makes operations of a disk hang until cure is called. It returns when the first one does. It provokes one with an
-// append to each stream and a listing, whose answers nobody waits for.
+// hang makes operations of a disk hang until cure is called. It returns when the first one does. It
+// provokes one with an append to each stream and a listing, whose answers nobody waits for.
 func (s *scene) hang(n *Server, f diskFault) (cure func() bool) {
 	met := make(chan struct{})
 	f.hang, f.first = true, func() { close(met) }
@@ -415,8 +423,8 @@ func (s *scene) leads(n *Server, some bool) error {
 	return nil
 }
 
-// serveBy appends to each stream through each server, and reads that append there. Its clients never give up on a request, and
-// repeat one whose outcome is unknown.
+// serveBy appends to each stream through each server, and reads that append there. Its clients
+// never give up on a request, and repeat one whose outcome is unknown.
 func (s *scene) serveBy(deadline time.Time, servers ...*Server) error {
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()

@@ -122,7 +122,8 @@ func TestAnEdgeReadsPastItsHungLinkToALeader(t *testing.T) {
 	})
 }
 
-// writeOld fills a stream with so many MiB that cannot be compressed. The first have left the memory of the nodes.
+// writeOld fills a stream with so many MiB that cannot be compressed. The first have left the
+// memory of the nodes.
 func (s *scene) writeOld(mebibytes int) *sceneWriter {
 	w, random := &sceneWriter{stream: "old"}, rand.NewChaCha8([32]byte{})
 	s.must(s.insist(w, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {

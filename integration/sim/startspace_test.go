@@ -10,7 +10,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// spaceToStart returns the free bytes that docs/operate/troubleshooting.md demands for a server's next start.
+// spaceToStart returns the free bytes that docs/operate/troubleshooting.md demands for a server's
+// next start.
 func (s *Server) spaceToStart() int64 {
 	restart := int64(s.cluster.Plan.Shards+1) * 4 << 10
 	if store := s.servedWith.Load(); store == nil || *store != s.Config.Cold.Store.URL {
@@ -19,7 +20,8 @@ func (s *Server) spaceToStart() int64 {
 	return restart
 }
 
-// With less than the documented space, a new node may exit, but must name the cause and join once it has space.
+// With less than the documented space, a new node may exit, but must name the cause and join once
+// it has space.
 func TestAFirstStartOnAFullDisk(t *testing.T) {
 	play(t, scenePlan(3), func(s *scene) {
 		s.write(1)

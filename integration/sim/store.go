@@ -118,7 +118,8 @@ type remoteStore struct {
 
 var errStore = fmt.Errorf("%w: simulated fault", objstore.ErrUnavailable)
 
-// request runs do as the store would: later, and never for a dead process. do returns the bytes of its response.
+// request runs do as the store would: later, and never for a dead process. do returns the bytes of
+// its response.
 func (s remoteStore) request(ctx context.Context, key string, write bool, do func(context.Context) ([]byte, error)) error {
 	if err := ctx.Err(); err != nil {
 		return err

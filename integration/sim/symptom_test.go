@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// causeOf returns the line that says what went wrong first, from an error that has the output of a simulation.
+// causeOf returns the line that says what went wrong first, from an error that has the output of a
+// simulation.
 func causeOf(failure error) string {
 	for _, pattern := range []string{
 		`(?m)(?:^\s*(?:FAIL|panic|fatal error): |problems in the history:\s+)(.+)`,
@@ -23,7 +24,8 @@ func causeOf(failure error) string {
 	return failure.Error()
 }
 
-// symptomOf returns the first words of a failure's cause, without the names, numbers and data that vary between schedules.
+// symptomOf returns the first words of a failure's cause, without the names, numbers and data that
+// vary between schedules.
 func symptomOf(failure error) string {
 	const length = 8
 	cause := causeOf(failure)

@@ -15,14 +15,16 @@ import (
 	"ursula/integration/wire"
 )
 
-// tenant uses all features of a bucket together, in every seed: settings that it draws and changes, a State stream with forks,
-// documents, and a subscription whose worker loses claims. It is the only writer of its bucket.
+// tenant uses all features of a bucket together, in every seed: settings that it draws and changes,
+// a State stream with forks, documents, and a subscription whose worker loses claims. It is the
+// only writer of its bucket.
 type tenant struct {
 	*Cluster
 	load   *load
 	random *rand.Rand
 
-	// ready is set once the bucket has its streams and its subscription, which need a recent feature version.
+	// ready is set once the bucket has its streams and its subscription, which need a recent
+	// feature version.
 	ready    bool
 	settings map[string]any // the settings sent last
 	lossy    bool           // there was retention without compaction, which may drop rows
@@ -66,7 +68,8 @@ func newTenant(l *load) *tenant {
 	return &tenant{Cluster: l.cluster, load: l, random: l.cluster.Plan.Rand("tenant"), rows: map[string]int{}}
 }
 
-// run works until ctx ends, which is when the faults do. Then it checks what only a healthy cluster must do.
+// run works until ctx ends, which is when the faults do. Then it checks what only a healthy cluster
+// must do.
 func (t *tenant) run(ctx context.Context) {
 	for sleep(ctx, between(t.random, 100*time.Millisecond, 3*time.Second)) {
 		if err := t.step(); err != nil {
@@ -150,7 +153,8 @@ func (t *tenant) configure(settings map[string]any) bool {
 	return ok && reply.OK()
 }
 
-// changes returns writes and deletes of 60 rows, whose fold has about 4 KB. The type of a row names its stream.
+// changes returns writes and deletes of 60 rows, whose fold has about 4 KB. The type of a row names
+// its stream.
 func (t *tenant) changes(stream string, n, version int) (changes []rowChange) {
 	for range n {
 		operation := pick(t.random, "insert", "update", "update", "upsert", "delete")
@@ -221,8 +225,8 @@ func (t *tenant) fork() error {
 	return nil
 }
 
-// checkFolds checks that background writes follow appends: between two folds lie at least as many bytes as the first one has. A
-// trimmed stream never begins again.
+// checkFolds checks that background writes follow appends: between two folds lie at least as many
+// bytes as the first one has. A trimmed stream never begins again.
 func (t *tenant) checkFolds() error {
 	reply, ok := t.try(http.MethodGet, tenantRoot+"state?offset=-1&max_bytes=1", nil)
 	at, last := position(reply, "Compacted"), t.trimmed
@@ -238,8 +242,8 @@ func (t *tenant) checkFolds() error {
 	return nil
 }
 
-// work claims the subscription, checks the cursor of the State stream, and perhaps acknowledges everything. It reports whether
-// nothing is pending afterwards.
+// work claims the subscription, checks the cursor of the State stream, and perhaps acknowledges
+// everything. It reports whether nothing is pending afterwards.
 func (t *tenant) work(finishes bool) (idle bool, _ error) {
 	before, _ := t.try(http.MethodHead, tenantRoot+"state", nil)
 	reply, ok := t.try(http.MethodPost, tenantWorker+"/claim", map[string]string{"worker": "w"})

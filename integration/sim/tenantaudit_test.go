@@ -16,7 +16,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// tenantPatience is how long a healthy cluster may take for background work: several passes of retention.
+// tenantPatience is how long a healthy cluster may take for background work: several passes of
+// retention.
 const tenantPatience = 150 * time.Second
 
 // eventually polls a condition, which may also fail the check at once.
@@ -48,7 +49,8 @@ func until(ctx context.Context, what string, holds func() bool) func() error {
 	return func() error { return eventually(ctx, what, func() (bool, error) { return holds(), nil }) }
 }
 
-// change returns a step that changes some settings. It keeps the others, as the seed has drawn them.
+// change returns a step that changes some settings. It keeps the others, as the seed has drawn
+// them.
 func (t *tenant) change(ctx context.Context, patch map[string]any) func() error {
 	return until(ctx, "the settings change", func() bool {
 		settings := t.draw()
@@ -68,8 +70,8 @@ func (t *tenant) audit(ctx context.Context) error {
 	)
 }
 
-// auditWakes checks that pending work has a wake, and another one after a lost claim. Meanwhile retention must bring the stream
-// down to keep_bytes and the size of its fold.
+// auditWakes checks that pending work has a wake, and another one after a lost claim. Meanwhile
+// retention must bring the stream down to keep_bytes and the size of its fold.
 func (t *tenant) auditWakes(ctx context.Context) error {
 	var from string
 	wakes := map[int]int{} // by generation
@@ -157,8 +159,9 @@ func (t *tenant) auditQuota(ctx context.Context) error {
 	return nil
 }
 
-// outliveDamage hides the objects with the fold of a trimmed stream. The streams beside it must still be folded and trimmed,
-// and the stream must be whole when the objects are back. No other client may run, because objects are shared.
+// outliveDamage hides the objects with the fold of a trimmed stream. The streams beside it must
+// still be folded and trimmed, and the stream must be whole when the objects are back. No other
+// client may run, because objects are shared.
 func (t *tenant) outliveDamage(ctx context.Context) error {
 	if !t.ready || !t.Nodes()[0].Config.Cold.Store.Shared() || t.Plan.Config.Cold.CacheBytes > 0 || !t.uses(tenantPrefix+checkedDamage, 2) {
 		return nil

@@ -14,8 +14,9 @@ import (
 // isOld reports whether a node runs as an earlier release, with the feature version of that.
 func isOld(s *Server) bool { return s.FeatureVersion != 0 }
 
-// upgrade restarts nodes with this build's feature version in any order, and rolls some back, also just after the
-// last one was upgraded. The cluster must not use that version while any member lacks it, and must reach it in the end.
+// upgrade restarts nodes with this build's feature version in any order, and rolls some back, also
+// just after the last one was upgraded. The cluster must not use that version while any member
+// lacks it, and must reach it in the end.
 func (o *operator) upgrade() error {
 	var last *Server
 	for range 3 * len(o.Nodes()) {
@@ -52,8 +53,8 @@ func (o *operator) upgrade() error {
 	})
 }
 
-// restartAs restarts a node with another feature version. An earlier release refuses a data directory that
-// records a later one: then the node starts as it was, and the result is false.
+// restartAs restarts a node with another feature version. An earlier release refuses a data
+// directory that records a later one: then the node starts as it was, and the result is false.
 func (o *operator) restartAs(s *Server, version uint64) (bool, error) {
 	defer s.Reserve()()
 	pick(o.random, s.Stop, s.Kill)()

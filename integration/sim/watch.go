@@ -18,9 +18,10 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// watch checks the rules of Raft and of the object stores inside the servers, throughout a simulation. A violation seldom
-// reaches a client, because that takes several more faults at the right moments. It looks at what the nodes write
-// (watchjournal.go), send (watchframes.go), have in memory (watchreplicas.go), and publish or delete (watchobjects.go).
+// watch checks the rules of Raft and of the object stores inside the servers, throughout a
+// simulation. A violation seldom reaches a client, because that takes several more faults at the
+// right moments. It looks at what the nodes write (watchjournal.go), send (watchframes.go), have in
+// memory (watchreplicas.go), and publish or delete (watchobjects.go).
 //
 // It takes no simulated time, and is not affected by faults.
 type watch struct {
@@ -28,7 +29,8 @@ type watch struct {
 	fail    func(error)
 	failed  atomic.Int32 // findings so far
 	objects objectWatch
-	// healthy reports whether a node belongs to a majority that nothing disturbs. It is nil if the test does not say.
+	// healthy reports whether a node belongs to a majority that nothing disturbs. It is nil if the
+	// test does not say.
 	healthy atomic.Pointer[func(*Server) bool]
 
 	// mu is taken under a server's mutex and under the network's, so its holder takes neither.
@@ -55,7 +57,8 @@ type machine struct {
 // history is what all nodes of one cluster have done. A restore or a recovery begins another.
 type history struct {
 	groups map[uint32]*groupHistory
-	// rolledBack is set after a disk rollback on any node. Its replicas may then repeat terms and indexes.
+	// rolledBack is set after a disk rollback on any node. Its replicas may then repeat terms and
+	// indexes.
 	rolledBack bool
 }
 
@@ -65,7 +68,8 @@ type groupHistory struct {
 	entries map[entryID]uint32 // checksums
 	// committed has the terms of committed commands, by index. Other entries have 0.
 	committed map[uint64]uint64
-	// members has the configuration entries that any node has written, by index. They are "" unless known to be committed.
+	// members has the configuration entries that any node has written, by index. They are "" unless
+	// known to be committed.
 	members map[uint64]string
 	first   string // the members before any of those entries; "" if unknown
 
@@ -105,7 +109,8 @@ func newWatch(c *Cluster) *watch {
 	return w
 }
 
-// failf reports a violation. Only the first 20 are reported, because most persist and would be found repeatedly.
+// failf reports a violation. Only the first 20 are reported, because most persist and would be
+// found repeatedly.
 func (w *watch) failf(format string, args ...any) {
 	if w.failed.Add(1) <= 20 {
 		w.fail(fmt.Errorf(format, args...))
@@ -142,7 +147,8 @@ func (w *watch) opened(p *process, replicas func() []*replica.Group) {
 
 const (
 	pollEvery = 200 * time.Millisecond
-	// statePolls is the number of polls after which the groups' states are compared with the stores, if no deletion prompts that.
+	// statePolls is the number of polls after which the groups' states are compared with the
+	// stores, if no deletion prompts that.
 	statePolls = 25
 )
 
@@ -207,7 +213,8 @@ func historyOn(disk *faultfs.FS) string {
 	return cmp.Or(id.Cluster, id.Disk)
 }
 
-// history returns the history to which a machine's process adds. A node knows its cluster before it opens a group.
+// history returns the history to which a machine's process adds. A node knows its cluster before it
+// opens a group.
 func (w *watch) history(m *machine) *history {
 	if !m.current {
 		m.current = true
@@ -221,7 +228,8 @@ func (w *watch) history(m *machine) *history {
 	return m.history
 }
 
-// group returns the history of one of a machine's groups. After a rollback it is empty, so nothing contradicts it.
+// group returns the history of one of a machine's groups. After a rollback it is empty, so nothing
+// contradicts it.
 func (w *watch) group(m *machine, id uint32) *groupHistory {
 	empty := func() *groupHistory {
 		return &groupHistory{

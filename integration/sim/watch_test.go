@@ -67,7 +67,8 @@ func (s *saboteur) feed(pieces, size int) {
 	}
 }
 
-// mislead changes what the watch remembers of a server's group 0, which is the same as if the server had changed.
+// mislead changes what the watch remembers of a server's group 0, which is the same as if the
+// server had changed.
 func (s *saboteur) mislead(n *Server, change func(*storedGroup, *groupHistory)) {
 	s.watch.mu.Lock()
 	defer s.watch.mu.Unlock()

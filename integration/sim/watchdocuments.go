@@ -27,13 +27,15 @@ func (d *document) String() string {
 	return fmt.Sprintf("the root of group %d", d.group)
 }
 
-// documents reads which objects the documents of a store refer to. It uses the product's decoders, and none of its
-// reasoning about what may be deleted. It skips what it cannot read: tests damage documents, and others check those.
+// documents reads which objects the documents of a store refer to. It uses the product's decoders,
+// and none of its reasoning about what may be deleted. It skips what it cannot read: tests damage
+// documents, and others check those.
 type documents struct {
 	mu     sync.Mutex
 	tables map[string]map[string][]uint64 // the objects of each stream; tables never change
 	seen   map[string]*document           // by the store's name and the content
-	// deleted holds the backups whose deletion has begun, although the remaining parts may have all slots.
+	// deleted holds the backups whose deletion has begun, although the remaining parts may have all
+	// slots.
 	deleted map[manifest.BackupID]bool
 }
 
@@ -54,7 +56,8 @@ func (d *documents) deleting(key string) {
 	}
 }
 
-// newIn returns the documents that the write of a key has published. A leader's claim of a root publishes nothing.
+// newIn returns the documents that the write of a key has published. A leader's claim of a root
+// publishes nothing.
 func (d *documents) newIn(store objstore.Conditional, name, key string) []*document {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// sent checks the terms in a frame that a server sends. See docs/internals/formats/transport.md. The term of a pre-vote is
-// only a proposal.
+// sent checks the terms in a frame that a server sends. See docs/internals/formats/transport.md.
+// The term of a pre-vote is only a proposal.
 func (w *watch) sent(from netip.Addr, h wire.Header, body []byte) {
 	if h.Flags&(wire.Failed|wire.Busy) != 0 {
 		return
@@ -34,8 +34,8 @@ func (w *watch) sent(from netip.Addr, h wire.Header, body []byte) {
 	}
 }
 
-// sentTerm checks that a process sends no term below one that an earlier process has sent. Within a process, the
-// goroutines of an old term may still send after a new one has begun.
+// sentTerm checks that a process sends no term below one that an earlier process has sent. Within a
+// process, the goroutines of an old term may still send after a new one has begun.
 func (w *watch) sentTerm(from netip.Addr, group uint32, term uint64, asLeader bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -34,7 +34,8 @@ type vote struct {
 	candidate string
 }
 
-// configuration is an entry that a node has written, and has not overwritten since. The write may have failed.
+// configuration is an entry that a node has written, and has not overwritten since. The write may
+// have failed.
 type configuration struct {
 	index   uint64
 	members string
@@ -135,8 +136,8 @@ func (w *watch) synced(s *Server, file string) {
 	}
 }
 
-// checkDisk checks what the next process will find. Its term is not below one that was synced or sent. Its vote is one
-// that it has cast, and not older than the last synced one.
+// checkDisk checks what the next process will find. Its term is not below one that was synced or
+// sent. Its vote is one that it has cast, and not older than the last synced one.
 func (w *watch) checkDisk(m *machine, disk *faultfs.FS) {
 	s := m.server
 	if len(m.groups) == 0 {

@@ -19,10 +19,12 @@ import (
 	"ursula/core/stream"
 )
 
-// objectWatch checks that every object exists that a root, a complete backup or a group's committed state refers to.
+// objectWatch checks that every object exists that a root, a complete backup or a group's committed
+// state refers to.
 //
-// During a migration an object may be in any store, and without a shared store on any node. So a reference is satisfied by a
-// copy anywhere, except that a server must not delete from its current store what the documents in that store refer to.
+// During a migration an object may be in any store, and without a shared store on any node. So a
+// reference is satisfied by a copy anywhere, except that a server must not delete from its current
+// store what the documents in that store refer to.
 type objectWatch struct {
 	*watch
 	documents documents
@@ -37,22 +39,24 @@ type objectWatch struct {
 // localObjects is where a node without another store keeps its objects.
 const localObjects = dataDir + "/cold"
 
-// expectNoDamage declares that the test destroys no object and not too many disks, so any missing object is a
-// violation. By default, it is one only if a server deleted the last copy.
+// expectNoDamage declares that the test destroys no object and not too many disks, so any missing
+// object is a violation. By default, it is one only if a server deleted the last copy.
 func (o *objectWatch) expectNoDamage() {
 	o.objectsMu.Lock()
 	defer o.objectsMu.Unlock()
 	o.strict = true
 }
 
-// forgiveLosses is called when a node gets a disk prepared by the test, which may refer to objects deleted long ago.
+// forgiveLosses is called when a node gets a disk prepared by the test, which may refer to objects
+// deleted long ago.
 func (o *objectWatch) forgiveLosses() {
 	o.objectsMu.Lock()
 	defer o.objectsMu.Unlock()
 	o.strict, o.destroyed = false, nil
 }
 
-// attach shows the watch what a process does to the stores. current is the URL of the one that it is configured with.
+// attach shows the watch what a process does to the stores. current is the URL of the one that it
+// is configured with.
 func (o *objectWatch) attach(p *process, current string, env *server.Environment) {
 	u, open := &storeUser{o, p, current}, env.OpenStore
 	env.FS = watchedDisk{env.FS, u}
@@ -116,8 +120,9 @@ func (o *objectWatch) lost(key string) bool {
 	return blamed && !o.exists(key)
 }
 
-// checkStates checks the object references of the replicas with the highest applied index in their group, on one server or, if
-// only is nil, on all. Lagging replicas, and clusters superseded by a restore, may refer to objects that were correctly deleted.
+// checkStates checks the object references of the replicas with the highest applied index in their
+// group, on one server or, if only is nil, on all. Lagging replicas, and clusters superseded by a
+// restore, may refer to objects that were correctly deleted.
 func (o *objectWatch) checkStates(only *Server) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -174,7 +179,8 @@ type storeUser struct {
 	current string
 }
 
-// open returns a store without faults or latency, and a name that distinguishes it from the same path on other disks.
+// open returns a store without faults or latency, and a name that distinguishes it from the same
+// path on other disks.
 func (u *storeUser) open(url string) (_ objstore.Conditional, name string, err error) {
 	if d := (coldstore.Description{URL: url}); !d.Shared() {
 		store, err := openDirectory(u.process.disk.FS.KillClone(), d, true)
@@ -184,7 +190,8 @@ func (u *storeUser) open(url string) (_ objstore.Conditional, name string, err e
 	return store, url, err
 }
 
-// has reports whether a store of the process has an object. url is "" for the node's data directory.
+// has reports whether a store of the process has an object. url is "" for the node's data
+// directory.
 func (u *storeUser) has(url, key string) bool {
 	if dir, isDir := strings.CutPrefix(url, "dir:"); isDir || url == "" {
 		return isOn(u.process.disk.FS, cmp.Or(dir, localObjects), key)
@@ -246,7 +253,8 @@ func (u *storeUser) delete(url, key string, remove func() error) error {
 	return err
 }
 
-// checkUnneeded checks that no document in the current store refers to a deleted object. Those in a former store are stale.
+// checkUnneeded checks that no document in the current store refers to a deleted object. Those in a
+// former store are stale.
 func (u *storeUser) checkUnneeded(from, key string) {
 	store, name, err := u.open(u.current)
 	if err != nil {

@@ -57,7 +57,8 @@ func (w *watch) isLeader(s *Server) bool {
 	return slices.ContainsFunc(w.machine(s).replicas, func(r *watchedReplica) bool { return r.Raft.Term() != 0 })
 }
 
-// checkReplicas compares what a node's replicas have in memory with earlier polls, their logs and the other replicas.
+// checkReplicas compares what a node's replicas have in memory with earlier polls, their logs and
+// the other replicas.
 func (w *watch) checkReplicas(m *machine, healthy bool) {
 	w.noteApplied(m)
 	for _, r := range m.replicas {
@@ -88,7 +89,8 @@ func (w *watch) checkReplica(m *machine, r *watchedReplica, v raftgroup.View, he
 	w.checkAgreement(m, r, h, v.Voters, healthy)
 }
 
-// checkCommitted checks that all replicas commit the same entry at an index. wroteEntry has compared those of one term.
+// checkCommitted checks that all replicas commit the same entry at an index. wroteEntry has
+// compared those of one term.
 func (w *watch) checkCommitted(m *machine, r *watchedReplica, h *groupHistory, commit uint64) {
 	for r.checked < commit {
 		first, _ := r.Log.FirstIndex() // it cannot fail
@@ -121,8 +123,9 @@ func (r *watchedReplica) holds(index uint64) bool {
 	return first != 0 && first <= index && index <= last
 }
 
-// checkMembers checks that Raft counts the members of the stored log. They may differ between a failed write and its
-// correction, which may be delayed for long, but the log must not grow meanwhile.
+// checkMembers checks that Raft counts the members of the stored log. They may differ between a
+// failed write and its correction, which may be delayed for long, but the log must not grow
+// meanwhile.
 func (w *watch) checkMembers(m *machine, r *watchedReplica, h *groupHistory, v raftgroup.View) {
 	stored, used := r.storedMembers(m.stored(r.ID), h), describeMembers(v.Voters, v.Learners)
 	if stored == "" || stored == used {
@@ -144,8 +147,9 @@ func (w *watch) checkMembers(m *machine, r *watchedReplica, h *groupHistory, v r
 	}
 }
 
-// storedMembers returns the newest configuration of a replica's log, or else the one that was committed before the log's
-// first entry. It returns "" if the watch has missed that, or the log is empty.
+// storedMembers returns the newest configuration of a replica's log, or else the one that was
+// committed before the log's first entry. It returns "" if the watch has missed that, or the log is
+// empty.
 func (r *watchedReplica) storedMembers(g *storedGroup, h *groupHistory) string {
 	for _, c := range slices.Backward(g.configurations) {
 		if r.holds(c.index) {
@@ -165,7 +169,8 @@ func (r *watchedReplica) storedMembers(g *storedGroup, h *groupHistory) string {
 	return members
 }
 
-// checkAgreement checks that a healthy voter learns the committed voters, and gets no others that stay uncommitted.
+// checkAgreement checks that a healthy voter learns the committed voters, and gets no others that
+// stay uncommitted.
 func (w *watch) checkAgreement(m *machine, r *watchedReplica, h *groupHistory, voters []string, healthy bool) {
 	switch {
 	case !healthy || !slices.Contains(h.voters, m.server.ID):

@@ -234,7 +234,8 @@ func (a *account) relay(w http.ResponseWriter, action string, request []byte, re
 	_, _ = w.Write(body)
 }
 
-// actionOf returns the action of a request in AWS's JSON or query protocol, or S3's DeleteObjects, and otherwise "".
+// actionOf returns the action of a request in AWS's JSON or query protocol, or S3's DeleteObjects,
+// and otherwise "".
 func actionOf(r *http.Request, body []byte) string {
 	if r.URL.Query().Has("delete") {
 		return "DeleteObjects"

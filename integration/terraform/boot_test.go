@@ -142,7 +142,8 @@ func testStopTimes(t *testing.T, state []resource) {
 	}
 }
 
-// testRole checks that machines may create the CA's secret, whose ARN has no suffix until it exists.
+// testRole checks that machines may create the CA's secret, whose ARN has no suffix until it
+// exists.
 func testRole(t *testing.T, state []resource) {
 	var policy struct {
 		Statement []struct {

@@ -28,8 +28,9 @@ a     10.0.0.1:4441  eu-west-1a  active  2026-01-01 00:00:00  yes      3      3 
 	checkedMember = "b 10.0.0.2:4441 eu-west-1b active 2026-01-01 00:00:00 "
 )
 
-// checkedReplies has what the programs that check.sh calls print, by subcommand or object. With a leading "!" they
-// fail. KEY.first holds for the first call only, and the key "http" names a fault of checkedEndpoint.
+// checkedReplies has what the programs that check.sh calls print, by subcommand or object. With a
+// leading "!" they fail. KEY.first holds for the first call only, and the key "http" names a fault
+// of checkedEndpoint.
 type checkedReplies map[string]string
 
 func checkedHealthy() checkedReplies {
@@ -87,7 +88,8 @@ func checkedEndpoint(t *testing.T, fault string) string {
 	return server.URL
 }
 
-// checked runs check.sh on a deployment that is healthy but for changes, and returns its output and exit status.
+// checked runs check.sh on a deployment that is healthy but for changes, and returns its output and
+// exit status.
 func checked(t *testing.T, changes checkedReplies, args ...string) (string, int) {
 	t.Helper()
 	m := &machine{t: t, root: t.TempDir()}

@@ -26,7 +26,8 @@ type cloud struct {
 	vpc         *host        // host of the bridge, the load balancer and the operator
 	gateway     netip.Prefix // address of the vpc host
 	lastAddress netip.Addr   // last address given to a task or a function
-	// names holds the host names of the endpoint and of the function's URL, which resolve to the gateway.
+	// names holds the host names of the endpoint and of the function's URL, which resolve to the
+	// gateway.
 	names       []string
 	certificate string // file, for those names
 	trust       *tls.Config
@@ -136,7 +137,8 @@ func (c *cloud) addHost(name string, address netip.Addr, as *role) *host {
 	return h
 }
 
-// connect gives a host the public names, and AWS on its own loopback. Like an instance profile, it sets no region.
+// connect gives a host the public names, and AWS on its own loopback. Like an instance profile, it
+// sets no region.
 func (c *cloud) connect(h *host, aws http.Handler) {
 	h.serve(strings.TrimPrefix(c.aws.url, "http://"), aws)
 	h.run(`printf '127.0.0.1 localhost\n%s\n' "$1" >/etc/hosts; install -m 644 "$2" /etc/ssl/certs/ca-certificates.crt; install "$3" /usr/bin/aws`,
@@ -152,7 +154,8 @@ func (c *cloud) collect(h *host, as *role, configs ...string) {
 	c.collectors[h.name] = startCollector(h, as, &c.traces, configs...)
 }
 
-// ServeHTTP answers the calls of AWS that depend on what runs, and leaves the others to the account.
+// ServeHTTP answers the calls of AWS that depend on what runs, and leaves the others to the
+// account.
 func (c *cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch action := actionOf(r, peek(r)); {
 	case r.URL.Path == "/TraceSegments":

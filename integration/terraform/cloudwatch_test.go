@@ -66,7 +66,8 @@ func (x *xray) batchGetTraces(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, `{"Traces": [%s]}`, strings.Join(traces, ","))
 }
 
-// collector stands in for that of a machine or a task, as far as these parts of its configuration go.
+// collector stands in for that of a machine or a task, as far as these parts of its configuration
+// go.
 type collector struct {
 	Receivers struct {
 		OTLP struct {

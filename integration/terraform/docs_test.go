@@ -24,8 +24,9 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// TestMetricsExist looks up the metrics that the collector keeps. It sends no labels as dimensions, because CloudWatch bills each
-// combination. So only the metrics of alarms may have labels: an alarm takes the worst value, and a chart would average them.
+// TestMetricsExist looks up the metrics that the collector keeps. It sends no labels as dimensions,
+// because CloudWatch bills each combination. So only the metrics of alarms may have labels: an
+// alarm takes the worst value, and a chart would average them.
 func TestMetricsExist(t *testing.T) {
 	_, charted, _ := strings.Cut(read(t, "terraform/modules/telemetry/variables.tf"), `variable "metrics"`)
 	charted, _, _ = strings.Cut(charted, "]")

@@ -8,13 +8,15 @@ import (
 	"testing"
 )
 
-// deployer is a user's computer, with a checkout whose path has a space, and with settings that suit the user.
+// deployer is a user's computer, with a checkout whose path has a space, and with settings that
+// suit the user.
 type deployer struct {
 	*machine
 	checkout string
 }
 
-// newDeployer returns a computer whose programs note each setting that reaches them and would change what they do.
+// newDeployer returns a computer whose programs note each setting that reaches them and would
+// change what they do.
 func newDeployer(t *testing.T) *deployer {
 	d := &deployer{machine: &machine{t: t, root: t.TempDir()}, checkout: "My Projects/ursula"}
 	for _, script := range []string{"check.sh", "delete-data.sh", "push-image.sh", "replace-machines.sh"} {

@@ -50,7 +50,8 @@ func (a *account) offerIn(zones ...string) {
 	})
 }
 
-// tagScalableTargets answers with the examples' default tag. Application Auto Scaling has no tags in moto.
+// tagScalableTargets answers with the examples' default tag. Application Auto Scaling has no tags
+// in moto.
 func (a *account) tagScalableTargets() {
 	a.override("AnyScaleFrontendService.ListTagsForResource", func() string { return `{"Tags": {"Cluster": "ursula"}}` })
 }
@@ -76,8 +77,8 @@ func (a *account) tagNewBucket(path string, request []byte) {
 	response.Body.Close()
 }
 
-// keepPolicy stores the bucket's policy in moto's place. The policy denies requests without TLS, and
-// moto, which ignores the condition, would deny all reads.
+// keepPolicy stores the bucket's policy in moto's place. The policy denies requests without TLS,
+// and moto, which ignores the condition, would deny all reads.
 func (a *account) keepPolicy(w http.ResponseWriter, method string, body []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -114,8 +115,8 @@ func (a *account) complete(action string, request, response []byte) []byte {
 	return nil
 }
 
-// completeServices adds the settings that moto forgets of an ECS service. It also removes the time of
-// the deployment: the provider then counts the tasks, and does not call ListServiceDeployments,
+// completeServices adds the settings that moto forgets of an ECS service. It also removes the time
+// of the deployment: the provider then counts the tasks, and does not call ListServiceDeployments,
 // which moto lacks.
 func completeServices(response []byte, created map[string]any) []byte {
 	var described struct {

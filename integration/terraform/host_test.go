@@ -119,7 +119,8 @@ func (h *host) start(command ...string) {
 	h.run(`"$@" &>/var/log/program.log &`, command...)
 }
 
-// plug connects a host to the bridge of this one. Like a network interface of EC2, an address keeps its MAC address.
+// plug connects a host to the bridge of this one. Like a network interface of EC2, an address keeps
+// its MAC address.
 func (h *host) plug(other *host, address netip.Prefix) {
 	h.t.Helper()
 	ip := address.Addr().As4()

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inNetworkOf opens a socket in the network namespace of a process. Any goroutine can use it afterwards.
+// inNetworkOf opens a socket in the network namespace of a process. Any goroutine can use it
+// afterwards.
 func inNetworkOf[T any](pid int, open func() (T, error)) (socket T, err error) {
 	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {

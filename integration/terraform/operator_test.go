@@ -27,7 +27,8 @@ type rehearsal struct {
 	load  *writers.Load
 }
 
-// rehearse starts a deployment, with these programs for the edge and the function. It returns once the edge is healthy.
+// rehearse starts a deployment, with these programs for the edge and the function. It returns once
+// the edge is healthy.
 func rehearse(t *testing.T, w *workspace, aws *account, state []resource, edge, function string) *rehearsal {
 	r := &rehearsal{cloud: newCloud(t, aws, state), w: w}
 	r.token, _, _ = strings.Cut(strings.TrimPrefix(aws.secret("ursula/tokens"), "# "), "\n")
@@ -70,7 +71,8 @@ func (r *rehearsal) client(fields ...wire.Field) *wire.Client {
 	return wire.Over("https://"+r.names[0], balanced{transport, append(fields, wire.Field{Name: "Authorization", Value: "Bearer " + r.token})})
 }
 
-// balanced adds fields to each request, and takes the load balancer's 502 for what it means: no answer.
+// balanced adds fields to each request, and takes the load balancer's 502 for what it means: no
+// answer.
 type balanced struct {
 	next   http.RoundTripper
 	fields []wire.Field
@@ -89,7 +91,8 @@ func (b balanced) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// operate runs a script of the operator beside terraform/, while Auto Scaling does its work. It passes each line of the output to seen.
+// operate runs a script of the operator beside terraform/, while Auto Scaling does its work. It
+// passes each line of the output to seen.
 func (r *rehearsal) operate(script string, seen func(line string)) {
 	r.t.Helper()
 	cmd := r.vpc.command(`cd "$1" && timeout 20m bash -ec "$2" 2>&1`, r.w.top, script)

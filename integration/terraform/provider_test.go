@@ -51,7 +51,8 @@ func (w *workspace) attachProvider() {
 	w.env = append(w.env, "TF_REATTACH_PROVIDERS="+strings.ReplaceAll(reattach, provider, proxy))
 }
 
-// schemaFilter returns a gRPC proxy to the provider at a Unix socket. It changes only the response of GetSchema.
+// schemaFilter returns a gRPC proxy to the provider at a Unix socket. It changes only the response
+// of GetSchema.
 func schemaFilter(socket string, used []string) *http.Server {
 	var h2c http.Protocols
 	h2c.SetUnencryptedHTTP2(true)

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMachinesAreReplacedOneByOne runs terraform/replace-machines.sh. The cluster is healthy only at
-// every third question. No machine is launched while the old one has the network interface.
+// TestMachinesAreReplacedOneByOne runs terraform/replace-machines.sh. The cluster is healthy only
+// at every third question. No machine is launched while the old one has the network interface.
 func TestMachinesAreReplacedOneByOne(t *testing.T) {
 	m := &machine{t: t, root: t.TempDir()}
 	m.program("sleep", "")
@@ -52,7 +52,8 @@ esac`)
 	}
 }
 
-// TestNoReplacementCostsAQuorum gives the script a status, and sees whether it ends the machine of node a.
+// TestNoReplacementCostsAQuorum gives the script a status, and sees whether it ends the machine of
+// node a.
 func TestNoReplacementCostsAQuorum(t *testing.T) {
 	const absent = " is wanted, but is not a member"
 	// Require the secret, as with a rule for administer.

@@ -10,7 +10,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// pruneVersions hides the versions of a secret that have no label. AWS deletes them after 100 newer ones.
+// pruneVersions hides the versions of a secret that have no label. AWS deletes them after 100 newer
+// ones.
 func pruneVersions(action string, response []byte) []byte {
 	var listing map[string]any
 	if action != "ListSecretVersionIds" || json.Unmarshal(response, &listing) != nil {
@@ -25,8 +26,8 @@ func pruneVersions(action string, response []byte) []byte {
 	return pruned
 }
 
-// TestApplyKeepsSecrets edits the secrets of release 0.6 until Terraform's versions are gone, and applies today's module.
-// Only -replace changes a value, and it never succeeds without doing so.
+// TestApplyKeepsSecrets edits the secrets of release 0.6 until Terraform's versions are gone, and
+// applies today's module. Only -replace changes a value, and it never succeeds without doing so.
 func TestApplyKeepsSecrets(t *testing.T) {
 	longOnly(t)
 	t.Parallel()

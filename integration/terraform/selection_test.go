@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestExamplesSelectTheTestedProviders lets Terraform choose among empty providers: an older one, the one that
-// install.sh pins, and a newer one.
+// TestExamplesSelectTheTestedProviders lets Terraform choose among empty providers: an older one,
+// the one that install.sh pins, and a newer one.
 func TestExamplesSelectTheTestedProviders(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()

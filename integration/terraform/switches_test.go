@@ -21,7 +21,8 @@ const closingPolicy = `allow = [
   {subject = "operator", may = ["administer"]},
 ]`
 
-// testSwitches turns edges, the Lambda and a policy on, and off again. Clients always have somebody who answers.
+// testSwitches turns edges, the Lambda and a policy on, and off again. Clients always have somebody
+// who answers.
 func testSwitches(t *testing.T, w *workspace, aws *account) {
 	before := w.price()
 	write(t, filepath.Join(w.dir, "policy.toml"), closingPolicy)
@@ -30,7 +31,8 @@ func testSwitches(t *testing.T, w *workspace, aws *account) {
 	var documented int
 	_, row, _ := strings.Cut(read(t, "docs/operate/aws.md"), "| edges | ")
 	_, err := fmt.Sscanf(row, "$%d a month", &documented)
-	// Both totals are rounded, so their difference can be a dollar off the rounded price of the edges.
+	// Both totals are rounded, so their difference can be a dollar off the rounded price of the
+	// edges.
 	if added := w.price() - before; err != nil || max(added-documented, documented-added) > 1 {
 		t.Errorf("edges add $%d a month, but docs/operate/aws.md says $%d: %v", added, documented, err)
 	}

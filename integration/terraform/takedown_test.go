@@ -22,7 +22,8 @@ func commands(t *testing.T, heading string) (blocks []string) {
 	return blocks
 }
 
-// takeDown runs the documented command that destroys everything but the data, and returns its steps.
+// takeDown runs the documented command that destroys everything but the data, and returns its
+// steps.
 func takeDown(w *workspace) []string {
 	w.t.Helper()
 	_, steps := w.parse(w.shell("export TF_CLI_ARGS_destroy='-auto-approve -json -parallelism=30'\n" + commands(w.t, "Take the cluster down")[0]))
@@ -63,7 +64,8 @@ func testDestroyKeepsTheData(t *testing.T, w *workspace) {
 	}
 }
 
-// testSecondTrial deletes a cluster with its data as docs/operate/aws.md says, and creates its secrets again.
+// testSecondTrial deletes a cluster with its data as docs/operate/aws.md says, and creates its
+// secrets again.
 func testSecondTrial(t *testing.T, w *workspace, aws *account) {
 	createCA := func() { // as the first agent does
 		aws.call("secretsmanager", "/", "secretsmanager.CreateSecret", `{"Name": "ursula/ca", "SecretString": "a CA"}`)
@@ -129,7 +131,8 @@ func addVersions(aws *account) {
 	}
 }
 
-// TestDeleteDataWithoutVersioning deletes a bucket that never had version_days. A shell function plays Terraform's state.
+// TestDeleteDataWithoutVersioning deletes a bucket that never had version_days. A shell function
+// plays Terraform's state.
 func TestDeleteDataWithoutVersioning(t *testing.T) {
 	t.Parallel()
 	aws := newAccount(t)

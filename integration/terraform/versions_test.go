@@ -36,8 +36,8 @@ func testVersions(t *testing.T, w *workspace, aws *account) {
 }
 
 // testRolesCannotTouchVersions checks that no applied policy allows more in S3 than the use of
-// current objects, or a way to more rights. Reading or deleting a version, and changing the bucket's
-// versioning, lifecycle or policy, are all actions of their own.
+// current objects, or a way to more rights. Reading or deleting a version, and changing the
+// bucket's versioning, lifecycle or policy, are all actions of their own.
 func testRolesCannotTouchVersions(t *testing.T, state []resource) {
 	for _, address := range []string{"module.nodes.aws_iam_role_policy.", "module.edge[0].aws_iam_role_policy.", "module.lambda[0].aws_iam_role_policy."} {
 		if !slices.ContainsFunc(state, func(r resource) bool { return strings.HasPrefix(r.Address, address) }) {

@@ -60,7 +60,8 @@ func (w *workspace) build(folder, version string) string {
 	return dist
 }
 
-// release replaces dist with a version whose program runs here, despite the architecture in its name.
+// release replaces dist with a version whose program runs here, despite the architecture in its
+// name.
 func (w *workspace) release(version, program string) {
 	w.t.Helper()
 	w.shell(`rm -r "$1/dist"`, w.top)

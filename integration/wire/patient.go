@@ -16,8 +16,8 @@ const (
 	retryPause = 50 * time.Millisecond
 )
 
-// Patient is a Client that retries on 503. On a busy machine leaders change, which can leave a request's outcome
-// unknown. It is for tests that stop no node and do not test availability.
+// Patient is a Client that retries on 503. On a busy machine leaders change, which can leave a
+// request's outcome unknown. It is for tests that stop no node and do not test availability.
 type Patient struct{ *Client }
 
 // NewPatient is New for a Patient.
@@ -34,7 +34,8 @@ func (c Patient) Append(ctx context.Context, stream string, body []byte, fields 
 	return retry(func() (Reply, error) { return c.Client.Append(ctx, stream, body, fields...) })
 }
 
-// Delete deletes a stream. A retry that finds it gone returns 204, since an earlier attempt may have deleted it.
+// Delete deletes a stream. A retry that finds it gone returns 204, since an earlier attempt may
+// have deleted it.
 func (c Patient) Delete(ctx context.Context, stream string) (Reply, error) {
 	attempts := 0
 	reply, err := retry(func() (Reply, error) {
@@ -62,7 +63,8 @@ func (c Patient) Do(ctx context.Context, method, target string, body []byte, fie
 	return retry(func() (Reply, error) { return c.Client.Do(ctx, method, target, body, fields...) })
 }
 
-// Send sends an arbitrary request with the retries of a Patient. A request with a body must have GetBody.
+// Send sends an arbitrary request with the retries of a Patient. A request with a body must have
+// GetBody.
 func Send(r *http.Request) (Reply, error) {
 	return retry(func() (Reply, error) {
 		attempt := r.Clone(r.Context())

@@ -11,7 +11,8 @@ import (
 	"strings"
 )
 
-// Connector opens raw connections. Pipeline needs it of any transport that is not an *http.Transport.
+// Connector opens raw connections. Pipeline needs it of any transport that is not an
+// *http.Transport.
 type Connector interface {
 	Connect(ctx context.Context, address string) (net.Conn, error)
 }
@@ -22,8 +23,9 @@ type Post struct {
 	Fields []Field
 }
 
-// Pipeline sends appends with one write on a new connection without TLS, and then reads their replies. With an error, it
-// returns the replies that have arrived; the outcome of the other appends is unknown.
+// Pipeline sends appends with one write on a new connection without TLS, and then reads their
+// replies. With an error, it returns the replies that have arrived; the outcome of the other
+// appends is unknown.
 func (c *Client) Pipeline(ctx context.Context, stream string, posts []Post) ([]Reply, error) {
 	var requests bytes.Buffer
 	for _, post := range posts {

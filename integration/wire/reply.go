@@ -35,13 +35,15 @@ func (r Reply) Closed() bool { return r.Header.Get("Stream-Closed") == "true" }
 // UpToDate reports whether Next was the tail when the response was sent.
 func (r Reply) UpToDate() bool { return r.Header.Get("Stream-Up-To-Date") == "true" }
 
-// Stale reports whether the response may be stale: an edge that reaches no node has served it from the object store.
+// Stale reports whether the response may be stale: an edge that reaches no node has served it from
+// the object store.
 func (r Reply) Stale() bool { age := r.Header.Get("Age"); return age != "" && age != "0" }
 
 func (r Reply) String() string { return fmt.Sprintf("%d %.200s", r.Status, r.Body) }
 
-// ReadAll reads a stream up to its tail, and returns the last page's reply with the whole content as its body.
-// An unsuccessful page is returned unchanged. A page that neither advances nor reaches the tail is an error.
+// ReadAll reads a stream up to its tail, and returns the last page's reply with the whole content
+// as its body. An unsuccessful page is returned unchanged. A page that neither advances nor reaches
+// the tail is an error.
 func (c *Client) ReadAll(ctx context.Context, stream string) (Reply, error) {
 	var content []byte
 	for offset := "-1"; ; {

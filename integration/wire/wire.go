@@ -1,7 +1,9 @@
-// Package wire is a minimal Durable Streams client for tests. It hides no failures, and only a Patient retries.
+// Package wire is a minimal Durable Streams client for tests. It hides no failures, and only a
+// Patient retries.
 //
-// A response with any status is a Reply; an error means that no complete response arrived. Unless the error is ErrNotSent, the
-// outcome of the request is unknown. net/http resends a read when its connection breaks, so the server may see it twice.
+// A response with any status is a Reply; an error means that no complete response arrived. Unless
+// the error is ErrNotSent, the outcome of the request is unknown. net/http resends a read when its
+// connection breaks, so the server may see it twice.
 //
 // The package imports no product code, so it cannot share and mask the product's bugs.
 package wire
@@ -25,10 +27,12 @@ import (
 // Root is the path under which streams live.
 const Root = "/v1/stream/"
 
-// ContentType is the default content type. It is binary, so that SSE uses base64 and returns exactly the appended bytes.
+// ContentType is the default content type. It is binary, so that SSE uses base64 and returns
+// exactly the appended bytes.
 const ContentType = "application/octet-stream"
 
-// Start is the offset before the first byte, for requests that do not accept "-1". The conformance suite prescribes its value.
+// Start is the offset before the first byte, for requests that do not accept "-1". The conformance
+// suite prescribes its value.
 const Start = "0000000000000000_0000000000000000"
 
 // Position returns the byte position of an offset, which Ursula encodes before the underscore.
@@ -84,14 +88,15 @@ func Path(name string) string {
 // ErrNotSent means that the server has not seen the request.
 var ErrNotSent = errors.New("not sent")
 
-// Client speaks to one server. It is safe for concurrent use. Streams are named by their path below Root; buckets, and streams in
-// them, by their whole path, which begins with a slash.
+// Client speaks to one server. It is safe for concurrent use. Streams are named by their path below
+// Root; buckets, and streams in them, by their whole path, which begins with a slash.
 type Client struct {
 	base string
 	http *http.Client
 }
 
-// New returns a client with its own connections to the server at base, such as "http://127.0.0.1:4437".
+// New returns a client with its own connections to the server at base, such as
+// "http://127.0.0.1:4437".
 func New(base string) *Client {
 	return Over(base, &http.Transport{MaxIdleConnsPerHost: 1024, DisableCompression: true})
 }
@@ -172,7 +177,8 @@ func (c *Client) request(ctx context.Context, method, target string, body []byte
 
 type observerKey struct{}
 
-// Observe returns a context whose requests are shown to observe before they are sent. It must not change them.
+// Observe returns a context whose requests are shown to observe before they are sent. It must not
+// change them.
 func Observe(ctx context.Context, observe func(*http.Request)) context.Context {
 	return context.WithValue(ctx, observerKey{}, observe)
 }
@@ -214,7 +220,8 @@ type operation struct {
 	Producer    *Sequence `json:"producer,omitempty"`
 }
 
-// Transact atomically appends body to streams below an affinity key, such as "/bucket/key". by may be nil.
+// Transact atomically appends body to streams below an affinity key, such as "/bucket/key". by may
+// be nil.
 func (c *Client) Transact(ctx context.Context, key string, streams []string, body []byte, by *Sequence) (Reply, error) {
 	return c.TransactEach(ctx, key, streams, func(string) []byte { return body }, by)
 }

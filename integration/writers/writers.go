@@ -1,5 +1,6 @@
-// Package writers runs clients that append continuously, and check that every acknowledged append is stored once and in
-// order. After a 503 with Retry-After, or no response, they try the next server. Any other error status fails the test.
+// Package writers runs clients that append continuously, and check that every acknowledged append
+// is stored once and in order. After a 503 with Retry-After, or no response, they try the next
+// server. Any other error status fails the test.
 package writers
 
 import (
@@ -50,7 +51,8 @@ func Start(t *testing.T, interval time.Duration, lists ...[]*wire.Client) *Load 
 	return l
 }
 
-// AwaitProgress returns when each writer has an acknowledgement for an append that it began after the call.
+// AwaitProgress returns when each writer has an acknowledgement for an append that it began after
+// the call.
 func (l *Load) AwaitProgress() {
 	l.t.Helper()
 	for _, w := range l.writers {

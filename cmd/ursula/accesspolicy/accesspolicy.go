@@ -1,4 +1,5 @@
-// Package accesspolicy builds the access policy of nodes, edges and the Lambda from their settings, and reloads its files and keys.
+// Package accesspolicy builds the access policy of nodes, edges and the Lambda from their settings,
+// and reloads its files and keys.
 //
 // The package does not know the rules, or any kind of credential.
 package accesspolicy
@@ -64,7 +65,8 @@ func Open(o Options) (*Policy, error) {
 	return p, nil
 }
 
-// Follow reloads the files and keys until ctx ends. d, which may be nil, caches the issuer's keys for the next start.
+// Follow reloads the files and keys until ctx ends. d, which may be nil, caches the issuer's keys
+// for the next start.
 func (p *Policy) Follow(ctx context.Context, d jwt.Directory) {
 	for _, files := range p.files {
 		go files.Watch(ctx)
@@ -80,7 +82,8 @@ func (p *Policy) Follow(ctx context.Context, d jwt.Directory) {
 	go p.issuer.Watch(ctx)
 }
 
-// Poll reloads changed files now, and the issuer's keys if they are due. It is for programs that are suspended between requests.
+// Poll reloads changed files now, and the issuer's keys if they are due. It is for programs that
+// are suspended between requests.
 func (p *Policy) Poll() {
 	for _, f := range p.files {
 		f.Poll()
@@ -90,7 +93,8 @@ func (p *Policy) Poll() {
 	}
 }
 
-// Unusable returns the settings with whose present files a server could not start, in any order. It does not block.
+// Unusable returns the settings with whose present files a server could not start, in any order. It
+// does not block.
 func (p *Policy) Unusable() (settings []string) {
 	for setting, f := range p.files {
 		if f.Unusable() || setting == "url-key" && len(p.urlKeys()) == 0 {
@@ -125,8 +129,8 @@ func (p *Policy) parseTokens(text []byte) (*tokenfile.Tokens, error) {
 	return tokens, err
 }
 
-// parseURLKeys reads the secrets of signed URLs. A file without any is a mistake at the start. Later it means
-// that the last one is revoked, which must not stay in force.
+// parseURLKeys reads the secrets of signed URLs. A file without any is a mistake at the start.
+// Later it means that the last one is revoked, which must not stay in force.
 func (p *Policy) parseURLKeys(text []byte) (signedurl.Keys, error) {
 	keys, err := signedurl.ParseKeys(text)
 	if running := p.Guard != nil; running && errors.Is(err, signedurl.ErrNoSecret) {

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// settleTime is how long new content must last before it takes effect. A file that is rewritten in place is briefly
-	// empty or cut short, and a part of a policy may be valid and allow more than the whole.
+	// settleTime is how long new content must last before it takes effect. A file that is rewritten
+	// in place is briefly empty or cut short, and a part of a policy may be valid and allow more
+	// than the whole.
 	settleTime = 500 * time.Millisecond
 
 	// settleReads is how often the file is read during settleTime.
 	settleReads = 10
 
-	// maxUnsettled is the number of consecutive polls after which revocations stop waiting for a file to settle. Polls are 2 s apart, and a
-	// revocation may take 10 s.
+	// maxUnsettled is the number of consecutive polls after which revocations stop waiting for a
+	// file to settle. Polls are 2 s apart, and a revocation may take 10 s.
 	maxUnsettled = 3
 )
 
@@ -33,7 +34,8 @@ type content[T any] interface {
 	Intersect(other T) T
 }
 
-// accessFile decides which version of a file is in effect. reload.Files serializes the calls of its methods.
+// accessFile decides which version of a file is in effect. reload.Files serializes the calls of its
+// methods.
 type accessFile[T content[T]] struct {
 	policy *Policy
 	path   string
@@ -72,8 +74,8 @@ func (f *accessFile[T]) apply(version T) {
 	f.policy.Guard.Reset()
 }
 
-// read sets f.settled if the file is valid and complete. It watches the file that it has opened and not the path, so a
-// complete version counts even if a newer one is renamed over it meanwhile.
+// read sets f.settled if the file is valid and complete. It watches the file that it has opened and
+// not the path, so a complete version counts even if a newer one is renamed over it meanwhile.
 func (f *accessFile[T]) read() error {
 	opened, err := os.Open(f.path)
 	if err != nil {
@@ -97,8 +99,9 @@ func (f *accessFile[T]) read() error {
 	return err
 }
 
-// applyRevocations handles a file that keeps changing in place, and returns the error to log. Nothing shows whether its
-// text is complete, so the text can take grants away, but neither adds one nor lifts a limit.
+// applyRevocations handles a file that keeps changing in place, and returns the error to log.
+// Nothing shows whether its text is complete, so the text can take grants away, but neither adds
+// one nor lifts a limit.
 func (f *accessFile[T]) applyRevocations(text []byte) error {
 	f.unsettled++
 	if f.unsettled < maxUnsettled {
@@ -112,8 +115,8 @@ func (f *accessFile[T]) applyRevocations(text []byte) error {
 	return errors.New("it keeps changing in place, so only its revocations take effect: rename complete files over it instead")
 }
 
-// awaitSettled returns errUnsettled unless a file keeps the given text for settleTime. It also returns the longest text
-// that it saw, which is the least likely to be cut short.
+// awaitSettled returns errUnsettled unless a file keeps the given text for settleTime. It also
+// returns the longest text that it saw, which is the least likely to be cut short.
 func awaitSettled(opened io.ReadSeeker, text []byte) (longest []byte, unsettled error) {
 	longest = text
 	for range settleReads {

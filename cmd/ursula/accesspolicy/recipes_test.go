@@ -277,7 +277,8 @@ func TestDocumentedRecipes(t *testing.T) {
 	}
 }
 
-// checkOtherPrograms checks that an edge and the Lambda function get a node's settings from the same flags.
+// checkOtherPrograms checks that an edge and the Lambda function get a node's settings from the
+// same flags.
 func checkOtherPrograms(t *testing.T, node config.Access, args []string) {
 	if edge := load(t, config.AddEdgeFlags, append(args, "--nodes", "127.0.0.1:5437")...); edge != node {
 		t.Errorf("an edge has %+v, a node %+v", edge, node)

@@ -11,7 +11,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// unknown returns the last authenticator. It refuses every token, and says what was sent and what the server accepts.
+// unknown returns the last authenticator. It refuses every token, and says what was sent and what
+// the server accepts.
 func unknown(c *config.Access) guard.Authenticator {
 	var kinds []string
 	var needs string // the settings with which the server would accept other JWTs

@@ -39,8 +39,9 @@ const (
 	preferStore = "store"
 )
 
-// Check implements agent.Builder. It plans the restore of a backup or another store, because a running
-// cluster must not be stopped, nor its store moved, for a mistyped name or a missing object.
+// Check implements agent.Builder. It plans the restore of a backup or another store, because a
+// running cluster must not be stopped, nor its store moved, for a mistyped name or a missing
+// object.
 func (b builder) Check(ctx context.Context, s agent.Settings, r agent.Request, into string) error {
 	store := b.cold.describe(s)
 	switch {
@@ -192,7 +193,8 @@ func (b builder) execute(ctx context.Context, sub *cobra.Command, store coldstor
 	return sub.ExecuteContext(ctx)
 }
 
-// coldStore implements agent.ColdStore. Its value has the agent's S3 options, which are the defaults for the node's settings.
+// coldStore implements agent.ColdStore. Its value has the agent's S3 options, which are the
+// defaults for the node's settings.
 type coldStore coldstore.S3
 
 var _ agent.ColdStore = coldStore{}

@@ -95,7 +95,8 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 	return r.Run(cmd.Context(), f.request)
 }
 
-// lastWritten returns when the journal of a data directory was last modified, zero if it cannot tell.
+// lastWritten returns when the journal of a data directory was last modified, zero if it cannot
+// tell.
 func lastWritten(dir string) (last time.Time) {
 	// The recovery reports what it cannot read.
 	entries, _ := os.ReadDir(filepath.Join(dir, "journal"))
@@ -143,7 +144,8 @@ const machineFile = "agent.json"
 
 const maxMachineFile = 1 << 20
 
-// machine is what `agent recover` needs to know of the agent's command line and environment. It has no credentials.
+// machine is what `agent recover` needs to know of the agent's command line and environment. It has
+// no credentials.
 type machine struct {
 	Cluster  string            `json:"cluster"`
 	Node     string            `json:"node"`

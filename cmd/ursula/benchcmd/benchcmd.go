@@ -1,4 +1,5 @@
-// Package benchcmd is `ursula bench`. It runs the workloads of infra/bench, and prints their reports.
+// Package benchcmd is `ursula bench`. It runs the workloads of infra/bench, and prints their
+// reports.
 package benchcmd
 
 import (

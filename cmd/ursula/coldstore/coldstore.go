@@ -30,7 +30,8 @@ const Local = objstore.Local
 // ErrInUse says that another process uses the directory of a store.
 var ErrInUse = errors.New("directory of cold objects is in use by another process")
 
-// Open opens a store. A directory is created if it is missing, and belongs to this process until Close. S3 gets no request yet.
+// Open opens a store. A directory is created if it is missing, and belongs to this process until
+// Close. S3 gets no request yet.
 func Open(ctx context.Context, d Description) (Store, error) {
 	s3Bucket, path, err := d.Parse()
 	switch {

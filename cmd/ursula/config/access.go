@@ -46,8 +46,9 @@ func isLoopback(hostPort string) bool {
 	return err == nil && ip.IsLoopback()
 }
 
-// Audiences lists the audiences that are accepted. The items of an array are taken as they are. Other text is
-// split at commas, and also counts as a whole, because it was a single audience in earlier releases.
+// Audiences lists the audiences that are accepted. The items of an array are taken as they are.
+// Other text is split at commas, and also counts as a whole, because it was a single audience in
+// earlier releases.
 func (a *Access) Audiences() []string {
 	if isArray(a.Audience) {
 		items, _ := parseArray(a.Audience) // validateIssuer refuses a setting without audiences
@@ -61,7 +62,8 @@ func (a *Access) Audiences() []string {
 	return all
 }
 
-// splitsName reports whether commas split what looks like one distinguished name, such as "CN=streams,O=acme".
+// splitsName reports whether commas split what looks like one distinguished name, such as
+// "CN=streams,O=acme".
 func (a *Access) splitsName() bool {
 	parts := splitList(a.Audience)
 	return !isArray(a.Audience) && len(parts) > 1 && strings.Contains(parts[0], "=")

@@ -1,11 +1,12 @@
 // Package config is the configuration of `ursula serve`: one typed value, loaded
 // from flags, the environment, a TOML file and defaults, in that order of precedence.
 //
-// Every key is described once, in keys.go. Flags, environment names, file keys, the printed form and docs/reference/configuration.md derive from
-// that table, and all sources share one parser per key. Unknown keys are refused, and all problems are reported together.
+// Every key is described once, in keys.go. Flags, environment names, file keys, the printed form
+// and docs/reference/configuration.md derive from that table, and all sources share one parser per
+// key. Unknown keys are refused, and all problems are reported together.
 //
-// The package that uses a value owns its default; Default collects them. This package opens neither a data directory nor a socket, and reads the
-// environment and the file only in Load.
+// The package that uses a value owns its default; Default collects them. This package opens neither
+// a data directory nor a socket, and reads the environment and the file only in Load.
 package config
 
 import (
@@ -43,7 +44,8 @@ const (
 	CacheOff     Cache = "off"
 )
 
-// StaleReads says what an edge answers while no node has confirmed the streams of the store for a minute.
+// StaleReads says what an edge answers while no node has confirmed the streams of the store for a
+// minute.
 type StaleReads string
 
 // The answers to such reads: 503, or what was confirmed last, with its age.
@@ -90,14 +92,16 @@ const (
 	HTTPStandard HTTPFront = "standard" // net/http, which gets every request
 )
 
-// Config has all settings of `ursula serve`. One that Load returned has passed Validate. It may be copied and shared, but not changed.
+// Config has all settings of `ursula serve`. One that Load returned has passed Validate. It may be
+// copied and shared, but not changed.
 type Config struct {
 	Listen      string  // host:port of the protocol
 	TLS         TLSPair // certificate and key for Listen; empty: plain TCP
 	AdminListen string  // host:port of health, metrics and pprof
 	AdminHosts  string  // host names, separated by commas, under which it is reached
 	Console     Console
-	// PublicURL is the base of callback URLs and of the key set; empty: the address at which a request arrived.
+	// PublicURL is the base of callback URLs and of the key set; empty: the address at which a
+	// request arrived.
 	PublicURL  string
 	HTTPFront  HTTPFront
 	CORSOrigin string // origins of pages, separated by commas, or *
@@ -139,8 +143,8 @@ type Config struct {
 	Traces  Traces
 
 	Memory int64 // bytes for which FitMemory has chosen the defaults; 0 until then
-	// SystemMemory is the system's limit, of which GOMEMLIMIT or files in a tmpfs may leave only Memory. Set it before
-	// FitMemory. 0 means Memory.
+	// SystemMemory is the system's limit, of which GOMEMLIMIT or files in a tmpfs may leave only
+	// Memory. Set it before FitMemory. 0 means Memory.
 	SystemMemory int64
 
 	AllowLoopbackWebhooks bool
@@ -157,7 +161,8 @@ type Access struct {
 	URLKey   string // file with the secrets of signed URLs; empty: there are none
 
 	Issuer string // URL of the OpenID Connect issuer
-	// Audience lists the audiences, one of which a token must name, separated by commas or as a TOML array; "*" accepts any.
+	// Audience lists the audiences, one of which a token must name, separated by commas or as a
+	// TOML array; "*" accepts any.
 	Audience string
 	Subject  string // claim
 	Groups   string // claim
@@ -204,7 +209,8 @@ func (p TLSPair) Enabled() bool { return p.Cert != "" }
 // TLSFiles name the PEM files of mutual TLS between nodes: all or none.
 type TLSFiles struct{ Cert, Key, CA string }
 
-// Hot is a node's memory budget for recent bytes. The watermarks are fractions of Bytes: FlushAt < EvictAt < RejectAt.
+// Hot is a node's memory budget for recent bytes. The watermarks are fractions of Bytes: FlushAt <
+// EvictAt < RejectAt.
 type Hot struct {
 	Bytes    int64
 	FlushAt  float64 // older bytes are moved to the cold store
@@ -218,7 +224,8 @@ type Hot struct {
 // Cold configures cold storage.
 type Cold struct {
 	Store coldstore.Description // object store; without URL: the directory cold in Data
-	// Local is set by --cold local: the directory in Data is chosen on purpose, also in place of another store.
+	// Local is set by --cold local: the directory in Data is chosen on purpose, also in place of
+	// another store.
 	Local    bool
 	Interval time.Duration // time between checkpoints
 	Grace    time.Duration // delay before unreferenced objects are deleted
@@ -265,7 +272,8 @@ type Traces struct {
 	IgnoreParent          bool // Sample also applies to requests with traceparent
 }
 
-// SampleAuto, as Traces.Sample, has a server start at most one trace a second, whatever its clients ask for.
+// SampleAuto, as Traces.Sample, has a server start at most one trace a second, whatever its clients
+// ask for.
 const SampleAuto = -1.0
 
 // Enabled says whether any request is traced.
@@ -273,7 +281,8 @@ func (t Traces) Enabled() bool {
 	return !t.NoTraces && (t.Endpoint != "" || t.TracesURL != "" || t.XRay)
 }
 
-// Default returns the configuration without flags, environment and file, for a machine with AmpleMemory.
+// Default returns the configuration without flags, environment and file, for a machine with
+// AmpleMemory.
 func Default() Config {
 	return Config{
 		Listen:          "127.0.0.1:4437",
@@ -316,15 +325,16 @@ type Console string
 
 // The places of the console.
 const (
-	// ConsoleAuto serves the console at the admin address, and the public one if clients must authenticate.
+	// ConsoleAuto serves the console at the admin address, and the public one if clients must
+	// authenticate.
 	ConsoleAuto   Console = "auto"
 	ConsoleAdmin  Console = "admin"  // the admin address
 	ConsolePublic Console = "public" // both
 	ConsoleOff    Console = "off"
 )
 
-// ConsoleAtAdmin reports whether the admin address serves the console. The console reads and writes streams, so without authentication that
-// requires a loopback address or Insecure.
+// ConsoleAtAdmin reports whether the admin address serves the console. The console reads and writes
+// streams, so without authentication that requires a loopback address or Insecure.
 func (c Config) ConsoleAtAdmin() bool {
 	return c.Console != ConsoleOff && (c.Access.Auth != AuthNone || c.Access.Insecure || isLoopback(c.AdminListen))
 }
@@ -334,7 +344,8 @@ func (c Config) ConsoleAtPublic() bool {
 	return c.Console == ConsolePublic || c.Console == ConsoleAuto && c.Access.Auth != AuthNone
 }
 
-// PlaceFiles maps the path of each file that c names, so that remote files can be replaced by local copies.
+// PlaceFiles maps the path of each file that c names, so that remote files can be replaced by local
+// copies.
 func (c *Config) PlaceFiles(place func(path string) string) {
 	for _, path := range []*string{
 		&c.TLS.Cert, &c.TLS.Key, &c.Access.Tokens, &c.Access.Policy, &c.Access.URLKey,
@@ -364,7 +375,8 @@ func redactURLs(texts redact.Texts) func([]string, slog.Attr) slog.Attr {
 	}
 }
 
-// Responses returns the options of the protocol that say how responses look, for nodes, edges and the Lambda alike.
+// Responses returns the options of the protocol that say how responses look, for nodes, edges and
+// the Lambda alike.
 func (c Config) Responses() httpapi.Options {
 	return httpapi.Options{
 		Private:        c.Cache == CachePrivate,

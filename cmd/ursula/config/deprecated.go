@@ -25,7 +25,8 @@ const (
 // Room is the name of setup.Room in release 0.1.
 type Room = setup.Room
 
-// ResponseOptions is what Config.Responses returns. In release 0.2 it was Options of package core/protocol.
+// ResponseOptions is what Config.Responses returns. In release 0.2 it was Options of package
+// core/protocol.
 type ResponseOptions = httpapi.Options
 
 // LeadRoom returns Room with its defaults filled in.
@@ -52,7 +53,8 @@ func addFormerFlags(flags *pflag.FlagSet, keys []key, shown *Config) {
 	}
 }
 
-// fillFormer sets a key from its deprecated name, unless a higher-ranking source has the current one. Both in one source are an error.
+// fillFormer sets a key from its deprecated name, unless a higher-ranking source has the current
+// one. Both in one source are an error.
 func (l *Loaded) fillFormer(k key, v *viper.Viper, flags *pflag.FlagSet, path string) error {
 	former := k.former()
 	if former.name == k.name {
@@ -77,7 +79,8 @@ func (l *Loaded) fillFormer(k key, v *viper.Viper, flags *pflag.FlagSet, path st
 	return nil
 }
 
-// lookUp returns the value that a key was given, and the precedence of its source: 0 if there is none.
+// lookUp returns the value that a key was given, and the precedence of its source: 0 if there is
+// none.
 func lookUp(k key, v *viper.Viper, flags *pflag.FlagSet) (raw any, precedence int) {
 	switch {
 	case flags.Changed(k.name):

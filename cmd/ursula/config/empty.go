@@ -9,11 +9,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// printedPolicy is how Loaded.TOML writes a policy that was omitted. A file with this line omits it too.
+// printedPolicy is how Loaded.TOML writes a policy that was omitted. A file with this line omits it
+// too.
 const printedPolicy = `policy = ""  # default`
 
-// checkEmptyAccess refuses empty values, as from a template's unset variable, that would leave a setting with a default
-// that may allow more than was meant. file is the text of the configuration file.
+// checkEmptyAccess refuses empty values, as from a template's unset variable, that would leave a
+// setting with a default that may allow more than was meant. file is the text of the configuration
+// file.
 func (l *Loaded) checkEmptyAccess(flags *pflag.FlagSet, file []byte) error {
 	var problems []error
 	refuse := func(name, from, effect string) {
@@ -24,7 +26,8 @@ func (l *Loaded) checkEmptyAccess(flags *pflag.FlagSet, file []byte) error {
 	for _, s := range []struct {
 		name, effect string
 		applies      bool
-		// empty means that the value is empty in a flag or the file. It is false where that is invalid anyway, or grants nothing.
+		// empty means that the value is empty in a flag or the file. It is false where that is
+		// invalid anyway, or grants nothing.
 		empty bool
 	}{
 		{"auth", "clients would need no credential", !a.Insecure, false},

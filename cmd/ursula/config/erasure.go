@@ -8,8 +8,8 @@ import (
 	"ursula/core/cold"
 )
 
-// erasureDeadlineOf checks the limits while it parses. Validate accepts 0 from programs that leave the field out, but an
-// operator who writes 0 does not mean the default.
+// erasureDeadlineOf checks the limits while it parses. Validate accepts 0 from programs that leave
+// the field out, but an operator who writes 0 does not mean the default.
 func erasureDeadlineOf(p *time.Duration) value {
 	parse := func(s string) (time.Duration, error) {
 		d, err := quantity.ParseDuration(s)

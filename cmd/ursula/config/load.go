@@ -53,9 +53,11 @@ func addFlags(flags *pflag.FlagSet, keys []key, shown *Config) {
 	}
 }
 
-// Load returns the effective configuration: given flags, else non-empty URSULA_* variables, else the TOML file, else defaults. flags must come
-// from AddFlags or AddEdgeFlags, and be parsed; keys without a flag keep their defaults. The error joins all problems: an unreadable file,
-// unknown keys, malformed values, and what Validate refuses. Warnings of unknown variables are returned with an error too.
+// Load returns the effective configuration: given flags, else non-empty URSULA_* variables, else
+// the TOML file, else defaults. flags must come from AddFlags or AddEdgeFlags, and be parsed; keys
+// without a flag keep their defaults. The error joins all problems: an unreadable file, unknown
+// keys, malformed values, and what Validate refuses. Warnings of unknown variables are returned
+// with an error too.
 func Load(flags *pflag.FlagSet) (Loaded, error) {
 	l, err := loadSources(flags)
 	l.Warnings = append(UnknownVariables(os.Environ()), l.Warnings...)
@@ -114,7 +116,8 @@ func readFile(v *viper.Viper, path string) ([]byte, error) {
 	return text, errors.Join(problems...)
 }
 
-// position says where in the file a syntax error is, when the parser knows, and what is hard to see there.
+// position says where in the file a syntax error is, when the parser knows, and what is hard to see
+// there.
 func position(err error, text []byte) (place, hint string) {
 	var at interface{ Position() (row, column int) }
 	if !errors.As(err, &at) {
@@ -156,8 +159,8 @@ type Loaded struct {
 	origins  map[string]string // by key
 }
 
-// Report logs the warnings to w, and returns the logger of the configuration. Call it also if Load has failed: a
-// misspelt variable may be the cause.
+// Report logs the warnings to w, and returns the logger of the configuration. Call it also if Load
+// has failed: a misspelt variable may be the cause.
 func (l Loaded) Report(w io.Writer) *slog.Logger {
 	log := l.Config.Log.Logger(w)
 	for _, warning := range l.Warnings {
@@ -223,11 +226,13 @@ func set(into value, raw any) error {
 	return fmt.Errorf("a single value is wanted, not %v", raw)
 }
 
-// balancerDrainDelay covers a load balancer that needs two failed checks, 5 s apart, and the time to act on them.
+// balancerDrainDelay covers a load balancer that needs two failed checks, 5 s apart, and the time
+// to act on them.
 const balancerDrainDelay = 12 * time.Second
 
-// defaultDrainDelay turns the drain delay on for a server that has an address for load balancers, unless the setting was given. Deployments thus
-// get the delay without naming a setting that earlier releases refuse.
+// defaultDrainDelay turns the drain delay on for a server that has an address for load balancers,
+// unless the setting was given. Deployments thus get the delay without naming a setting that
+// earlier releases refuse.
 func (l *Loaded) defaultDrainDelay() {
 	if l.Config.HealthListen != "" && l.origins["drain-delay"] == "default" {
 		l.Config.DrainDelay = balancerDrainDelay

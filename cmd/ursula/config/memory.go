@@ -12,11 +12,13 @@ import (
 const (
 	// MinMemory is the least memory in which a server withstands any load.
 	MinMemory = 256 * mib
-	// AmpleMemory is the amount from which every budget has its largest size. A machine of 4 GiB reports a little less.
+	// AmpleMemory is the amount from which every budget has its largest size. A machine of 4 GiB
+	// reports a little less.
 	AmpleMemory = 3584 * mib
 )
 
-// Budgets are the sizes of everything that holds memory in a server, in bytes unless they count something.
+// Budgets are the sizes of everything that holds memory in a server, in bytes unless they count
+// something.
 type Budgets struct {
 	// The defaults of settings.
 	Hot, Body, Inflight, Answers, Segment int64
@@ -29,21 +31,25 @@ type Budgets struct {
 	LargeEntries int64 // bytes of attributes and producers at which writes are refused
 	BlockCache   int64 // copies of objects in S3, and what is read ahead
 	Indexes      int64 // size of each cache: for the stream index, and for object indexes
-	// Events is the budget for each of recent events, awareness messages, and changes that are queued for readers.
+	// Events is the budget for each of recent events, awareness messages, and changes that are
+	// queued for readers.
 	Events int64
-	// Transit is the budget for large entries from leaders; half as much each for calls, and for reads of the log.
+	// Transit is the budget for large entries from leaders; half as much each for calls, and for
+	// reads of the log.
 	Transit   int64
 	Object    int64 // an object that compaction writes
 	Receivers int64 // objects that are received from members at a time
 	Fold      int64 // a fold that this node computes
 
-	// Subscriptions is the budget for subscriptions with their links, in all replicas; 0: no limit. Other members count on at least six times Object.
+	// Subscriptions is the budget for subscriptions with their links, in all replicas; 0: no limit.
+	// Other members count on at least six times Object.
 	Subscriptions    int64
 	SubscriptionWork int64 // see subscription.Limits.Work
 }
 
-// BudgetsFor returns the budgets of a server that may use so much memory. 0 means that the amount is not known, and
-// gets the largest budgets. This is the only place that divides memory; decision 0010 explains the numbers.
+// BudgetsFor returns the budgets of a server that may use so much memory. 0 means that the amount
+// is not known, and gets the largest budgets. This is the only place that divides memory; decision
+// 0010 explains the numbers.
 func BudgetsFor(memory int64) Budgets {
 	count := func(at256MiB, at512MiB, at1GiB, ample int64) int64 {
 		return max(interpolate(memory, [...]int64{0, at256MiB, at512MiB, at1GiB, ample}), 1)
@@ -83,8 +89,8 @@ func BudgetsFor(memory int64) Budgets {
 
 // Budgets returns the budgets of a fitted configuration.
 //
-// Most budgets only pace a load, and follow Memory. Some refuse a client however often it tries, even on a server whose
-// memory is mostly free. These follow SystemMemory, up to twice Memory.
+// Most budgets only pace a load, and follow Memory. Some refuse a client however often it tries,
+// even on a server whose memory is mostly free. These follow SystemMemory, up to twice Memory.
 func (c Config) Budgets() Budgets {
 	b := BudgetsFor(c.Memory)
 	if c.SystemMemory <= c.Memory {
@@ -114,21 +120,22 @@ func interpolate(memory int64, values [5]int64) int64 {
 	return values[i-1] + (values[i]-values[i-1])*(memory-columns[i-1])/(columns[i]-columns[i-1])
 }
 
-// heapWithin leaves some memory for the program's code, the kernel's sockets and unwritten pages, and the large buffers
-// that are allocated while the collector runs.
+// heapWithin leaves some memory for the program's code, the kernel's sockets and unwritten pages,
+// and the large buffers that are allocated while the collector runs.
 func heapWithin(memory int64) int64 { return memory - max(min(memory/4, 256*mib), memory/8) }
 
 // MemoryWithHeap is the inverse of Budgets.Heap.
 func MemoryWithHeap(heap int64) int64 { return max(min(heap+heap/3, heap+256*mib), heap+heap/7) }
 
-// MemoryFor returns an amount of memory, in whole 64 MiB, whose heap holds so many bytes and what an idle server needs.
+// MemoryFor returns an amount of memory, in whole 64 MiB, whose heap holds so many bytes and what
+// an idle server needs.
 func MemoryFor(bytes int64) int64 {
 	const unit, idle = 64 * mib, 32 * mib
 	return (MemoryWithHeap(bytes+idle) + unit - 1) / unit * unit
 }
 
-// FitMemory returns c with the defaults for a server that may use so much memory. A setting counts as given if it
-// differs from Default. A configuration that has been fitted before stays as it is.
+// FitMemory returns c with the defaults for a server that may use so much memory. A setting counts
+// as given if it differs from Default. A configuration that has been fitted before stays as it is.
 func (c Config) FitMemory(memory int64) Config {
 	if c.Memory != 0 {
 		return c
@@ -153,7 +160,8 @@ func (l *Loaded) FitMemory(memory int64) {
 	}
 }
 
-// fitMemory lowers the settings that were not given, but not so far that one which was given loses its effect.
+// fitMemory lowers the settings that were not given, but not so far that one which was given loses
+// its effect.
 func (c *Config) fitMemory(memory int64, given func(name string) bool) {
 	c.Memory = memory
 	b, l := c.Budgets(), &c.Limits
@@ -178,10 +186,12 @@ const (
 	connectionMemory = 8 * kib
 )
 
-// MemoryWarning says why the settings may need more memory than the server has. It is empty if they fit.
+// MemoryWarning says why the settings may need more memory than the server has. It is empty if they
+// fit.
 //
-// The derived budgets can fill the heap together, so settings fit if their sum exceeds that of the defaults by no more
-// than an eighth of the heap, or if the heap is so large that it holds them and all other budgets.
+// The derived budgets can fill the heap together, so settings fit if their sum exceeds that of the
+// defaults by no more than an eighth of the heap, or if the heap is so large that it holds them and
+// all other budgets.
 func (c Config) MemoryWarning() string {
 	if c.Memory == 0 {
 		return ""

@@ -18,14 +18,15 @@ const (
 )
 
 // otelEnv applies OpenTelemetry's standard variables. They rank below flags, URSULA_* variables and
-// the file, and above the defaults. As the specification asks, an empty variable is unset and an invalid
-// one is ignored with a warning. Warnings never repeat a value, which may be a credential.
+// the file, and above the defaults. As the specification asks, an empty variable is unset and an
+// invalid one is ignored with a warning. Warnings never repeat a value, which may be a credential.
 type otelEnv struct {
 	*Loaded
 	unread map[string]string
 }
 
-// applyOTel applies the OTEL_* variables of an environment, and warns about those that have no effect.
+// applyOTel applies the OTEL_* variables of an environment, and warns about those that have no
+// effect.
 func (l *Loaded) applyOTel(environ []string) {
 	if l.origins["otlp-endpoint"] == "" { // this program exports nothing
 		return
@@ -89,7 +90,8 @@ func (e otelEnv) overridden(name, setting string) bool {
 	return true
 }
 
-// turnsOff reports whether a variable has the value that ends an export, unless otlp-endpoint asks for one.
+// turnsOff reports whether a variable has the value that ends an export, unless otlp-endpoint asks
+// for one.
 func (e otelEnv) turnsOff(name, off, on string) bool {
 	return e.oneOf(name, off, on) == off && (e.Config.Traces.Endpoint == "" || !e.overridden(name, "otlp-endpoint"))
 }

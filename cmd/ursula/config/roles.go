@@ -17,7 +17,8 @@ import (
 // onlyEdges reports whether a key does not apply to nodes.
 func (k key) onlyEdges() bool { return k.name == "nodes" || k.name == "stale-reads" }
 
-// onlyNodes reports whether a key does not apply to edges, which have no data, replicas or subscriptions.
+// onlyNodes reports whether a key does not apply to edges, which have no data, replicas or
+// subscriptions.
 func (k key) onlyNodes() bool {
 	return slices.Contains([]string{
 		"data", "engine", "groups", "node-id", "cluster-listen", "peers", "replicas", "zone", "replace-after", "hot-bytes", "flush-at", "evict-at", "reject-at",
@@ -118,13 +119,15 @@ func storeKeys() (some []key) {
 	return some
 }
 
-// AddStoreFlags defines the S3 flags of `ursula serve`, for commands that open a store without a server.
+// AddStoreFlags defines the S3 flags of `ursula serve`, for commands that open a store without a
+// server.
 func AddStoreFlags(flags *pflag.FlagSet) {
 	shown := Default()
 	addFlags(flags, storeKeys(), &shown)
 }
 
-// LoadStore describes the store at a URL. Its S3 options come from the flags of AddStoreFlags, or else the environment.
+// LoadStore describes the store at a URL. Its S3 options come from the flags of AddStoreFlags, or
+// else the environment.
 func LoadStore(flags *pflag.FlagSet, url string) (coldstore.Description, error) {
 	c := Default()
 	c.Cold.Store.URL = url

@@ -132,7 +132,8 @@ func address(name, hostPort string) error {
 	return nil
 }
 
-// isEphemeralPort reports whether the system picks the port, in which case equal addresses do not conflict.
+// isEphemeralPort reports whether the system picks the port, in which case equal addresses do not
+// conflict.
 func isEphemeralPort(hostPort string) bool {
 	_, port, _ := net.SplitHostPort(hostPort)
 	return port == "0"

@@ -200,7 +200,8 @@ func listOf(p *string) value {
 	return field[string]{target: p, kind: listKind, parse: parseList, format: func(s string) string { return s }}
 }
 
-// parseList accepts items separated by commas, or a TOML array, which flags and variables may also contain.
+// parseList accepts items separated by commas, or a TOML array, which flags and variables may also
+// contain.
 func parseList(text string) (string, error) {
 	if isArray(text) {
 		items, err := parseArray(text)

@@ -16,8 +16,9 @@ import (
 	"ursula/infra/aws/remotefile"
 )
 
-// warnOfIneffective adds a warning for each setting that was given and has no effect. These are not errors, because
-// earlier releases started with them, and because one file may serve several kinds of server.
+// warnOfIneffective adds a warning for each setting that was given and has no effect. These are not
+// errors, because earlier releases started with them, and because one file may serve several kinds
+// of server.
 func (l *Loaded) warnOfIneffective(v *viper.Viper, flags *pflag.FlagSet, path string) {
 	defaults := Default()
 	var otherRoles []string
@@ -49,8 +50,8 @@ func (l *Loaded) warn(format string, args ...any) {
 	l.Warnings = append(l.Warnings, fmt.Sprintf(format, args...))
 }
 
-// givenWithoutFlag returns k under the name with which the environment or the file changes it from its default.
-// The output of `config print` has every key, so a default value does not count.
+// givenWithoutFlag returns k under the name with which the environment or the file changes it from
+// its default. The output of `config print` has every key, so a default value does not count.
 func givenWithoutFlag(k key, v *viper.Viper, flags *pflag.FlagSet) (key, bool) {
 	for _, named := range []key{k, k.former()} {
 		raw, precedence := lookUp(named, v, flags)
@@ -74,7 +75,8 @@ func role(flags *pflag.FlagSet) string {
 	return "a node"
 }
 
-// whyIneffective returns the condition under which the other settings make a key useless, or "" if they do not.
+// whyIneffective returns the condition under which the other settings make a key useless, or "" if
+// they do not.
 func (c Config) whyIneffective(name string) string {
 	is := func(names ...string) bool { return slices.Contains(names, name) }
 	standalone := !c.Cluster.Enabled() && !c.Edge()
@@ -122,8 +124,8 @@ func variableNames() []string {
 	return names
 }
 
-// UnknownVariables returns a warning for each URSULA_* variable of environ that no command reads. A warning never
-// contains the value, which may be a secret.
+// UnknownVariables returns a warning for each URSULA_* variable of environ that no command reads. A
+// warning never contains the value, which may be a secret.
 func UnknownVariables(environ []string) (warnings []string) {
 	known := variableNames()
 	for _, entry := range environ {
@@ -139,8 +141,8 @@ func UnknownVariables(environ []string) (warnings []string) {
 	return warnings
 }
 
-// isForeign reports whether a variable belongs to the tests, or to Kubernetes, which sets several for each service
-// with a name such as ursula or ursula-edge.
+// isForeign reports whether a variable belongs to the tests, or to Kubernetes, which sets several
+// for each service with a name such as ursula or ursula-edge.
 func isForeign(name, value string) bool {
 	const (
 		tests    = `^URSULA_(TEST|LEAN_LOAD)_`
@@ -150,8 +152,8 @@ func isForeign(name, value string) bool {
 		strings.HasSuffix(name, "_PORT") && regexp.MustCompile(`^(tcp|udp|sctp)://`).MatchString(value)
 }
 
-// nearest returns the known name that is most similar to name: the one that shares the largest part of its letters
-// with it, in order. Unlike the edit distance, this finds policy for policy-file.
+// nearest returns the known name that is most similar to name: the one that shares the largest part
+// of its letters with it, in order. Unlike the edit distance, this finds policy for policy-file.
 func nearest(name string, known []string) (best string) {
 	name = strings.TrimPrefix(name, envPrefix+"_")
 	most := -1.0
@@ -179,7 +181,8 @@ func commonLength(a, b string) int {
 	return row[len(b)]
 }
 
-// originWarnings reports the items of cors-origin that are well-formed and allow no page. Earlier releases accepted them.
+// originWarnings reports the items of cors-origin that are well-formed and allow no page. Earlier
+// releases accepted them.
 func (c Config) originWarnings() (warnings []string) {
 	for _, origin := range c.CORSOrigins() {
 		if _, err := origins.Normalize(origin); err != nil && !errors.Is(err, origins.ErrSyntax) && origin != httpapi.AllOrigins {

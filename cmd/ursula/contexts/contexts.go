@@ -1,5 +1,6 @@
-// Package contexts saves the addresses and the token of a deployment under a name, and makes them the defaults of
-// `ursula stream` and `ursula ctl`. A saved token or admin secret is sent only to the addresses that were saved with it.
+// Package contexts saves the addresses and the token of a deployment under a name, and makes them
+// the defaults of `ursula stream` and `ursula ctl`. A saved token or admin secret is sent only to
+// the addresses that were saved with it.
 package contexts
 
 import (
@@ -120,8 +121,9 @@ func AddFlag(group *cobra.Command) {
 	group.PersistentFlags().String("context", "", "`name` of a saved context; empty: URSULA_CONTEXT, or that of 'ursula context use'")
 }
 
-// Apply returns the selected context, and gives its values to each of the flags --server, --bucket and --admin that the
-// command has and the command line lacks. The flags do not count as changed. For credentials, see TokenFor and HasAdmin.
+// Apply returns the selected context, and gives its values to each of the flags --server, --bucket
+// and --admin that the command has and the command line lacks. The flags do not count as changed.
+// For credentials, see TokenFor and HasAdmin.
 func Apply(cmd *cobra.Command) (Context, error) {
 	f, err := load()
 	if err != nil {
@@ -146,7 +148,8 @@ func Apply(cmd *cobra.Command) (Context, error) {
 	return c, err
 }
 
-// TokenFor returns the token for a URL: URSULA_TOKEN, or else the context's if the URL is on its server.
+// TokenFor returns the token for a URL: URSULA_TOKEN, or else the context's if the URL is on its
+// server.
 func (c Context) TokenFor(rawURL string) string {
 	if token := os.Getenv("URSULA_TOKEN"); token != "" || !SameOrigin(c.Server, rawURL) {
 		return token
@@ -154,7 +157,8 @@ func (c Context) TokenFor(rawURL string) string {
 	return c.Token
 }
 
-// HasAdmin reports whether a URL is on one of the context's admin addresses, and so may get its admin secret.
+// HasAdmin reports whether a URL is on one of the context's admin addresses, and so may get its
+// admin secret.
 func (c Context) HasAdmin(rawURL string) bool {
 	return slices.ContainsFunc(c.Admin, func(saved string) bool { return SameOrigin(saved, strings.TrimSpace(rawURL)) })
 }

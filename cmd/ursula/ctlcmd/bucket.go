@@ -22,7 +22,8 @@ import (
 	"ursula/core/client"
 )
 
-// buckets has the bucket commands. They use the public port, because the access policy governs buckets, not the admin secret.
+// buckets has the bucket commands. They use the public port, because the access policy governs
+// buckets, not the admin secret.
 type buckets struct {
 	server   string
 	ctl      *connection
@@ -126,7 +127,8 @@ func properties(assignments []string) (client.Properties, error) {
 		if !found {
 			return nil, usage.Wrap(fmt.Errorf("%q is not SETTING=VALUE with a number, true, false or null", text))
 		}
-		// The server ignores the case of names, so units and the confirmation of retention must too.
+		// The server ignores the case of names, so units and the confirmation of retention must
+		// too.
 		name = strings.ToLower(string(textfile.TrimLine([]byte(name))))
 		encoded, err := settingValue(name, value)
 		if err != nil {
@@ -219,8 +221,8 @@ func (b *buckets) purge() *cobra.Command {
 	return cmd
 }
 
-// settingValue converts the value of a bucket's setting to JSON. A size or duration with a unit is converted to the unit
-// that the setting's name ends with.
+// settingValue converts the value of a bucket's setting to JSON. A size or duration with a unit is
+// converted to the unit that the setting's name ends with.
 func settingValue(name, value string) (json.RawMessage, error) {
 	if json.Valid([]byte(value)) {
 		return json.RawMessage(value), nil

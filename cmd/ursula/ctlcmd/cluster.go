@@ -27,7 +27,8 @@ func newCluster(c *connection) *cobra.Command {
 	}, newStatus(c), newPlan(c), newVerify(c), newAdd(c), newRemove(c), newReplace(c), newDrain(c), newUndrain(c), newTransfer(c))
 }
 
-// change is a membership change. request submits it and returns the member list's version; goal tests for its completion.
+// change is a membership change. request submits it and returns the member list's version; goal
+// tests for its completion.
 type change struct {
 	request func(context.Context, *admin.Client) (list uint64, err error)
 	goal    func(list uint64) admin.Goal
@@ -69,8 +70,9 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 	return cmd
 }
 
-// awaitAtMember waits for the change that a version of the member list asks for. It fails at once if another command overrides the change, or if
-// the node that answers leaves the cluster first. That node hears nothing more, so its status would never show the goal.
+// awaitAtMember waits for the change that a version of the member list asks for. It fails at once
+// if another command overrides the change, or if the node that answers leaves the cluster first.
+// That node hears nothing more, so its status would never show the goal.
 func awaitAtMember(cmd *cobra.Command, wait *waitFlags, client *admin.Client, c change, list uint64) error {
 	var failed error
 	err := wait.await(cmd, client, func(s admin.Status) (bool, string) {
@@ -109,7 +111,8 @@ func (c *connection) stateCommand(use, short string, state membership.State, ask
 	})
 }
 
-// keepDirectory is the advice for a member that goes. The server's check of the other members' copies does not read them.
+// keepDirectory is the advice for a member that goes. The server's check of the other members'
+// copies does not read them.
 const keepDirectory = "without S3, the other nodes' copies may have damage that only a full read shows. " +
 	"Run ursula ctl cold repair before a node goes, and keep that node's data directory until the command has passed"
 

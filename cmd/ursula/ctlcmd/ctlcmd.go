@@ -1,5 +1,5 @@
-// Package ctlcmd is `ursula ctl`. Results go to standard output, and progress to standard error. The work is done by control/admin and
-// control/rollout, and for buckets by core/client.
+// Package ctlcmd is `ursula ctl`. Results go to standard output, and progress to standard error.
+// The work is done by control/admin and control/rollout, and for buckets by core/client.
 package ctlcmd
 
 import (
@@ -87,7 +87,8 @@ func (c *connection) clientFor(addresses ...string) (*admin.Client, error) {
 	return client, nil
 }
 
-// secret returns the admin secret for some addresses. It is empty if there is none: the server then says what it needs.
+// secret returns the admin secret for some addresses. It is empty if there is none: the server then
+// says what it needs.
 func (c *connection) secret(addresses []string) string {
 	if secret := os.Getenv(secretVar); secret != "" {
 		return secret
@@ -151,9 +152,10 @@ func redacted(address string) string {
 	return address
 }
 
-// checkAdminFlag handles --admin, which every ctl command inherits, on the commands that take their target from another flag. If that flag is
-// absent, the command would act on a default that the operator did not mean, so it is refused. Otherwise the target is clear, and scripts that
-// pass --admin to every command keep working.
+// checkAdminFlag handles --admin, which every ctl command inherits, on the commands that take their
+// target from another flag. If that flag is absent, the command would act on a default that the
+// operator did not mean, so it is refused. Otherwise the target is clear, and scripts that pass
+// --admin to every command keep working.
 func checkAdminFlag(cmd *cobra.Command, _ []string) error {
 	if !cmd.Flags().Changed("admin") || isRepair(cmd) {
 		return nil
@@ -224,7 +226,8 @@ func warnOfStoreFlags(cmd *cobra.Command) {
 	})
 }
 
-// warnOfSecretFile reports a --secret-file that is not used. Commands that only read need no secret, so this is no error.
+// warnOfSecretFile reports a --secret-file that is not used. Commands that only read need no
+// secret, so this is no error.
 func (c *connection) warnOfSecretFile(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	switch {

@@ -99,7 +99,8 @@ func TestMembersAreChangedAndAwaited(t *testing.T) {
 	}
 }
 
-// The node that is asked leaves before the new one has joined. The command neither waits for it nor reports success.
+// The node that is asked leaves before the new one has joined. The command neither waits for it nor
+// reports success.
 func TestADepartedNodeIsNotAwaited(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"node":"1","member_list":7,"members":[{"id":"2","state":"active"},{"id":"4","state":"joining"}]}`)
@@ -114,7 +115,8 @@ func TestADepartedNodeIsNotAwaited(t *testing.T) {
 	}
 }
 
-// The change gets version 7 of the member list. The first status is older, and the second shows another command's change.
+// The change gets version 7 of the member list. The first status is older, and the second shows
+// another command's change.
 func TestAnOverriddenChangeIsNotAwaited(t *testing.T) {
 	for _, c := range []struct{ command, member, want string }{
 		{"drain 2", `"id":"2","state":"active"`, "node 2 is active"},

@@ -8,8 +8,8 @@ import (
 	"ursula/control/placement"
 )
 
-// expectation is what a change asks of one member. It holds from the version of the member list that has the change, until
-// another command overrides that.
+// expectation is what a change asks of one member. It holds from the version of the member list
+// that has the change, until another command overrides that.
 type expectation struct {
 	id    string
 	holds func(m placement.MemberStatus, listed bool) bool

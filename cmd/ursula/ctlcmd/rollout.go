@@ -88,13 +88,15 @@ func (r *rolloutFlags) run(name, short string) *cobra.Command {
 	return cmd
 }
 
-// lock keeps other commands from running or replacing the plan, also through a symbolic link, until the result is closed.
+// lock keeps other commands from running or replacing the plan, also through a symbolic link, until
+// the result is closed.
 func (r *rolloutFlags) lock() (io.Closer, error) {
 	path, _ := filepath.EvalSymlinks(r.file) // empty if the file does not exist
 	return rollout.Open(vfs.OS{}, cmp.Or(path, r.file))
 }
 
-// save writes a plan. Its command and its URLs may contain passwords. A finished step is recorded even after an interrupt.
+// save writes a plan. Its command and its URLs may contain passwords. A finished step is recorded
+// even after an interrupt.
 func (r *rolloutFlags) save(ctx context.Context, p rollout.Plan) error {
 	text, err := p.Encode()
 	if err != nil {
@@ -111,8 +113,8 @@ func explain(err error) error {
 	return err
 }
 
-// executor uses the addresses of all nodes in the plan, since one of them may be restarting. An explicit --admin must name a node of the plan,
-// which may be another cluster's.
+// executor uses the addresses of all nodes in the plan, since one of them may be restarting. An
+// explicit --admin must name a node of the plan, which may be another cluster's.
 func (r *rolloutFlags) executor(cmd *cobra.Command, p rollout.Plan) (*rollout.Executor, error) {
 	var addresses []string
 	for _, n := range p.Nodes {
@@ -127,7 +129,8 @@ func (r *rolloutFlags) executor(cmd *cobra.Command, p rollout.Plan) (*rollout.Ex
 	}, err
 }
 
-// pollsPerTurn makes a turn 3 s. Two rollouts notice a change up to a poll apart, and a status may take a second.
+// pollsPerTurn makes a turn 3 s. Two rollouts notice a change up to a poll apart, and a status may
+// take a second.
 const pollsPerTurn = 6
 
 func (r *rolloutFlags) status() *cobra.Command {
@@ -204,7 +207,8 @@ func (r *rolloutFlags) write(cmd *cobra.Command) error {
 	return printPlan(cmd.OutOrStdout(), p, "")
 }
 
-// nodes identifies the node at each admin address. All members must be among them, because callers contact each one directly.
+// nodes identifies the node at each admin address. All members must be among them, because callers
+// contact each one directly.
 func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error) {
 	missing := map[string]bool{}
 	found := map[string]bool{}
@@ -241,7 +245,8 @@ func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error
 	return nodes, nil
 }
 
-// awaitMembers returns the first status that lists the members. A node has one about a second after its start.
+// awaitMembers returns the first status that lists the members. A node has one about a second after
+// its start.
 func awaitMembers(ctx context.Context, client *admin.Client) (s admin.Status, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, admin.ErrNoStatus)
 	defer cancel()

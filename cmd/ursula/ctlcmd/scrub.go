@@ -155,7 +155,8 @@ func scrubHolders(r *admin.ScrubResult) (lines []string) {
 	return lines
 }
 
-// pinningForks describes the forks that keep deleted bytes, one line each. Every replica reports its own.
+// pinningForks describes the forks that keep deleted bytes, one line each. Every replica reports
+// its own.
 func pinningForks(nodes []admin.NodeScrub) (lines []string) {
 	for _, n := range nodes {
 		for source, forks := range n.Forks {

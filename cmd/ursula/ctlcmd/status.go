@@ -102,7 +102,8 @@ func printUpgrade(w io.Writer, s admin.Status) {
 	}
 }
 
-// printSplits lists the groups that are splitting: one at a time, unless an operator requested more.
+// printSplits lists the groups that are splitting: one at a time, unless an operator requested
+// more.
 func printSplits(w io.Writer, s admin.Status) {
 	title := "\nSPLITTING\n"
 	for _, g := range s.Groups {
@@ -256,7 +257,8 @@ func total(members []placement.MemberStatus) (sum placement.Bill) {
 	return sum
 }
 
-// verifyPerStream is added to the default timeout of verify. Under writes, a group is hashed several times, at 2 µs for each stream.
+// verifyPerStream is added to the default timeout of verify. Under writes, a group is hashed
+// several times, at 2 µs for each stream.
 const verifyPerStream = 15 * time.Microsecond
 
 func newVerify(c *connection) *cobra.Command {
@@ -342,7 +344,8 @@ func (c *connection) clientsFor(nodes []rollout.Node) (clients []*admin.Client, 
 	return clients, nil
 }
 
-// printComparisons writes a row for each group, and one for each of its replicas if they are not known to agree.
+// printComparisons writes a row for each group, and one for each of its replicas if they are not
+// known to agree.
 func printComparisons(w io.Writer, all []comparison) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "GROUP\tNODE\tAPPLIED\tBYTES\tSHA256\tVERDICT")

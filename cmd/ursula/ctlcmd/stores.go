@@ -89,12 +89,14 @@ func newDeleteBackup(c *connection) *cobra.Command {
 	return cmd
 }
 
-// addAcceptLoss adds the flag without which a server refuses to remove the last good copy of damaged data.
+// addAcceptLoss adds the flag without which a server refuses to remove the last good copy of
+// damaged data.
 func addAcceptLoss(cmd *cobra.Command, accept *bool) {
 	cmd.Flags().BoolVar(accept, "accept-loss", false, "go on even if that removes the last good copy of damaged data")
 }
 
-// warnOfChangingStore says that a complete backup may be spread over two stores. It is only advice, so it ignores errors.
+// warnOfChangingStore says that a complete backup may be spread over two stores. It is only advice,
+// so it ignores errors.
 func warnOfChangingStore(cmd *cobra.Command, client *admin.Client) {
 	stores, _ := client.FormerStores(cmd.Context())
 	for _, s := range stores {
@@ -115,11 +117,12 @@ func warnOfChangingStore(cmd *cobra.Command, client *admin.Client) {
 	}
 }
 
-// backupGoal evaluates the list of backups. It returns the backup that is awaited, which has no name if it is gone, and an
-// error if the goal cannot be reached any more.
+// backupGoal evaluates the list of backups. It returns the backup that is awaited, which has no
+// name if it is gone, and an error if the goal cannot be reached any more.
 type backupGoal func(all []admin.Backup) (b admin.Backup, reached bool, err error)
 
-// backupCreated is reached when the backup of this request is complete. Another backup of its name does not count.
+// backupCreated is reached when the backup of this request is complete. Another backup of its name
+// does not count.
 func backupCreated(id manifest.BackupID) backupGoal {
 	return func(all []admin.Backup) (admin.Backup, bool, error) {
 		b, found := findBackup(all, func(b admin.Backup) bool { return b.Name == id.Name && b.Request == id.Request })

@@ -59,7 +59,8 @@ func TestDestructiveCommandsNameTheirTargetAndAsk(t *testing.T) {
 		"cluster replace 2=h:1 --admin":                "node 2",
 		"rollout run --timeout 1s --file PLAN --admin": "1 at",
 	} {
-		// Each command gets its own server, because a request that an earlier one gave up on may arrive late.
+		// Each command gets its own server, because a request that an earlier one gave up on may
+		// arrive late.
 		url, requests := counting(t)
 		args = strings.Replace(args, "PLAN", planFor(t, url), 1) + " " + url
 		out, err := onTerminal(t, "n\n", args)

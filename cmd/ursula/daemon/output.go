@@ -9,21 +9,24 @@ import (
 )
 
 const (
-	// maxQueued limits the bytes that wait for the reader. A single larger write is kept until the next one.
+	// maxQueued limits the bytes that wait for the reader. A single larger write is kept until the
+	// next one.
 	maxQueued = 1 << 20
 	// Writers wait for at most maxWait at once, and for one part in waitShare of the time.
 	maxWait   = 100 * time.Millisecond
 	waitShare = 100
-	// Flush gives up on a reader that takes nothing for flushIdleTimeout, and on any reader after flushTimeout.
+	// Flush gives up on a reader that takes nothing for flushIdleTimeout, and on any reader after
+	// flushTimeout.
 	flushIdleTimeout = 2 * time.Second
 	flushTimeout     = 10 * time.Second
 )
 
 // Output is a writer of whole lines that never fails and is safe for concurrent use.
 //
-// While its destination keeps up, Write returns after the lines are written, so that a crash does not lose the lines
-// that explain it. Otherwise lines are queued, and the oldest are dropped when the queue is full. Lines that the
-// destination refuses are dropped too. A log record with their number takes their place.
+// While its destination keeps up, Write returns after the lines are written, so that a crash does
+// not lose the lines that explain it. Otherwise lines are queued, and the oldest are dropped when
+// the queue is full. Lines that the destination refuses are dropped too. A log record with their
+// number takes their place.
 type Output struct {
 	to       io.Writer
 	progress chan struct{} // signalled after each write to the destination

@@ -1,4 +1,5 @@
-// Package filecheck validates copies of the remote files in the settings, by the rules of a running server.
+// Package filecheck validates copies of the remote files in the settings, by the rules of a running
+// server.
 package filecheck
 
 import (
@@ -14,7 +15,8 @@ import (
 	"ursula/infra/rpc/transport/nodetls"
 )
 
-// Place makes c name the copies of its remote files, and has new content checked before it replaces them.
+// Place makes c name the copies of its remote files, and has new content checked before it replaces
+// them.
 func Place(c *config.Config, copies *remotefile.Copies) {
 	c.PlaceFiles(copies.Path)
 	copies.Check(parses(tokenfile.Parse), c.Access.Tokens)

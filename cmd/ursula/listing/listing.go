@@ -1,4 +1,5 @@
-// Package listing prints what a command lists: as a table, or with --json as one JSON object per line.
+// Package listing prints what a command lists: as a table, or with --json as one JSON object per
+// line.
 package listing
 
 import (
@@ -30,7 +31,8 @@ func JSON[T any](cmd *cobra.Command, items ...T) error {
 	return nil
 }
 
-// Print prints items as JSON, or as a table with the columns of header, which are separated by tabs.
+// Print prints items as JSON, or as a table with the columns of header, which are separated by
+// tabs.
 func Print[T any](cmd *cobra.Command, items []T, header string, row func(T) []string) error {
 	if WantsJSON(cmd) {
 		return JSON(cmd, items...)

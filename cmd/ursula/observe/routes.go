@@ -1,4 +1,5 @@
-// Package observe sets up the traces and request metrics of nodes, edges and the Lambda function alike.
+// Package observe sets up the traces and request metrics of nodes, edges and the Lambda function
+// alike.
 package observe
 
 import (
@@ -25,7 +26,8 @@ func Routes() tracing.Routes {
 	}
 }
 
-// routeOf classifies requests by their expected duration: a live read lasts until something happens.
+// routeOf classifies requests by their expected duration: a live read lasts until something
+// happens.
 func routeOf(r *http.Request) int {
 	_, _, path, inRoot := httpapi.CutRoot(r.URL.Path)
 	below, inBucket := httpapi.CutBucket(r.URL.Path)
@@ -42,7 +44,8 @@ func routeOf(r *http.Request) int {
 	return RouteStream
 }
 
-// templateOf returns the path of a request without the names in it, "" for one outside the protocol.
+// templateOf returns the path of a request without the names in it, "" for one outside the
+// protocol.
 func templateOf(r *http.Request) string {
 	below, inBucket := httpapi.CutBucket(r.URL.Path)
 	root, bucket, path, _ := httpapi.CutRoot(r.URL.Path)

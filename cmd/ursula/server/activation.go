@@ -51,9 +51,9 @@ func RunWithSockets(ctx context.Context, sockets []*os.File, c config.Config, lo
 // listenFunc is the type of Environment.Listen.
 type listenFunc = func(address string) (net.Listener, error)
 
-// inheritSockets returns listen with the sockets in place of their addresses. Sockets are matched by address
-// and not by name, so that the rules for ports beyond loopback check the address that is really in use.
-// A socket that matches none is an error: its clients would wait forever.
+// inheritSockets returns listen with the sockets in place of their addresses. Sockets are matched
+// by address and not by name, so that the rules for ports beyond loopback check the address that is
+// really in use. A socket that matches none is an error: its clients would wait forever.
 func inheritSockets(sockets []*os.File, addresses []string, listen listenFunc) (listenFunc, error) {
 	matched := map[string]*os.File{}
 	for _, socket := range sockets {
@@ -67,7 +67,8 @@ func inheritSockets(sockets []*os.File, addresses []string, listen listenFunc) (
 		if i < 0 {
 			return nil, fmt.Errorf("inherited socket %s: set --listen, --admin-listen, --health-listen or --cluster-listen to its address", bound)
 		}
-		// An edge listens again for a successor of its cluster, at the address that its listener reported.
+		// An edge listens again for a successor of its cluster, at the address that its listener
+		// reported.
 		matched[addresses[i]], matched[bound.String()] = socket, socket
 	}
 	return func(address string) (net.Listener, error) {

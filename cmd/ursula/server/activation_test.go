@@ -28,7 +28,8 @@ func TestInheritedSocketsMatchByAddress(t *testing.T) {
 	}
 }
 
-// RunIn restarts an edge at the address that its listener reported, which need not be the configured spelling.
+// RunIn restarts an edge at the address that its listener reported, which need not be the
+// configured spelling.
 func TestAnInheritedSocketCanBeOpenedAgain(t *testing.T) {
 	held, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {

@@ -78,7 +78,8 @@ func TestABackupMovesWithItsObjects(t *testing.T) {
 	}
 }
 
-// The procedure "From one node to three" of the manual. A scrub deletes at once what the member would delete in time.
+// The procedure "From one node to three" of the manual. A scrub deletes at once what the member
+// would delete in time.
 func TestBackupsInADirectorySurviveTheChangeToACluster(t *testing.T) {
 	t.Parallel()
 	k, all := withBackupInADirectory(t)

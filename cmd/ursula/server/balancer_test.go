@@ -16,8 +16,8 @@ import (
 	"ursula/core/node"
 )
 
-// TestClientsLeaveAStoppingServer keeps one busy connection of each kind to a server behind a TCP balancer. All must move to
-// the next server during the drain delay, and no request may fail.
+// TestClientsLeaveAStoppingServer keeps one busy connection of each kind to a server behind a TCP
+// balancer. All must move to the next server during the drain delay, and no request may fail.
 func TestClientsLeaveAStoppingServer(t *testing.T) {
 	t.Parallel()
 	configs := []config.Config{plain(t), plain(t), plain(t)}

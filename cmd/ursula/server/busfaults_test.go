@@ -9,7 +9,8 @@ import (
 // all else between them works. Readers at every node, of whom two nodes' follow, must get
 // every message once, in order and soon, because their own replicas tell them.
 
-// The same holds for a node that has no replica of the stream: it asks the leader where it hears nothing.
+// The same holds for a node that has no replica of the stream: it asks the leader where it hears
+// nothing.
 func TestReadersWithoutAReplica(t *testing.T) {
 	t.Parallel()
 	for what, l := range map[string]*lanes{"": {}, "without a bus": {down: true}, "with a bus that loses events": {loses: true}} {

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// memoryLimit returns how many bytes of memory this process may use: the machine's, or the lowest limit of its cgroup
-// and that cgroup's ancestors. It is 0 if that is not known, as on other systems than Linux.
+// memoryLimit returns how many bytes of memory this process may use: the machine's, or the lowest
+// limit of its cgroup and that cgroup's ancestors. It is 0 if that is not known, as on other
+// systems than Linux.
 func memoryLimit(root fs.FS) int64 {
 	limits := []int64{numberAfter(root, "proc/meminfo", "MemTotal:") << 10}
 	for _, c := range memoryCgroups(root) {
@@ -31,8 +32,8 @@ func memoryLimit(root fs.FS) int64 {
 // cgroup is a directory below a mount point, which has no leading slash.
 type cgroup struct{ mount, dir string }
 
-// memoryCgroups returns where the cgroups of this process are mounted that may limit its memory. See cgroups(7) and
-// proc_pid_mountinfo(5).
+// memoryCgroups returns where the cgroups of this process are mounted that may limit its memory.
+// See cgroups(7) and proc_pid_mountinfo(5).
 func memoryCgroups(root fs.FS) (found []cgroup) {
 	hasMemory := func(list string) bool { return slices.Contains(strings.Split(list, ","), "memory") }
 	own := make(map[string]string) // by type of file system

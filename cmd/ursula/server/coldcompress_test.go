@@ -12,7 +12,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// A new cluster compresses by default. Its members verify, copy and read each other's compressed objects.
+// A new cluster compresses by default. Its members verify, copy and read each other's compressed
+// objects.
 func TestANewClusterCompressesColdObjects(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []config.ColdCompress{config.Default().Cold.Compress, config.ColdCompressOff} {

@@ -32,10 +32,12 @@ func (s *Server) openAccess() (*accesspolicy.Policy, error) {
 	return p, err
 }
 
-// now is the server's wall clock. Certificates, requests to the object store and the log use the system's.
+// now is the server's wall clock. Certificates, requests to the object store and the log use the
+// system's.
 func (s *Server) now() time.Time { return s.env.Now().Add(s.config.ClockOffset) }
 
-// isPublic reports whether reading the streams of a bucket takes no credential, as its settings say.
+// isPublic reports whether reading the streams of a bucket takes no credential, as its settings
+// say.
 func (s *Server) isPublic(bucket string) bool {
 	return s.opened.Load() && s.node.BucketPolicy().IsPublic(bucket) && !s.role.mayBeStale(s.node.BucketPolicy())
 }
@@ -45,7 +47,8 @@ func (s *Server) wasPublic(bucket string) bool {
 	return s.node.BucketPolicy().IsPublic(bucket) && s.role.mayBeStale(s.node.BucketPolicy())
 }
 
-// adminSecret returns the secret with which operators change the cluster, or "" while there is none.
+// adminSecret returns the secret with which operators change the cluster, or "" while there is
+// none.
 func (s *Server) adminSecret() string {
 	if !s.opened.Load() {
 		return ""
@@ -53,8 +56,8 @@ func (s *Server) adminSecret() string {
 	return s.role.currentSecret()
 }
 
-// degraded implements ports.State.Degraded. An identity provider's outage must not take all servers out
-// of service: file tokens, signed URLs and public streams work without its keys.
+// degraded implements ports.State.Degraded. An identity provider's outage must not take all servers
+// out of service: file tokens, signed URLs and public streams work without its keys.
 func (s *Server) degraded() error {
 	if s.issuer == nil {
 		return nil
@@ -69,12 +72,14 @@ type certificateSource struct {
 	unusable      func() bool
 }
 
-// monitorLinks includes the TLS files of the connections to nodes in the server's health. Call it before startMonitor.
+// monitorLinks includes the TLS files of the connections to nodes in the server's health. Call it
+// before startMonitor.
 func (s *Server) monitorLinks(links *transport.Transport) {
 	s.certificates = append(s.certificates, certificateSource{"cluster", "cluster-cert, cluster-key or cluster-ca", links.FirstToExpire, links.TLSFilesUnusable})
 }
 
-// openCertificate returns the public port's TLS configuration, or nil without TLS. It reloads changed files until ctx is canceled.
+// openCertificate returns the public port's TLS configuration, or nil without TLS. It reloads
+// changed files until ctx is canceled.
 func (s *Server) openCertificate(ctx context.Context) (*tls.Config, error) {
 	pair := s.config.TLS
 	if !pair.Enabled() {
@@ -141,8 +146,9 @@ func clientCertificate(files *reload.Files[*tls.Certificate]) *x509.Certificate 
 	return certificate.FirstToExpire(chain, nil)
 }
 
-// unusableFiles names the settings and remote originals whose content would keep this server, or its replacement, from
-// starting and serving. The reasons are only in the log, because a parser's error may quote a secret.
+// unusableFiles names the settings and remote originals whose content would keep this server, or
+// its replacement, from starting and serving. The reasons are only in the log, because a parser's
+// error may quote a secret.
 func (s *Server) unusableFiles() []string {
 	names := s.policy.Unusable()
 	for _, source := range s.certificates {

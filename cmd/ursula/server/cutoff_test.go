@@ -43,7 +43,8 @@ func (s *severable) cut() {
 	}
 }
 
-// A member serves reads that end before the tail without a leader. It must not do so for strangers by settings that may have changed.
+// A member serves reads that end before the tail without a leader. It must not do so for strangers
+// by settings that may have changed.
 func TestACutOffMemberStopsTrustingPublicRead(t *testing.T) {
 	scenario.Large(t)
 	t.Parallel()

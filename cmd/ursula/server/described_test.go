@@ -45,13 +45,15 @@ func describe(t *testing.T) *described {
 	return &described{t: t, url: strings.TrimSuffix(url, "/v1/stream/"), spec: spec, seen: make(map[string]bool)}
 }
 
-// request fills an operation in. Parameters of the path and the query have their names; others are headers.
+// request fills an operation in. Parameters of the path and the query have their names; others are
+// headers.
 type request struct {
 	path, query, header map[string]string
 	kind, body          string // "" without a body
 }
 
-// inBucket turns a request for a stream into the one for a stream of the bucket, which has its offset in the path.
+// inBucket turns a request for a stream into the one for a stream of the bucket, which has its
+// offset in the path.
 func (d *described) inBucket(id string, r request) (string, request) {
 	if d.bucket == "" || r.path["path"] == "" {
 		return id, r

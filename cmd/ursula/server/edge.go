@@ -29,7 +29,8 @@ type edge struct {
 	tuneBus          func(*natsd.EdgeOptions) // nil except in tests
 }
 
-// start waits for a node of the cluster to answer, and opens a node without replicas to route requests.
+// start waits for a node of the cluster to answer, and opens a node without replicas to route
+// requests.
 func (e *edge) start(ctx context.Context) (err error) {
 	c := &e.config
 	e.Edge, err = edgeserver.New(edgeserver.Options{

@@ -58,9 +58,9 @@ func (f *edged) count() *atomic.Int64 {
 	return reads
 }
 
-// TestEventsReachAnEdgeWithoutACall writes until a reader has got ten messages in a row while no node
-// was asked for anything. An edge asks now and then whether it has missed something, so the first ten
-// need not do.
+// TestEventsReachAnEdgeWithoutACall writes until a reader has got ten messages in a row while no
+// node was asked for anything. An edge asks now and then whether it has missed something, so the
+// first ten need not do.
 func TestEventsReachAnEdgeWithoutACall(t *testing.T) {
 	t.Parallel()
 	f := followAtEdge(t, &lanes{})
@@ -92,8 +92,8 @@ func edgeOf(servers []running) config.Config {
 	return k
 }
 
-// edgeOfOne runs a cluster of one node, and an edge with the same access rules. Several nodes elect another leader when the machine is slow, and
-// answer 503 meanwhile.
+// edgeOfOne runs a cluster of one node, and an edge with the same access rules. Several nodes elect
+// another leader when the machine is slow, and answer 503 meanwhile.
 func edgeOfOne(t *testing.T, node config.Config) running {
 	t.Helper()
 	run(t, node)[0].end() // a cluster begins with a node that was alone
@@ -172,8 +172,8 @@ func TestAnEdgeOutlivesTheNodeThatItHears(t *testing.T) {
 	f.hears()
 }
 
-// TestAnEdgeKnowsTheTailWhereAPollEnded polls until the edge need not ask a node before the next poll waits, and
-// deletes the stream while one does.
+// TestAnEdgeKnowsTheTailWhereAPollEnded polls until the edge need not ask a node before the next
+// poll waits, and deletes the stream while one does.
 func TestAnEdgeKnowsTheTailWhereAPollEnded(t *testing.T) {
 	t.Parallel()
 	nodes := run(t, trio(t, func() config.Config { return plain(t) })...)

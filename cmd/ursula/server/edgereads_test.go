@@ -29,8 +29,8 @@ func (r *edgeReader) read(name, options string, want []byte) (asked uint64) {
 	return uint64(r.edge.node.ClusterStats().Plans.Queries - before)
 }
 
-// untilDirect reads until the nodes are not asked. Before, the store may not have the stream, and the edge
-// may have missed deletions.
+// untilDirect reads until the nodes are not asked. Before, the store may not have the stream, and
+// the edge may have missed deletions.
 func (r *edgeReader) untilDirect(name, options string, want []byte) {
 	r.t.Helper()
 	for end := time.Now().Add(stepTimeout); r.read(name, options, want) > 0; time.Sleep(100 * time.Millisecond) {
@@ -61,8 +61,8 @@ func attribute(t *testing.T, at running, name, attributes string, elsewhere runn
 	}
 }
 
-// TestAnEdgeReadsWithoutNodes reads a closed stream, and a part of an open one. A client of the edge deletes
-// the closed one, and it is gone at once. Then all nodes end.
+// TestAnEdgeReadsWithoutNodes reads a closed stream, and a part of an open one. A client of the
+// edge deletes the closed one, and it is gone at once. Then all nodes end.
 func TestAnEdgeReadsWithoutNodes(t *testing.T) {
 	t.Parallel()
 	shared := inS3(t)

@@ -39,33 +39,41 @@ type Environment struct {
 	Shards int
 	// BatchBytes is node.Options.BatchBytes.
 	BatchBytes int
-	// GroupsPerNode returns how many groups a growing cluster splits into, for each node. 0 is the default. It is
-	// called before each decision to split, and may be nil.
+	// GroupsPerNode returns how many groups a growing cluster splits into, for each node. 0 is the
+	// default. It is called before each decision to split, and may be nil.
 	GroupsPerNode func() int
-	// FeatureVersion is the highest that a member of a cluster says it supports. 0 is that of this build.
+	// FeatureVersion is the highest that a member of a cluster says it supports. 0 is that of this
+	// build.
 	FeatureVersion uint64
-	// Memory is how many bytes the server may use, from which it derives its budgets. With 0 it takes the largest. System
-	// leaves it so, because several servers may share the process.
+	// Memory is how many bytes the server may use, from which it derives its budgets. With 0 it
+	// takes the largest. System leaves it so, because several servers may share the process.
 	Memory int64
-	// MemoryLimit is the amount at which the process is killed. A node opens a directory that fits into it. 0: Memory.
+	// MemoryLimit is the amount at which the process is killed. A node opens a directory that fits
+	// into it. 0: Memory.
 	MemoryLimit int64
-	// ShortOfMemory reports whether the process is about to run out of memory. It must not block, and may be nil.
+	// ShortOfMemory reports whether the process is about to run out of memory. It must not block,
+	// and may be nil.
 	ShortOfMemory func() bool
 	// ShortOfCPU reports whether work waits for a processor. It must not block, and may be nil.
 	ShortOfCPU func() bool
-	// OutOfMemory is signaled when refusing requests does not help, so that connections must be closed. It may be nil.
+	// OutOfMemory is signaled when refusing requests does not help, so that connections must be
+	// closed. It may be nil.
 	OutOfMemory <-chan struct{}
 	// FreeMemory returns unused memory to the system. It may be nil.
 	FreeMemory func()
-	// Opened is given a node once it is open, so that the simulation can look inside. It may be nil.
+	// Opened is given a node once it is open, so that the simulation can look inside. It may be
+	// nil.
 	Opened func(*node.Node)
 	// LogDropped returns how many lines of the log were lost. It may be nil.
 	LogDropped func() int64
-	// Wanted returns the nodes that an agent wants in the cluster. It must not block, and may be nil.
+	// Wanted returns the nodes that an agent wants in the cluster. It must not block, and may be
+	// nil.
 	Wanted func() []string
-	// UnusableOriginals names the remote files that are invalid or unreadable. It must not block, and may be nil.
+	// UnusableOriginals names the remote files that are invalid or unreadable. It must not block,
+	// and may be nil.
 	UnusableOriginals func() []string
-	// Seam delays and fails the calls of the Raft groups, in builds with the tag "invariants". It may be nil.
+	// Seam delays and fails the calls of the Raft groups, in builds with the tag "invariants". It
+	// may be nil.
 	Seam buggify.Seam
 }
 

@@ -20,11 +20,13 @@ import (
 
 var rewriteScenarios = flag.Bool("rewrite", false, "rewrite the expected text of scenarios; read the diff before you keep it")
 
-// TestScenarios plays testdata/scenarios/*.txt: what clients of the extensions do, and what docs/reference/compatibility.md promises.
-// A block has one or more requests, each a line "METHOD PATH", its headers, and lines of body that begin with ">". The
-// answer is the status, what headers say of the stream, and the body; of an error only its code.
+// TestScenarios plays testdata/scenarios/*.txt: what clients of the extensions do, and what
+// docs/reference/compatibility.md promises. A block has one or more requests, each a line "METHOD
+// PATH", its headers, and lines of body that begin with ">". The answer is the status, what headers
+// say of the stream, and the body; of an error only its code.
 //
-// Streams are in the bucket work, unless a scenario needs settings. Control characters of an answer are written as in Go.
+// Streams are in the bucket work, unless a scenario needs settings. Control characters of an answer
+// are written as in Go.
 //
 //	@7         the offset at position 7, in the stream that was answered last
 //	frame(x)   x behind its length, for append-batch

@@ -120,7 +120,8 @@ func (m *member) feedReplicas() (replicas []feed.Replica) {
 	return replicas
 }
 
-// leaderChanged implements node.Options.Rerouted: after a change of leader, a read may show more than the replica has published.
+// leaderChanged implements node.Options.Rerouted: after a change of leader, a read may show more
+// than the replica has published.
 func (s *Server) leaderChanged(of func(stream.Name) bool) {
 	s.feed.Wake(func(name stream.Name) bool { return s.node.ReplicaSet().Has(name) && of(name) })
 }

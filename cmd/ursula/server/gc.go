@@ -12,17 +12,18 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// The heap may grow by a percentage of the live heap between collections, but at least by a fixed amount. Most live memory
-// is stream bytes, which the collector does not scan, so frequent collections are cheap, and headroom over a large hot budget
-// would be the largest part of the process. Without the fixed amount, a small heap would be collected constantly.
+// The heap may grow by a percentage of the live heap between collections, but at least by a fixed
+// amount. Most live memory is stream bytes, which the collector does not scan, so frequent
+// collections are cheap, and headroom over a large hot budget would be the largest part of the
+// process. Without the fixed amount, a small heap would be collected constantly.
 const (
 	gcShare    = 40       // percent of the live heap
 	gcHeadroom = 16 << 20 // bytes
 )
 
-// The process is short of memory while more than shortShare percent of the heap's limit are alive. It then collects every
-// shortPause, because a server that refuses its requests may allocate too little to start a cycle. Above
-// exhaustedShare it is out of memory.
+// The process is short of memory while more than shortShare percent of the heap's limit are alive.
+// It then collects every shortPause, because a server that refuses its requests may allocate too
+// little to start a cycle. Above exhaustedShare it is out of memory.
 const (
 	shortShare     = 75
 	exhaustedShare = 90
@@ -41,7 +42,8 @@ type collector struct {
 	limit   int64 // memory limit before tuneCollector
 }
 
-// heapLimit returns the collector's soft limit for the given amount of memory. GOMEMLIMIT takes precedence.
+// heapLimit returns the collector's soft limit for the given amount of memory. GOMEMLIMIT takes
+// precedence.
 func heapLimit(memory int64) int64 {
 	if memory == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return debug.SetMemoryLimit(-1)
@@ -66,7 +68,8 @@ func (c *collector) stop() {
 	debug.SetMemoryLimit(c.limit)
 }
 
-// afterNextCycle schedules adapt for after the next collection, as the cleanup of an unreachable object.
+// afterNextCycle schedules adapt for after the next collection, as the cleanup of an unreachable
+// object.
 func (c *collector) afterNextCycle() { runtime.AddCleanup(new([16]byte), (*collector).adapt, c) }
 
 func (c *collector) adapt() {
@@ -97,7 +100,8 @@ func gcPercent(live uint64) int {
 	return int(max(gcShare, min(gcHeadroom*100/max(live, 1), 400)))
 }
 
-// liveMemory returns the live bytes of the last cycle, in the heap and on stacks, because GOGC applies to their sum.
+// liveMemory returns the live bytes of the last cycle, in the heap and on stacks, because GOGC
+// applies to their sum.
 func liveMemory() (live uint64) {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
 	metrics.Read(samples)

@@ -11,7 +11,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestAMemberThatNeverServedDoesNotSaySo stops a member while it waits for the peers of its restart.
+// TestAMemberThatNeverServedDoesNotSaySo stops a member while it waits for the peers of its
+// restart.
 func TestAMemberThatNeverServedDoesNotSaySo(t *testing.T) {
 	t.Parallel()
 	members := trio(t, func() config.Config { return plain(t) })

@@ -24,7 +24,8 @@ type halfCloser interface {
 	CloseWrite() error
 }
 
-// TestHalfClosedPipelines uses the three ways in which an HTTP/1.1 request is served, one on each member.
+// TestHalfClosedPipelines uses the three ways in which an HTTP/1.1 request is served, one on each
+// member.
 func TestHalfClosedPipelines(t *testing.T) {
 	t.Parallel()
 	configs := trio(t, func() config.Config {

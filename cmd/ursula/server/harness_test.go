@@ -24,8 +24,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestMain lets more tests run at a time than there are cores, because they mostly wait. Parallel tests
-// cannot have their own environment variables, so the S3 credentials are set here.
+// TestMain lets more tests run at a time than there are cores, because they mostly wait. Parallel
+// tests cannot have their own environment variables, so the S3 credentials are set here.
 func TestMain(m *testing.M) {
 	err := flag.Set("test.parallel", "8") // the command line overrides it
 	for name, value := range new(s3server.Server).Environment() {
@@ -73,8 +73,9 @@ func (g greeting) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// newTestServer returns a server that waits for the addresses of its predecessor. While another test
-// starts a process, that process has copies of all listeners, also of those that were just closed.
+// newTestServer returns a server that waits for the addresses of its predecessor. While another
+// test starts a process, that process has copies of all listeners, also of those that were just
+// closed.
 func newTestServer(c config.Config, log *slog.Logger) *Server {
 	s := newServer(c, log)
 	listen := s.env.Listen

@@ -17,8 +17,8 @@ import (
 // otherDescriptors are reserved for the admin port, refused connections and other nodes.
 const otherDescriptors = ports.ReservedDescriptors + 64
 
-// webhooksWithin returns the limit on concurrent webhook requests for a file descriptor limit. Endpoints that have
-// failed before get a separate limit of the same size.
+// webhooksWithin returns the limit on concurrent webhook requests for a file descriptor limit.
+// Endpoints that have failed before get a separate limit of the same size.
 func webhooksWithin(descriptors int) int { return min(max(descriptors/32, 4), 192) }
 
 // defaultConnections returns the connections that the memory allows, or that max-waiters needs.
@@ -26,7 +26,8 @@ func (s *Server) defaultConnections() int {
 	return int(min(max(s.budgets.Connections, int64(s.config.Limits.Waiters)*10/7), config.BudgetsFor(0).Connections))
 }
 
-// connectionLimit returns the limit on client connections: configured, or usual if that is 0, capped by the file descriptor limit.
+// connectionLimit returns the limit on client connections: configured, or usual if that is 0,
+// capped by the file descriptor limit.
 func connectionLimit(configured, usual, openFiles int, log *slog.Logger) int {
 	limit := connectionsWithin(openFiles, 0)
 	if configured == 0 {
@@ -39,8 +40,9 @@ func connectionLimit(configured, usual, openFiles int, log *slog.Logger) int {
 	return min(configured, limit)
 }
 
-// maxConnections is the current connection limit. Open tables of the stream index hold descriptors, and their number grows with
-// the groups and their idle streams, up to a limit. While memory is short, a new connection mostly has to replace another.
+// maxConnections is the current connection limit. Open tables of the stream index hold descriptors,
+// and their number grows with the groups and their idle streams, up to a limit. While memory is
+// short, a new connection mostly has to replace another.
 func (s *Server) maxConnections() int {
 	if s.short() {
 		return max(s.connections/16, 1)
@@ -48,18 +50,19 @@ func (s *Server) maxConnections() int {
 	return min(s.connections, connectionsWithin(s.env.OpenFiles, s.node.IndexTables()))
 }
 
-// waiters limits live readers, which hold a connection indefinitely, so that some are left for other clients.
+// waiters limits live readers, which hold a connection indefinitely, so that some are left for
+// other clients.
 func waiters(configured, connections int) int { return min(configured, max(connections*7/10, 1)) }
 
-// connectionsWithin returns how many file descriptors are left for clients while the given number of index tables is open.
-// Clients always get at least a quarter.
+// connectionsWithin returns how many file descriptors are left for clients while the given number
+// of index tables is open. Clients always get at least a quarter.
 func connectionsWithin(descriptors, tables int) int {
 	webhooks := 2*webhooksWithin(descriptors) + webhook.MaxIdle
 	return max(descriptors-node.OpenFiles()-tables-otherDescriptors-webhooks, descriptors/4, 1)
 }
 
-// maxReplicatedBody limits request bodies in a cluster. JSON can grow by 50% when it is stored, and an entry of more than
-// 64 MiB would never reach a follower.
+// maxReplicatedBody limits request bodies in a cluster. JSON can grow by 50% when it is stored, and
+// an entry of more than 64 MiB would never reach a follower.
 const maxReplicatedBody = 40 << 20
 
 // maxBody is the longest request body that can be stored. It must fit under the hot
@@ -75,8 +78,8 @@ func maxBody(c *config.Config, clustered bool, log *slog.Logger) int64 {
 	return limit
 }
 
-// zeroCopyMemory is the memory from which responses may refer to the bytes of streams. A slow reader then keeps a whole
-// append in memory after its eviction.
+// zeroCopyMemory is the memory from which responses may refer to the bytes of streams. A slow
+// reader then keeps a whole append in memory after its eviction.
 const zeroCopyMemory = 2 << 30
 
 // fitMemory derives the budgets from the memory that the process may use.
@@ -86,13 +89,14 @@ func (s *Server) fitMemory() {
 	if warning := s.config.MemoryWarning(); warning != "" {
 		s.log.Warn(warning)
 	} else if s.env.ShortOfMemory != nil {
-		// Settings that draw a warning could by themselves keep the process short of memory forever.
+		// Settings that draw a warning could by themselves keep the process short of memory
+		// forever.
 		s.short = s.env.ShortOfMemory
 	}
 }
 
-// shedConnections closes connections whenever the process is out of memory, until ctx ends. What an open connection
-// holds besides bodies, such as headers, has no budget of its own.
+// shedConnections closes connections whenever the process is out of memory, until ctx ends. What an
+// open connection holds besides bodies, such as headers, has no budget of its own.
 func (s *Server) shedConnections(ctx context.Context) {
 	for {
 		select {

@@ -8,7 +8,8 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// What a cluster stores of the longest body can reach all nodes, also if it is JSON whose messages are as short as can be.
+// What a cluster stores of the longest body can reach all nodes, also if it is JSON whose messages
+// are as short as can be.
 func TestTheLongestBodyReachesAllNodes(t *testing.T) {
 	var c config.Config
 	c.Limits.Body, c.Hot.Bytes, c.Hot.RejectAt = 1<<30, 4<<30, 0.9

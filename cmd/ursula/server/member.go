@@ -67,7 +67,8 @@ func (m *member) start(ctx context.Context) error {
 	return m.startSubscriptions(cluster.HandOver(m.Links, m.node.ReplicaSet().LeaderOfHome), func() { cluster.ServeHandOver(m.Links, m.subscriptions) })
 }
 
-// joinCluster waits until the data directory belongs to a cluster, and completes the node's options.
+// joinCluster waits until the data directory belongs to a cluster, and completes the node's
+// options.
 func (m *member) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	c := &m.config
 	o.Directory, err = node.Claim(datadir.Options{
@@ -148,7 +149,8 @@ func (m *member) startLoops() error {
 	return m.startFeed()
 }
 
-// buildAPI serves a request about a subscription here, or forwards it to the member that drives the subscription.
+// buildAPI serves a request about a subscription here, or forwards it to the member that drives the
+// subscription.
 func (m *member) buildAPI() api {
 	options, proxied := m.controlOptions(), m.controlOptions()
 	proxied.Proxied = true
@@ -158,11 +160,13 @@ func (m *member) buildAPI() api {
 	return a
 }
 
-// awaitListen does not wait for the object store: a member needs its peers for that, and holds back writes meanwhile.
+// awaitListen does not wait for the object store: a member needs its peers for that, and holds back
+// writes meanwhile.
 func (m *member) awaitListen(context.Context) error { return nil }
 
-// awaitReady returns once every group has a leader that answers, the member knows its cluster's members and admin secret,
-// has checked the object store, and votes. A member that starts alone waits for a majority for as long as it takes.
+// awaitReady returns once every group has a leader that answers, the member knows its cluster's
+// members and admin secret, has checked the object store, and votes. A member that starts alone
+// waits for a majority for as long as it takes.
 func (m *member) awaitReady(ctx context.Context) error {
 	err := m.node.Ready(ctx)
 	for group.MissedLeader(err) && ctx.Err() == nil {
@@ -207,7 +211,8 @@ func (m *member) closeLinks() (err error) {
 // memberBudget returns the capacity that this member advertises to the others.
 func (m *member) memberBudget() membership.Budget {
 	c := &m.config
-	// JSON can grow by 50% when it is stored. max-body itself only concerns this node's own clients.
+	// JSON can grow by 50% when it is stored. max-body itself only concerns this node's own
+	// clients.
 	write := max(m.budgets.Body, c.Limits.Body)*3/2 + 64<<10
 	return membership.NewBudget(hotWatermark(c, c.Hot.RejectAt), write, m.budgets.Object)
 }

@@ -16,8 +16,8 @@ const inText, inJSON = "text/plain", "application/json"
 
 func at(path string) map[string]string { return map[string]string{"path": path} }
 
-// TestTheServerIsAsDescribed sends requests of each operation in docs/openapi.yaml, and gets each response
-// that is described there.
+// TestTheServerIsAsDescribed sends requests of each operation in docs/openapi.yaml, and gets each
+// response that is described there.
 func TestTheServerIsAsDescribed(t *testing.T) {
 	d := describe(t)
 	d.buckets()

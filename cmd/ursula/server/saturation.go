@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// The process is short of CPU while more than one in lateShare of its runnable goroutines wait lateAfter for a processor.
-// With cores that are 60% busy about one in 50 does, and with full ones one in ten.
+// The process is short of CPU while more than one in lateShare of its runnable goroutines wait
+// lateAfter for a processor. With cores that are 60% busy about one in 50 does, and with full ones
+// one in ten.
 const (
 	lateAfter = 250 * time.Microsecond
 	lateShare = 20
@@ -17,8 +18,8 @@ const (
 	saturationSamples = 100 // a period with fewer samples means a mostly idle process
 )
 
-// saturation tells whether the process is short of CPU, also if other processes are the cause. Its callers take the
-// measurements, so an idle server does not wake up for them.
+// saturation tells whether the process is short of CPU, also if other processes are the cause. Its
+// callers take the measurements, so an idle server does not wake up for them.
 type saturation struct {
 	read  func() *metrics.Float64Histogram
 	epoch time.Time

@@ -1,16 +1,18 @@
 // Package server assembles a node or an edge from its configuration, and runs it.
 //
-// It translates settings into the options of the parts, connects the parts, and decides the order in
-// which they start and stop. Their behaviour is in core, control and edge.
+// It translates settings into the options of the parts, connects the parts, and decides the order
+// in which they start and stop. Their behaviour is in core, control and edge.
 //
-// Server has the parts that every server needs, and a role adds the rest: standalone, member or edge. The first
-// two share storage. Server.run has the order of the start, and the stopStage constants have the order of the stop.
+// Server has the parts that every server needs, and a role adds the rest: standalone, member or
+// edge. The first two share storage. Server.run has the order of the start, and the stopStage
+// constants have the order of the stop.
 //
 // A server opens its admin port, its storage, subscriptions and its public port, and then becomes
-// ready. When it stops, readiness fails for the drain delay, new connections are refused, live reads are
-// closed cleanly, other requests finish, subscriptions stop, and storage closes after a final checkpoint.
-// A server that fails does not drain: readiness fails, and all connections and live reads end, before storage closes.
-// Whenever readiness fails, the server disconnects its clients.
+// ready. When it stops, readiness fails for the drain delay, new connections are refused, live
+// reads are closed cleanly, other requests finish, subscriptions stop, and storage closes after a
+// final checkpoint. A server that fails does not drain: readiness fails, and all connections and
+// live reads end, before storage closes. Whenever readiness fails, the server disconnects its
+// clients.
 package server
 
 import (
@@ -59,7 +61,8 @@ type Server struct {
 	violations *invariants.Violations
 	// origin identifies the restored cluster that an edge follows; zero at first.
 	origin membership.Origin
-	// heartbeat is the time between heartbeats in the object store; 0, the default, except in tests.
+	// heartbeat is the time between heartbeats in the object store; 0, the default, except in
+	// tests.
 	heartbeat time.Duration
 
 	access       access.Policy // access policy of both ports
@@ -95,10 +98,12 @@ type Server struct {
 	stops   [stopStages]func() error // a part sets its entry once it has started
 }
 
-// A role is what differs between a standalone node, a member and an edge. Server calls its lifecycle methods in the order below.
+// A role is what differs between a standalone node, a member and an edge. Server calls its
+// lifecycle methods in the order below.
 type role interface {
 	routeAdmin(*http.ServeMux) // adds the routes below /v1/ to the admin port
-	// start(context.Context) opens Server.stores, node and monitor, and starts the role's own parts.
+	// start(context.Context) opens Server.stores, node and monitor, and starts the role's own
+	// parts.
 	start(context.Context) error
 	keyDirectory() jwt.Directory       // where the issuer's keys are cached, or nil
 	buildAPI() api                     // creates the role's request handlers
@@ -117,21 +122,23 @@ type roleState interface {
 	currentSecret() string             // the admin secret, or ""
 	subscriptionStats() subscription.Stats
 	clusterStats() (otel.Cluster, bool)
-	// mayBeStale reports whether the server may have missed that a bucket was made private. It can read streams without a
-	// quorum of group 0: from its replicas, from the leaders of other groups, or from the object store.
+	// mayBeStale reports whether the server may have missed that a bucket was made private. It can
+	// read streams without a quorum of group 0: from its replicas, from the leaders of other
+	// groups, or from the object store.
 	mayBeStale(*buckets.Policy) bool
 }
 
-// Run runs a server until ctx is canceled, and then drains it. It prints a banner to out once it is ready.
-// It returns the error that prevented the start or stopped the server.
+// Run runs a server until ctx is canceled, and then drains it. It prints a banner to out once it is
+// ready. It returns the error that prevented the start or stopped the server.
 func Run(ctx context.Context, c config.Config, log *slog.Logger, out io.Writer) error {
 	return RunWithSockets(ctx, nil, c, log, nil, nil, out)
 }
 
-// RunIn is Run in the given environment. It changes nothing that is global to the process, so several servers can run side by side.
+// RunIn is Run in the given environment. It changes nothing that is global to the process, so
+// several servers can run side by side.
 //
-// When an edge finds that its cluster was restored, RunIn replaces the server with a new one. That drops everything that
-// the edge knew of the old cluster: leaders, plans, tails and cached objects.
+// When an edge finds that its cluster was restored, RunIn replaces the server with a new one. That
+// drops everything that the edge knew of the old cluster: leaders, plans, tails and cached objects.
 func RunIn(ctx context.Context, env Environment, c config.Config, log *slog.Logger, out io.Writer) error {
 	var next edgeserver.SuccessorError
 	for {

@@ -16,11 +16,12 @@ import (
 	"ursula/core/storage/vfs/quotafs"
 )
 
-// cachelessMemory is the memory that an edge's process gets before its cache file gets any. Less would lower the body limit.
+// cachelessMemory is the memory that an edge's process gets before its cache file gets any. Less
+// would lower the body limit.
 const cachelessMemory = 512 << 20
 
-// shares divide a server's memory between its process and the files that it writes to a tmpfs. The kernel charges those to
-// the same limit, and cannot evict them.
+// shares divide a server's memory between its process and the files that it writes to a tmpfs. The
+// kernel charges those to the same limit, and cannot evict them.
 type shares struct {
 	limit   int64 // the system's; 0: not known
 	process int64 // memory from which the budgets are derived; 0: not known
@@ -34,10 +35,12 @@ type shares struct {
 // memoryDir describes a directory in a tmpfs, in bytes. It is zero for any other directory.
 type memoryDir struct{ volume, held int64 }
 
-// SystemMemory returns the amount of memory at which the process is killed, or the largest number if that is not known.
+// SystemMemory returns the amount of memory at which the process is killed, or the largest number
+// if that is not known.
 func SystemMemory() int64 { return cmp.Or(memoryLimit(os.DirFS("/")), math.MaxInt64) }
 
-// ProcessMemory returns how many bytes of memory the process of a server may use, or 0 if that is not known.
+// ProcessMemory returns how many bytes of memory the process of a server may use, or 0 if that is
+// not known.
 func ProcessMemory(c config.Config) int64 { return systemShares(&c).process }
 
 func systemShares(c *config.Config) shares {
@@ -49,8 +52,8 @@ func systemShares(c *config.Config) shares {
 	return shareMemory(c, memoryLimit(os.DirFS("/")), heap, vfs.OS{}.MemoryVolume, func(dir string) int64 { return quotafs.Size(vfs.OS{}, dir) })
 }
 
-// shareMemory divides a limit. heap is GOMEMLIMIT, or 0. For volume, see vfs.OS.MemoryVolume. held returns the size
-// of a directory's files.
+// shareMemory divides a limit. heap is GOMEMLIMIT, or 0. For volume, see vfs.OS.MemoryVolume. held
+// returns the size of a directory's files.
 func shareMemory(c *config.Config, limit, heap int64, volume, held func(dir string) int64) shares {
 	inspect := func(dir string) memoryDir {
 		if size := volume(dir); size != 0 {
@@ -73,14 +76,15 @@ func shareMemory(c *config.Config, limit, heap int64, volume, held func(dir stri
 		s.shareWithDirectories(inspect(c.Data), memoryDir{})
 	}
 	if heap != 0 {
-		// The heap limit is only a goal for the collector, so it is no reason for budgets too small to work with.
+		// The heap limit is only a goal for the collector, so it is no reason for budgets too small
+		// to work with.
 		s.process = min(cmp.Or(s.process, math.MaxInt64), max(config.MemoryWithHeap(heap), config.MinMemory))
 	}
 	return s
 }
 
-// shareWithCache gives an edge's cache half of the memory that is to spare. With GOMEMLIMIT none is known to be: the heap may
-// grow to it, and the real limit may be hidden.
+// shareWithCache gives an edge's cache half of the memory that is to spare. With GOMEMLIMIT none is
+// known to be: the heap may grow to it, and the real limit may be hidden.
 func (s *shares) shareWithCache(c *config.Config, heap, volume int64) {
 	if volume == 0 || !c.Cold.Store.Shared() {
 		return
@@ -98,14 +102,15 @@ func isBelow(dir, parent string) bool {
 }
 
 const (
-	// minProcessMemory is the memory that growing directories leave to the process on the smallest machine.
+	// minProcessMemory is the memory that growing directories leave to the process on the smallest
+	// machine.
 	minProcessMemory = 96 << 20
 	// minFreeToOpen is the free space with which a node starts, and serves reads and deletions.
 	minFreeToOpen = 8 << 20
 )
 
-// shareWithDirectories gives a node's directories half of the memory. A directory that has nearly filled its share gets
-// room beyond its files instead, as far as the process can spare it.
+// shareWithDirectories gives a node's directories half of the memory. A directory that has nearly
+// filled its share gets room beyond its files instead, as far as the process can spare it.
 func (s *shares) shareWithDirectories(data, store memoryDir) {
 	usual := s.limit / 2
 	if data.volume != 0 && store.volume != 0 {

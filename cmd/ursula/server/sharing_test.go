@@ -111,7 +111,8 @@ func initialMemberInS3(t *testing.T) running {
 	return run(t, k)[0]
 }
 
-// Members with one URL push no copies to each other. The objects that this one flushed would be in its store alone.
+// Members with one URL push no copies to each other. The objects that this one flushed would be in
+// its store alone.
 func TestANewMemberRefusesAnEmptyStoreInThePlaceOfTheSharedOne(t *testing.T) {
 	t.Parallel()
 	first, k := initialMemberInS3(t), plain(t)
@@ -144,7 +145,8 @@ func TestAScrubNamesAStoreThatAMemberDoesNotUse(t *testing.T) {
 	}
 }
 
-// A member keeps all objects of its time as a standalone node while it cannot tell that it continues their checkpoints.
+// A member keeps all objects of its time as a standalone node while it cannot tell that it
+// continues their checkpoints.
 func TestAScrubNamesCheckpointsThatAMemberKeeps(t *testing.T) {
 	t.Parallel()
 	k, all, dir := smallHot(plain(t)), make(written), t.TempDir()
@@ -196,7 +198,8 @@ func TestMembersInS3BringEachOtherNothing(t *testing.T) {
 	}
 }
 
-// A member that has copied all objects cannot make the new store restorable alone: the other leaders write no checkpoints there.
+// A member that has copied all objects cannot make the new store restorable alone: the other
+// leaders write no checkpoints there.
 func TestAFormerStoreIsNeededUntilAllLeadersHaveLeftIt(t *testing.T) {
 	t.Parallel()
 	inS3, _ := mockStore(t, s3test.Quirks{})

@@ -24,8 +24,8 @@ func awaitGoal(t *testing.T, n running, goal admin.Goal) {
 	await(t, func() (bool, string) { return goal(admin.Status{Status: n.asMember().Reconciler().Status()}) })
 }
 
-// awaitReplicas waits until the nodes have so many replicas together. A node drops a replica after the status has shown that
-// the group does without it.
+// awaitReplicas waits until the nodes have so many replicas together. A node drops a replica after
+// the status has shown that the group does without it.
 func awaitReplicas(t *testing.T, nodes []running, want int) {
 	t.Helper()
 	await(t, func() (bool, string) {
@@ -70,7 +70,8 @@ func streamsEverywhere(t *testing.T, when string, nodes []running) {
 	}
 }
 
-// divided is the goal of so many groups with streams, where they are to be, and one with the member list.
+// divided is the goal of so many groups with streams, where they are to be, and one with the member
+// list.
 func divided(groups int) admin.Goal {
 	return func(s admin.Status) (bool, string) {
 		with := 0
@@ -97,7 +98,8 @@ func join(t *testing.T, id string, k config.Config, of running) running {
 	return run(t, add(t, id, k, of))[0]
 }
 
-// add adds a node to the member list of another one, and returns the configuration with which it joins.
+// add adds a node to the member list of another one, and returns the configuration with which it
+// joins.
 func add(t *testing.T, id string, k config.Config, of running) config.Config {
 	t.Helper()
 	k.Cluster.NodeID, k.Cluster.Listen = id, harness.Address(t, "127.0.0.1")
@@ -127,8 +129,8 @@ func TestGroupsSpreadOverNodes(t *testing.T) {
 	}
 }
 
-// Three nodes with eight groups become four with 16, and one for the member list, while clients write through all
-// nodes. Every node has everything in the end, once and in order.
+// Three nodes with eight groups become four with 16, and one for the member list, while clients
+// write through all nodes. Every node has everything in the end, once and in order.
 func growAndSplit(t *testing.T, store coldstore.Description) {
 	t.Helper()
 	one := func() config.Config {
@@ -176,8 +178,9 @@ func growAndSplit(t *testing.T, store coldstore.Description) {
 	streamsEverywhere(t, "grown", nodes)
 }
 
-// Seven nodes have three replicas of each group, and five of the one with the member list, which comes of a split. All of
-// them serve everything, also while one leaves and another comes, which a node without the list arranges.
+// Seven nodes have three replicas of each group, and five of the one with the member list, which
+// comes of a split. All of them serve everything, also while one leaves and another comes, which a
+// node without the list arranges.
 func groupsOnSome(t *testing.T, store coldstore.Description) {
 	t.Helper()
 	scenario.Large(t)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A stopStage is a part's position in the order in which a server stops. The order is the same for every role, and after a failed start.
+// A stopStage is a part's position in the order in which a server stops. The order is the same for
+// every role, and after a failed start.
 type stopStage int
 
 const (
@@ -26,7 +27,8 @@ const (
 	stopWatchdog
 	stopNode
 	stopLinks // links outlast the node, whose final checkpoint may need its peers
-	// stopAdminPort follows stopLinks. Once both ports are closed, the next process may start on the data directory.
+	// stopAdminPort follows stopLinks. Once both ports are closed, the next process may start on
+	// the data directory.
 	stopAdminPort
 	stopHealthPort
 	stopStages
@@ -53,8 +55,9 @@ func (s *Server) fail(err error) {
 	}
 }
 
-// drain refuses new connections, ends live readers cleanly and waits for the other requests. It answers no request with a
-// refusal: a load balancer can retry a connection elsewhere, but not a request.
+// drain refuses new connections, ends live readers cleanly and waits for the other requests. It
+// answers no request with a refusal: a load balancer can retry a connection elsewhere, but not a
+// request.
 func (s *Server) drain() error {
 	s.state.SetStopping()
 	s.log.Info("draining", "timeout", s.config.DrainTimeout)
@@ -94,10 +97,12 @@ func checkpointTimeout(drainTimeout time.Duration) time.Duration {
 	return max(drainTimeout, 15*time.Second)
 }
 
-// abandonedStall is how long a disk operation must have stalled for an overdue shutdown to be abandoned.
+// abandonedStall is how long a disk operation must have stalled for an overdue shutdown to be
+// abandoned.
 const abandonedStall = 10 * time.Second
 
-// closeOrAbandon is close, but does not wait for ever for a disk that hangs. Exiting then is a crash, and as safe.
+// closeOrAbandon is close, but does not wait for ever for a disk that hangs. Exiting then is a
+// crash, and as safe.
 func (s *Server) closeOrAbandon() error {
 	closed := make(chan error, 1)
 	go func() { closed <- s.close() }()

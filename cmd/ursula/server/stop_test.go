@@ -12,8 +12,8 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestAFailedStartStopsEveryPartInOrder fails the last step of each role's start. The second attempt gets as far only if the
-// first has released the data directory.
+// TestAFailedStartStopsEveryPartInOrder fails the last step of each role's start. The second
+// attempt gets as far only if the first has released the data directory.
 func TestAFailedStartStopsEveryPartInOrder(t *testing.T) {
 	t.Parallel()
 	soleMember := func() config.Config {

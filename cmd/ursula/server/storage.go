@@ -32,8 +32,9 @@ import (
 	"ursula/infra/credentials/jwt"
 )
 
-// storage holds the parts of a server with a data directory. A standalone node and a member start them in the same order:
-// prepareNode, openNode, startWatchdog, startStores, startRepairs, startSubscriptions.
+// storage holds the parts of a server with a data directory. A standalone node and a member start
+// them in the same order: prepareNode, openNode, startWatchdog, startStores, startRepairs,
+// startSubscriptions.
 type storage struct {
 	*Server
 	pacer         *pacer.Pacer
@@ -107,7 +108,8 @@ func (s *storage) startWatchdog(start func(watchdog.Options) *watchdog.Watchdog)
 	s.onStop(stopWatchdog, s.watchdog.Close)
 }
 
-// startStores starts store migration, health monitoring and scrubs on an open node, and their admin API. peers may be nil.
+// startStores starts store migration, health monitoring and scrubs on an open node, and their admin
+// API. peers may be nil.
 func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Status) {
 	n, parts, groups := s.node, s.node.Cold(), s.node.ReplicaSet()
 	catalog := node.Catalog{Groups: groups}
@@ -154,7 +156,8 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 	}
 }
 
-// startRepairs serves the steps of repairs, and returns this node's part of them. It follows startStores. peers may be nil.
+// startRepairs serves the steps of repairs, and returns this node's part of them. It follows
+// startStores. peers may be nil.
 func (s *storage) startRepairs(peers *repairs.Peers) admin.RepairMember {
 	parts, groups := s.node.Cold(), s.node.ReplicaSet()
 	own := parts.Repair
@@ -177,8 +180,9 @@ func (s *storage) checkSizes(ctx context.Context) ([]repair.Checked, error) {
 	return router.Check(ctx, repair.Check{})
 }
 
-// fitVolume reduces the configured sizes if the data directory's volume is small, and settles the least
-// default of --max-streams. It returns the number of journal shards, or 0 to leave that to the node.
+// fitVolume reduces the configured sizes if the data directory's volume is small, and settles the
+// least default of --max-streams. It returns the number of journal shards, or 0 to leave that to
+// the node.
 func (s *storage) fitVolume() (shards int, err error) {
 	c, env, b := &s.config, &s.env, &s.budgets
 	if c.Engine != node.RaftWAL {
@@ -202,7 +206,8 @@ func (s *storage) reports() cluster.Reports {
 	return cluster.Reports{Bill: s.stores.Bill, Health: s.reportedHealth, Volume: s.watchdog.Volume, Wanted: s.env.Wanted}
 }
 
-// reportedHealth tells of a stop from the signal on, so that nobody counts on this node's vote during the drain delay.
+// reportedHealth tells of a stop from the signal on, so that nobody counts on this node's vote
+// during the drain delay.
 func (s *storage) reportedHealth() placement.Health {
 	h := s.monitor.Health()
 	if s.state.Stopping() {
@@ -217,8 +222,9 @@ func (s *storage) keepsReaders(context.Context) bool     { return false }
 func (s *storage) currentSecret() string                 { return s.secret.Get() }
 func (s *storage) subscriptionStats() subscription.Stats { return s.subscriptions.Stats() }
 
-// checkData runs once the node has replayed its logs. It warns of each budget that the data exceeds, leaves the subscriptions
-// room to grow, and waits for the comparison with the object store. A newly configured store first has to answer, or fail to.
+// checkData runs once the node has replayed its logs. It warns of each budget that the data
+// exceeds, leaves the subscriptions room to grow, and waits for the comparison with the object
+// store. A newly configured store first has to answer, or fail to.
 func (s *storage) checkData(ctx context.Context) error {
 	held := s.node.SubscriptionMemory()
 	s.subscriptions.Inherit(held)
@@ -232,7 +238,8 @@ func (s *storage) checkData(ctx context.Context) error {
 	return s.awaitStore(ctx)
 }
 
-// awaitStore waits until the data directory has been compared with the object store. It returns nil if ctx is canceled first.
+// awaitStore waits until the data directory has been compared with the object store. It returns nil
+// if ctx is canceled first.
 func (s *storage) awaitStore(ctx context.Context) error {
 	s.state.At("comparing the data directory with the object store")
 	if err := s.node.Cold().Admission.Wait(ctx); ctx.Err() == nil {
@@ -244,8 +251,8 @@ func (s *storage) awaitStore(ctx context.Context) error {
 // reloadPause is the delay before a failed reload of the subscriptions is retried.
 const reloadPause = time.Second
 
-// startSubscriptions drives the subscriptions of the groups that this node leads. For handOver, see subscription.Options.
-// It calls opened before the first reload.
+// startSubscriptions drives the subscriptions of the groups that this node leads. For handOver, see
+// subscription.Options. It calls opened before the first reload.
 func (s *storage) startSubscriptions(handOver func(context.Context, string) error, opened func()) (err error) {
 	webhooks := webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil, s.env.Dial)
 	s.onStop(stopWebhooks, webhooks.Close)

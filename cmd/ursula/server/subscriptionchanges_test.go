@@ -15,8 +15,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// hook is the endpoint of a webhook that has done its work at once. Wakes are delivered at least once: after a change of leader,
-// a request may repeat any stream whose ack was not committed. So it records how far streams were delivered, and no sequence.
+// hook is the endpoint of a webhook that has done its work at once. Wakes are delivered at least
+// once: after a change of leader, a request may repeat any stream whose ack was not committed. So
+// it records how far streams were delivered, and no sequence.
 type hook struct {
 	url string
 
@@ -89,8 +90,9 @@ func moveDriver(t *testing.T, nodes []running, id string) {
 	})
 }
 
-// TestSubscriptionsWakeForStreamsElsewhere has a pattern, and an explicit link, that select streams of all groups. Each
-// node has three of five. Nothing comes over NATS. Once, the driver changes before it has the answer to a request.
+// TestSubscriptionsWakeForStreamsElsewhere has a pattern, and an explicit link, that select streams
+// of all groups. Each node has three of five. Nothing comes over NATS. Once, the driver changes
+// before it has the answer to a request.
 func TestSubscriptionsWakeForStreamsElsewhere(t *testing.T) {
 	t.Parallel()
 	l, store := &lanes{down: true, ctx: t.Context()}, inS3(t)

@@ -9,8 +9,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestAWakeStreamIsReplacedOnAnotherNode checks the status, the metric and the wake event through a cluster, where errors and
-// reports cross the network.
+// TestAWakeStreamIsReplacedOnAnotherNode checks the status, the metric and the wake event through a
+// cluster, where errors and reports cross the network.
 func TestAWakeStreamIsReplacedOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	nodes := run(t, trio(t, func() config.Config { return plain(t) })...)

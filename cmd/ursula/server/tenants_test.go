@@ -23,8 +23,8 @@ streams       = ["**"]
 subscriptions = ["*"]
 `
 
-// tenantsAtEdge returns a function that repeats a subject's request to an edge until it has the wanted status and its
-// body has the wanted text. The function returns that body.
+// tenantsAtEdge returns a function that repeats a subject's request to an edge until it has the
+// wanted status and its body has the wanted text. The function returns that body.
 func tenantsAtEdge(t *testing.T) func(subject, method, path, body string, status int, text string) string {
 	tokens, file := make(map[string]string), ""
 	for _, subject := range []string{"operator", "a", "b"} {

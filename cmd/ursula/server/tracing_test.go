@@ -27,7 +27,8 @@ func traced(t *testing.T, c *oteltest.Collector) config.Config {
 // client is the span in which the client of ask sends its requests.
 const client = "00f067aa0ba902b7"
 
-// ask sends a request of a trace that a client follows, and none if it is empty. It sends it again after a 503.
+// ask sends a request of a trace that a client follows, and none if it is empty. It sends it again
+// after a 503.
 func (s running) ask(t *testing.T, method, stream, trace, body string) {
 	t.Helper()
 	r := s.request(t, method, s.url+stream, body)
@@ -133,7 +134,8 @@ func TestATraceCrossesTheCluster(t *testing.T) {
 	documented(t, spans)
 }
 
-// TestATraceComesThroughAnEdge appends and reads through an edge, whose part of the trace comes first.
+// TestATraceComesThroughAnEdge appends and reads through an edge, whose part of the trace comes
+// first.
 func TestATraceComesThroughAnEdge(t *testing.T) {
 	t.Parallel()
 	c := oteltest.Start(t)
@@ -160,8 +162,8 @@ func TestATraceComesThroughAnEdge(t *testing.T) {
 	documented(t, spans)
 }
 
-// TestClientsCannotRaiseTheTracesOfADefaultServer asks the nodes, and then an edge, to trace every request. The nodes
-// continue the edge's traces although they have used up their own share.
+// TestClientsCannotRaiseTheTracesOfADefaultServer asks the nodes, and then an edge, to trace every
+// request. The nodes continue the edge's traces although they have used up their own share.
 func TestClientsCannotRaiseTheTracesOfADefaultServer(t *testing.T) {
 	t.Parallel()
 	c, began := oteltest.Start(t), time.Now()

@@ -77,8 +77,9 @@ func (p *storeAsOf) open(ctx context.Context, d coldstore.Description) (err erro
 	return err
 }
 
-// review checks that the view has the last checkpoints before its time, and prints their ages. A restore notices
-// a missing table or cold object by itself, but may take an expired root or heartbeat for one that was never written.
+// review checks that the view has the last checkpoints before its time, and prints their ages. A
+// restore notices a missing table or cold object by itself, but may take an expired root or
+// heartbeat for one that was never written.
 func (p *storeAsOf) review(ctx context.Context, w io.Writer, partial bool) error {
 	id, err := manifest.ReadIdentity(ctx, &p.store)
 	if err != nil && !leftToRestore(err) {
@@ -130,15 +131,17 @@ func (p *storeAsOf) checkReach(keys ...string) error {
 		errBeyondVersions, reach.Add(time.Second).UTC().Format(time.RFC3339))
 }
 
-// outdatedGroups returns the groups of which the heartbeat knows a newer root than the view has. S3 does not promise to
-// remove expired versions in order. initial is the number of groups before any split.
+// outdatedGroups returns the groups of which the heartbeat knows a newer root than the view has. S3
+// does not promise to remove expired versions in order. initial is the number of groups before any
+// split.
 func (p *storeAsOf) outdatedGroups(ctx context.Context, beat *manifest.Heartbeat, initial int) (groups []int, _ error) {
 	for g, status := range beat.Groups {
 		root, err := manifest.ReadRoot(ctx, &p.store, uint32(g))
 		if err != nil && !leftToRestore(err) {
 			return nil, err
 		}
-		// Without the root of a split's child, a restore may take its streams from the parent's older root.
+		// Without the root of a split's child, a restore may take its streams from the parent's
+		// older root.
 		gone := errors.Is(err, objstore.ErrNotFound) && status.Applied > 0 && g >= initial
 		if gone || err == nil && root.Store == beat.Store && root.Epoch == beat.Epoch && root.Applied < status.Applied {
 			groups = append(groups, g)
@@ -147,8 +150,9 @@ func (p *storeAsOf) outdatedGroups(ctx context.Context, beat *manifest.Heartbeat
 	return groups, nil
 }
 
-// printAges prints how old each group's checkpoint was at the time. That counts from its last change, because a new
-// leader writes the root again without a new checkpoint. It returns the roots, nil for a damaged one.
+// printAges prints how old each group's checkpoint was at the time. That counts from its last
+// change, because a new leader writes the root again without a new checkpoint. It returns the
+// roots, nil for a damaged one.
 func (p *storeAsOf) printAges(ctx context.Context, w io.Writer) (map[int]*manifest.Root, error) {
 	roots := make(map[int]*manifest.Root)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -17,9 +17,9 @@ import (
 	"ursula/infra/aws/s3/s3test"
 )
 
-// deletedStore returns the versions of a store that was written a minute after the start of virtual time, and
-// deleted an hour after it. At minute 30, a heartbeat names a root that is not among them. At minute 45, one names
-// the root of a split's child, of which no version is left.
+// deletedStore returns the versions of a store that was written a minute after the start of virtual
+// time, and deleted an hour after it. At minute 30, a heartbeat names a root that is not among
+// them. At minute 45, one names the root of a split's child, of which no version is left.
 func deletedStore(t *testing.T) (versions []s3test.Version) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, start := t.Context(), time.Now()

@@ -15,12 +15,14 @@ import (
 const (
 	pollCopiesEvery = 250 * time.Millisecond
 	showCopiesEvery = 20 // polls
-	// maxMissedPolls is how many polls in a row may fail, or miss a member that was at work, before that counts.
+	// maxMissedPolls is how many polls in a row may fail, or miss a member that was at work, before
+	// that counts.
 	maxMissedPolls = 20
 )
 
-// withCheckedCopies has the members check the copies on their own disks, and then calls run with the keys and those of
-// the copies that stay bad. If there were any, it checks again afterwards, and fails unless they are healed.
+// withCheckedCopies has the members check the copies on their own disks, and then calls run with
+// the keys and those of the copies that stay bad. If there were any, it checks again afterwards,
+// and fails unless they are healed.
 func (p repairPrinter) withCheckedCopies(ctx context.Context, c repair.Cluster, keys []string, run func(suspects []string) error) error {
 	if p.dryRun {
 		if d, err := c.Describe(ctx); err == nil && !d.Store.Shared() {
@@ -46,7 +48,8 @@ func (p repairPrinter) withCheckedCopies(ctx context.Context, c repair.Cluster, 
 	return err
 }
 
-// checkCopies waits until each member that answers has read all its copies, and returns the keys of those that stay bad.
+// checkCopies waits until each member that answers has read all its copies, and returns the keys of
+// those that stay bad.
 func (p repairPrinter) checkCopies(ctx context.Context, c repair.Cluster) ([]string, error) {
 	request := repair.Check{Run: rand.Text()}
 	busyAt := make(map[string]int) // by member, the last poll that found it at work

@@ -15,7 +15,8 @@ import (
 	"ursula/core/restore"
 )
 
-// checking is a cluster whose node 1 needs some polls and misses one of them, and whose node 2 is down.
+// checking is a cluster whose node 1 needs some polls and misses one of them, and whose node 2 is
+// down.
 type checking struct {
 	repair.Cluster
 	polls    int

@@ -21,7 +21,8 @@ import (
 // isDataDirectory reports whether a directory is a node's data directory.
 func isDataDirectory(dir string) bool { return hasFile(dir, "node.json") }
 
-// hasOnlyLocalStore reports whether a directory has a data directory's store, and is no store itself.
+// hasOnlyLocalStore reports whether a directory has a data directory's store, and is no store
+// itself.
 func hasOnlyLocalStore(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return err == nil && hasFile(dir, stores.LocalDir) && !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
@@ -36,9 +37,9 @@ func hasFile(dir, name string) bool {
 	return err == nil
 }
 
-// verifiedStore returns the store that `cold verify` or `cold repair` reads. A data directory stands for the store that its node
-// uses, and no store at all for the data directory that `ursula serve` would use here.
-// local says that the result is inside it.
+// verifiedStore returns the store that `cold verify` or `cold repair` reads. A data directory
+// stands for the store that its node uses, and no store at all for the data directory that `ursula
+// serve` would use here. local says that the result is inside it.
 func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Description, local bool, err error) {
 	dir, isDir := strings.CutPrefix(from, "dir:")
 	switch {
@@ -62,7 +63,8 @@ func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Descriptio
 	case used == "":
 		from, local = "dir:"+filepath.Join(dir, stores.LocalDir), true
 	case !isDir || !hasFile(dir, manifest.IdentityKey):
-		// If the directory has a store identity, the node was given its data directory in --cold, and this case does not apply.
+		// If the directory has a store identity, the node was given its data directory in --cold,
+		// and this case does not apply.
 		return source, false, usage.Errorf("the node of %s keeps its cold objects elsewhere: give --from %s", dir, used)
 	}
 	source, err = storeOf(cmd, "from", from)

@@ -10,10 +10,12 @@ import (
 	"ursula/core/restore"
 )
 
-// progressEvery is the time before the first line of progress, and between the others. A short command prints none.
+// progressEvery is the time before the first line of progress, and between the others. A short
+// command prints none.
 const progressEvery = 10 * time.Second
 
-// showProgress reports the progress of the calls of package restore that get the returned context, until stop is called.
+// showProgress reports the progress of the calls of package restore that get the returned context,
+// until stop is called.
 func showProgress(ctx context.Context, w io.Writer) (_ context.Context, stop func()) {
 	var p restore.Progress
 	return restore.WithProgress(ctx, &p), everyNowAndThen(func() {

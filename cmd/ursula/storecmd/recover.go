@@ -149,8 +149,8 @@ func (m Machine) openSurvivor(ctx context.Context, dir string, localOnly bool) (
 	return s, nil
 }
 
-// correctSettings looks for one flipped bit in each of the two files that say what a data directory is. Opening the directory reports
-// any other problem.
+// correctSettings looks for one flipped bit in each of the two files that say what a data directory
+// is. Opening the directory reports any other problem.
 func correctSettings(files vfs.FS, dir string) flipfs.Flips {
 	flips, history := make(flipfs.Flips), filepath.Join(dir, stores.HistoryFile)
 	for name, check := range map[string]func(vfs.FS) error{

@@ -172,8 +172,8 @@ func printGroups(w io.Writer, groups []restore.Group) error {
 	return table.Flush()
 }
 
-// printDropped names the forks that lack their source. Without damage, the only cause is that groups are saved at different
-// moments. That needs no --partial, so it is not listed as a loss.
+// printDropped names the forks that lack their source. Without damage, the only cause is that
+// groups are saved at different moments. That needs no --partial, so it is not listed as a loss.
 func printDropped(w io.Writer, forks []stream.Name, damage bool) {
 	format := "skipped: the fork %q is newer than the saved state of its source, or was deleted before that was saved\n"
 	if damage {

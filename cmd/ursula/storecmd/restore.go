@@ -1,5 +1,6 @@
-// Package storecmd has the commands of `ursula ctl` that work on an object store or on data directories, without a server. Results go to standard
-// output. The work is done by core/restore and core/cold/manifest.
+// Package storecmd has the commands of `ursula ctl` that work on an object store or on data
+// directories, without a server. Results go to standard output. The work is done by core/restore
+// and core/cold/manifest.
 package storecmd
 
 import (
@@ -130,7 +131,8 @@ func storeOf(cmd *cobra.Command, flag, url string) (coldstore.Description, error
 	return d, nil
 }
 
-// restore opens the stores, and prepares and executes the plan. source has no URL if there is no store.
+// restore opens the stores, and prepares and executes the plan. source has no URL if there is no
+// store.
 func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) error {
 	target, err := r.target(cmd, source)
 	if err != nil {
@@ -178,7 +180,8 @@ func (r *restoration) restoreFrom(cmd *cobra.Command, from coldstore.Store, sour
 	return nil
 }
 
-// target returns the store in which the new cluster continues, and checks that nothing is written to an input.
+// target returns the store in which the new cluster continues, and checks that nothing is written
+// to an input.
 func (r *restoration) target(cmd *cobra.Command, source coldstore.Description) (target coldstore.Description, err error) {
 	target = source
 	if r.to != "" {
@@ -255,8 +258,8 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 	return printNextStep(out, r.options.Node, target)
 }
 
-// newNode returns the options for creating the data directory. That records the store, so that a start
-// without --cold finds the objects. store is nil if the objects go into the directory itself.
+// newNode returns the options for creating the data directory. That records the store, so that a
+// start without --cold finds the objects. store is nil if the objects go into the directory itself.
 func (r *restoration) newNode(target coldstore.Description, store coldstore.Store) node.Options {
 	return node.Options{
 		FS:         r.FS,

@@ -180,7 +180,8 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, name s
 	return err
 }
 
-// ListBackups carries out `backup list --from`. The command must have the flags of config.AddStoreFlags.
+// ListBackups carries out `backup list --from`. The command must have the flags of
+// config.AddStoreFlags.
 func ListBackups(cmd *cobra.Command, from string) error {
 	source, err := storeOf(cmd, "from", from)
 	if err != nil {

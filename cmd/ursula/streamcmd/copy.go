@@ -19,7 +19,8 @@ import (
 	"ursula/core/streamcopy"
 )
 
-// maxCopiedPage bounds a response of a server that sends a whole stream at once, as the reference server does.
+// maxCopiedPage bounds a response of a server that sends a whole stream at once, as the reference
+// server does.
 const maxCopiedPage = 1 << 30
 
 type copyFlags struct {

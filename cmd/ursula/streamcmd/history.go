@@ -71,7 +71,8 @@ func newFork(c *connection) *cobra.Command {
 	return cmd
 }
 
-// forkAtRecord creates the fork s. It reads the source with the credential in the fork's URL, to, as the server does.
+// forkAtRecord creates the fork s. It reads the source with the credential in the fork's URL, to,
+// as the server does.
 func (c *connection) forkAtRecord(cmd *cobra.Command, f *createFlags, s *client.Stream, from, to url.URL, record uint64) error {
 	to.Path, to.RawPath = from.Path, from.RawPath
 	source, err := open(&to, c.options(to.String()))

@@ -15,8 +15,9 @@ import (
 // firstWindow is how many bytes before its tail a stream is first searched for its last lines.
 const firstWindow = 64 << 10
 
-// lastLines returns the last n lines of a stream, or its last n JSON messages as lines, and the offset after them. Ursula lets it
-// start near the tail. Other servers send the whole stream. It warns if some of the lines have been trimmed.
+// lastLines returns the last n lines of a stream, or its last n JSON messages as lines, and the
+// offset after them. Ursula lets it start near the tail. Other servers send the whole stream. It
+// warns if some of the lines have been trimmed.
 func lastLines(cmd *cobra.Command, s *client.Stream, n int) ([]byte, client.Offset, error) {
 	ctx := cmd.Context()
 	info, err := s.Head(ctx)
@@ -56,7 +57,8 @@ func retained(info client.Info) client.Offset {
 	return client.Offset(info.Header.Get("Stream-Retained-Offset"))
 }
 
-// startNear returns an offset about window bytes before the tail. enough is true if no earlier one would help.
+// startNear returns an offset about window bytes before the tail. enough is true if no earlier one
+// would help.
 func startNear(ctx context.Context, s *client.Stream, info client.Info, n, window uint64) (from client.Offset, enough bool, err error) {
 	first := retained(info)
 	if first == "" {
@@ -73,7 +75,8 @@ func startNear(ctx context.Context, s *client.Stream, info client.Info, n, windo
 	}
 	oldest, _ := stream.ParseOffset(string(first))
 	tail, err := stream.ParseOffset(string(info.Next))
-	// The offsets of a fork or a restored stream have several incarnations, and the tail does not tell where they change.
+	// The offsets of a fork or a restored stream have several incarnations, and the tail does not
+	// tell where they change.
 	if err != nil || tail.Incarnation != oldest.Incarnation || tail.Position <= oldest.Position+window {
 		return first, true, nil
 	}

@@ -32,7 +32,8 @@ func (c *connection) openBucket(f bucketFlags) (*client.Bucket, error) {
 	return b, usage.Wrap(err)
 }
 
-// checkNames refuses a prefix or pattern that no name can match, such as a URL: other commands take one.
+// checkNames refuses a prefix or pattern that no name can match, such as a URL: other commands take
+// one.
 func checkNames(names string) error {
 	if strings.HasPrefix(names, "/") || strings.Contains(names, "//") {
 		return usage.Errorf("no stream has such a name: %q. Give the part of the URL after /v1/stream/, and the server with --server", names)
@@ -115,7 +116,8 @@ func writeJSON[T any](w io.Writer, streams iter.Seq2[T, error]) error {
 	return nil
 }
 
-// perTable is the number of rows that are aligned together, so that a long listing starts printing at once.
+// perTable is the number of rows that are aligned together, so that a long listing starts printing
+// at once.
 const perTable = 1000
 
 func writeTable[T any](w io.Writer, heading string, row func(T) string, streams iter.Seq2[T, error]) error {

@@ -107,7 +107,8 @@ func (f *createFlags) body(cmd *cobra.Command) ([]byte, error) {
 	return streamappend.ReadAll(cmd.Context(), cmd.InOrStdin())
 }
 
-// atTerminal reports whether in is a device such as a terminal or /dev/null, from which no initial data is expected.
+// atTerminal reports whether in is a device such as a terminal or /dev/null, from which no initial
+// data is expected.
 func atTerminal(in io.Reader) bool {
 	file, ok := in.(*os.File)
 	if !ok {

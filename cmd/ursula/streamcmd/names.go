@@ -67,7 +67,8 @@ func (c *connection) resolveTwo(cmd *cobra.Command, args []string) (from, to *ur
 	return from, to, err
 }
 
-// checkNameFlags refuses flags that would not select the target of a command, because it has only URLs.
+// checkNameFlags refuses flags that would not select the target of a command, because it has only
+// URLs.
 func checkNameFlags(cmd *cobra.Command, args []string) error {
 	if (cmd.Flags().Changed("server") || cmd.Flags().Changed("bucket")) && len(args) > 0 && cmd.Name() != "ls" && cmd.Name() != "watch" &&
 		!slices.ContainsFunc(args, func(argument string) bool { return !isURL(argument) }) {

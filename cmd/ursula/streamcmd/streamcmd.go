@@ -1,5 +1,6 @@
-// Package streamcmd is `ursula stream`. Data uses standard input and output, offsets for scripts are printed on a line of their own, and
-// everything else goes to standard error. The work is done by core/client, core/streamappend and core/streamcopy.
+// Package streamcmd is `ursula stream`. Data uses standard input and output, offsets for scripts
+// are printed on a line of their own, and everything else goes to standard error. The work is done
+// by core/client, core/streamappend and core/streamcopy.
 package streamcmd
 
 import (
@@ -113,8 +114,9 @@ func warnOfUser(cmd *cobra.Command, u *url.URL, token string) {
 	}
 }
 
-// applyQuery handles the query of a stream's URL, and returns the URL to open. A parameter that corresponds to a flag of the command sets it.
-// Other parameters of reads are refused. The token and parameters that Ursula does not know stay in the URL, and go with every request.
+// applyQuery handles the query of a stream's URL, and returns the URL to open. A parameter that
+// corresponds to a flag of the command sets it. Other parameters of reads are refused. The token
+// and parameters that Ursula does not know stay in the URL, and go with every request.
 func applyQuery(cmd *cobra.Command, rawURL string) (*url.URL, error) {
 	if strings.Contains(rawURL, "#") {
 		return nil, usage.Errorf("the URL has a fragment, which no server receives; write a # in a stream's name as %%23")

@@ -10,7 +10,8 @@ import (
 // responseTimeout ends a request that a server has received and does not answer.
 const responseTimeout = 2 * time.Minute
 
-// transport limits the wait for the header of a response, except for long-polls: the server decides how long those take.
+// transport limits the wait for the header of a response, except for long-polls: the server decides
+// how long those take.
 type transport struct{ limited *http.Transport }
 
 func newTransport(timeout time.Duration) transport {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// The server answers nothing until a write has timed out. A long-poll that began earlier outlasts that.
+// The server answers nothing until a write has timed out. A long-poll that began earlier outlasts
+// that.
 func TestOnlyLongPollsWaitForEver(t *testing.T) {
 	polling, resume := make(chan struct{}), make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -10,7 +10,8 @@ import (
 	"ursula/core/stream"
 )
 
-// trimmedBefore is the warning about a read that asked for the start of a stream, and began at a later offset.
+// trimmedBefore is the warning about a read that asked for the start of a stream, and began at a
+// later offset.
 const trimmedBefore = "the data before offset %s has been trimmed, and is not printed"
 
 // snapshotInstead is the warning about a read of trimmed updates in a bucket with the setting yjs.
@@ -21,7 +22,8 @@ func describeTrim(ctx context.Context, s *client.Stream, first client.Offset) st
 	return cmp.Or(describeFold(ctx, s), fmt.Sprintf(trimmedBefore, first))
 }
 
-// describeFold says what a read from the start of a compacted stream prints. It returns nothing for other streams.
+// describeFold says what a read from the start of a compacted stream prints. It returns nothing for
+// other streams.
 func describeFold(ctx context.Context, s *client.Stream) string {
 	info, _ := s.Head(ctx) // if it fails, the plain warning stands
 	if at := info.Header.Get("Stream-Compacted-Offset"); at != "" {
@@ -30,7 +32,8 @@ func describeFold(ctx context.Context, s *client.Stream) string {
 	return ""
 }
 
-// isTrimmed reports whether a stream had data before its earliest retained offset. later is any offset from there on.
+// isTrimmed reports whether a stream had data before its earliest retained offset. later is any
+// offset from there on.
 func isTrimmed(ctx context.Context, s *client.Stream, first, later client.Offset) bool {
 	start, err := stream.ParseOffset(string(first))
 	if err != nil { // only Ursula names that offset
@@ -39,7 +42,8 @@ func isTrimmed(ctx context.Context, s *client.Stream, first, later client.Offset
 	if end, _ := stream.ParseOffset(string(later)); start.Position > 0 || end.Position > 0 {
 		return start.Position > 0
 	}
-	// A migrated stream has the position in the second half of its offsets. Only the server can tell it from an empty one.
+	// A migrated stream has the position in the second half of its offsets. Only the server can
+	// tell it from an empty one.
 	_, err = s.Page(ctx, client.Offset(stream.Offset{}.String()), 1)
 	return hasCode(err, "offset-not-retained")
 }

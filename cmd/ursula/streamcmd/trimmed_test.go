@@ -15,7 +15,8 @@ import (
 	"ursula/core/stream"
 )
 
-// trimming is an Ursula server whose streams can be trimmed without a snapshot, as a bucket's retention does.
+// trimming is an Ursula server whose streams can be trimmed without a snapshot, as a bucket's
+// retention does.
 type trimming struct {
 	t     *testing.T
 	store *httpapitest.Store

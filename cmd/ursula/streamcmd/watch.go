@@ -25,11 +25,11 @@ import (
 // readsAtOnce bounds the streams that are read at a time.
 const readsAtOnce = 16
 
-// watcher prints what is appended to many streams. It polls the listing and reads the streams whose tails have moved, so it needs neither a
-// connection per stream nor state on the server.
+// watcher prints what is appended to many streams. It polls the listing and reads the streams whose
+// tails have moved, so it needs neither a connection per stream nor state on the server.
 //
-// Invariant: the bytes before a stream's offset have been printed or reported as skipped. Streams that existed at startup count from their tails
-// at that time, and later ones from their start.
+// Invariant: the bytes before a stream's offset have been printed or reported as skipped. Streams
+// that existed at startup count from their tails at that time, and later ones from their start.
 type watcher struct {
 	bucket  *client.Bucket
 	pattern string
@@ -40,7 +40,8 @@ type watcher struct {
 	messages io.Writer
 }
 
-// watched is how far a stream has been printed. During a poll it belongs to the goroutine that reads the stream.
+// watched is how far a stream has been printed. During a poll it belongs to the goroutine that
+// reads the stream.
 type watched struct {
 	at     client.Offset
 	closed bool // nothing follows at
@@ -105,7 +106,8 @@ func (w *watcher) run(ctx context.Context, all bool, pause time.Duration) error 
 	}
 }
 
-// poll prints what is new in all streams. Unless all is set, streams that it has not seen begin at their tails.
+// poll prints what is new in all streams. Unless all is set, streams that it has not seen begin at
+// their tails.
 func (w *watcher) poll(ctx context.Context, all bool) error {
 	reading, ctx := errgroup.WithContext(ctx)
 	reading.SetLimit(readsAtOnce)
@@ -173,7 +175,8 @@ func (w *watcher) print(ctx context.Context, s client.Listed, state *watched) er
 	return nil
 }
 
-// resumeOffset returns where to continue after an offset was refused, because the stream was recreated or trimmed.
+// resumeOffset returns where to continue after an offset was refused, because the stream was
+// recreated or trimmed.
 func resumeOffset(err error) client.Offset {
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Next != "" {
 		return refused.Next
@@ -189,7 +192,8 @@ func skipped(err error, at client.Offset) string {
 	return fmt.Sprintf("it was recreated or restored, so any data after offset %s was skipped", at)
 }
 
-// reportDeleted reports a stream that cannot be read any more, once, unless all of it has been printed.
+// reportDeleted reports a stream that cannot be read any more, once, unless all of it has been
+// printed.
 func (w *watcher) reportDeleted(name string, state *watched) {
 	if !state.closed && !state.lost {
 		w.warn(name, "it was deleted, has expired or may not be read, so any data after offset %s was skipped", state.at)

@@ -29,7 +29,8 @@ func TestListPrintsAllPages(t *testing.T) {
 	}
 }
 
-// TestWatchPrintsEachMessageOnce appends to streams that are there and to new ones, while others do not match.
+// TestWatchPrintsEachMessageOnce appends to streams that are there and to new ones, while others do
+// not match.
 func TestWatchPrintsEachMessageOnce(t *testing.T) {
 	root := clienttest.New(t)
 	jsonStream := []string{"--content-type", "application/json", "--data"}

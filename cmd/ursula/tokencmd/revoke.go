@@ -129,8 +129,8 @@ func revoke(cmd *cobra.Command, path string, chosen func(tokenfile.Entry) bool) 
 	})
 }
 
-// without returns a token file in its encoding, without some tokens. It goes by hash, because a second entry with the same
-// one would take effect.
+// without returns a token file in its encoding, without some tokens. It goes by hash, because a
+// second entry with the same one would take effect.
 func without(raw []byte, hashes []string) ([]byte, error) {
 	text, err := textfile.Decode(raw)
 	if err == nil {

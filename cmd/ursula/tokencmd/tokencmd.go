@@ -79,12 +79,14 @@ func (f *newFlags) run(cmd *cobra.Command) error {
 	return err
 }
 
-// rewrite changes a token file. It has only hashes, and servers must be able to read it, so it keeps its mode.
+// rewrite changes a token file. It has only hashes, and servers must be able to read it, so it
+// keeps its mode.
 func rewrite(ctx context.Context, path string, edit func(raw []byte) ([]byte, error)) error {
 	return userfile.File{Path: path, Perm: 0o600}.Update(ctx, edit)
 }
 
-// appendTo adds text to a token file. It keeps the encoding of the file, and refuses a file that servers would not load.
+// appendTo adds text to a token file. It keeps the encoding of the file, and refuses a file that
+// servers would not load.
 func appendTo(ctx context.Context, path string, text []byte) error {
 	return rewrite(ctx, path, func(raw []byte) ([]byte, error) {
 		raw = slices.Concat(raw, textfile.EncodeLike(raw, text))
@@ -166,7 +168,8 @@ func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
 	return err
 }
 
-// parseURL returns the URL of a stream or of one of its extensions, and the stream's name as servers compare it.
+// parseURL returns the URL of a stream or of one of its extensions, and the stream's name as
+// servers compare it.
 func parseURL(rawURL string) (*url.URL, stream.Name, error) {
 	const examples = "such as https://streams.example.com/v1/stream/chat/42 or https://streams.example.com/BUCKET/STREAM"
 	u, err := url.Parse(rawURL)
@@ -186,7 +189,8 @@ func parseURL(rawURL string) (*url.URL, stream.Name, error) {
 	return u, name, nil
 }
 
-// parsePrefix returns the URL that follows all streams whose URLs begin with rawURL, and the beginning of their names.
+// parsePrefix returns the URL that follows all streams whose URLs begin with rawURL, and the
+// beginning of their names.
 func parsePrefix(rawURL string) (*url.URL, stream.Name, error) {
 	const end = "z" // makes a stream's URL of any prefix, and completes no percent escape
 	u, name, err := parseURL(rawURL + end)

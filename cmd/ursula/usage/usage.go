@@ -1,4 +1,5 @@
-// Package usage distinguishes invalid command lines from failed commands, which have different exit codes.
+// Package usage distinguishes invalid command lines from failed commands, which have different exit
+// codes.
 package usage
 
 import (
@@ -47,7 +48,8 @@ func Group(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// Warn prints a line about input that the command accepts but that may not do what the user expects.
+// Warn prints a line about input that the command accepts but that may not do what the user
+// expects.
 func Warn(cmd *cobra.Command, format string, args ...any) {
 	fmt.Fprintf(cmd.ErrOrStderr(), "ursula: "+format+"\n", args...)
 }

@@ -1,5 +1,5 @@
-// Package admintest provides an in-memory cluster for testing admin clients. Each call of Status moves its groups one
-// step towards the state that the member list describes.
+// Package admintest provides an in-memory cluster for testing admin clients. Each call of Status
+// moves its groups one step towards the state that the member list describes.
 package admintest
 
 import (
@@ -123,7 +123,8 @@ func (c *Cluster) view() (v placement.View) {
 	return v
 }
 
-// step moves one leadership off a node that must not lead. If there is none, it advances one joining or leaving member.
+// step moves one leadership off a node that must not lead. If there is none, it advances one
+// joining or leaving member.
 func (c *Cluster) step() {
 	able := c.eligibleLeaders()
 	for i, leader := range c.leaders {

@@ -1,12 +1,12 @@
-// Package ca is the certificate authority (CA) of a cluster. It issues the nodes' certificates and rotates the
-// authority that signs them.
+// Package ca is the certificate authority (CA) of a cluster. It issues the nodes' certificates and
+// rotates the authority that signs them.
 //
-// An authority is a CA certificate with its key. All nodes share one list of authorities. It is kept in a Secret, such
-// as an entry in AWS Secrets Manager.
+// An authority is a CA certificate with its key. All nodes share one list of authorities. It is
+// kept in a Secret, such as an entry in AWS Secrets Manager.
 //
-// Nodes trust a new authority long before it starts signing, and still trust an old one long after it has stopped. So
-// every node always accepts the certificates of all others. Which authority signs depends only on the authorities'
-// certificates and the current time.
+// Nodes trust a new authority long before it starts signing, and still trust an old one long after
+// it has stopped. So every node always accepts the certificates of all others. Which authority
+// signs depends only on the authorities' certificates and the current time.
 //
 // The package does not know where the secret is kept.
 package ca
@@ -49,8 +49,8 @@ type Authorities []Authority
 
 var errNone = errors.New("there is no authority that is valid now")
 
-// Renew drops expired authorities, and adds a new one if rotation is due. It returns the resulting list and whether it
-// has changed.
+// Renew drops expired authorities, and adds a new one if rotation is due. It returns the resulting
+// list and whether it has changed.
 func (a Authorities) Renew(now time.Time) (next Authorities, changed bool, err error) {
 	newest := time.Time{}
 	for _, authority := range a {
@@ -78,7 +78,8 @@ func (a Authorities) Trusted() []byte {
 	return all.Bytes()
 }
 
-// Issue creates a key and a certificate for a node or for the edge servers (see Edges), both in PEM.
+// Issue creates a key and a certificate for a node or for the edge servers (see Edges), both in
+// PEM.
 func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key []byte, err error) {
 	signer, authority, err := a.signer(now)
 	if err != nil {
@@ -98,8 +99,8 @@ func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key [
 	return certificate, key, err
 }
 
-// Due reports whether the certificate of a node or of the edges should be replaced. The result is true if half of the
-// certificate's lifetime has passed, or if the certificate cannot be parsed.
+// Due reports whether the certificate of a node or of the edges should be replaced. The result is
+// true if half of the certificate's lifetime has passed, or if the certificate cannot be parsed.
 func Due(certificate []byte, now time.Time) bool {
 	c, err := parse(certificate)
 	return err != nil || now.After(c.NotAfter.Add(-certificateLifetime/2))
@@ -113,9 +114,9 @@ func (a Authorities) signed(c *x509.Certificate) bool {
 	})
 }
 
-// signer returns the key and certificate of the authority that signs new certificates. That is the newest authority
-// whose age is at least signsAfter, because every node trusts it by then. If all authorities are younger, it is the
-// oldest one.
+// signer returns the key and certificate of the authority that signs new certificates. That is the
+// newest authority whose age is at least signsAfter, because every node trusts it by then. If all
+// authorities are younger, it is the oldest one.
 func (a Authorities) signer(now time.Time) (key *ecdsa.PrivateKey, certificate *x509.Certificate, err error) {
 	var chosen Authority
 	for _, authority := range a {

@@ -12,18 +12,19 @@ import (
 	"ursula/core/objstore"
 )
 
-// Edges manages the one certificate that all edge servers of a cluster share. That certificate is kept in its own
-// secret, apart from the CA, so an edge never sees an authority's key. The certificate does not let an edge act as a
-// node.
+// Edges manages the one certificate that all edge servers of a cluster share. That certificate is
+// kept in its own secret, apart from the CA, so an edge never sees an authority's key. The
+// certificate does not let an edge act as a node.
 type Edges struct {
 	Authorities Secret // the secret with the CA, which Files.Refresh maintains
-	// Secret is the edges' secret, in PEM: their certificate, its key, and the authorities' certificates.
+	// Secret is the edges' secret, in PEM: their certificate, its key, and the authorities'
+	// certificates.
 	Secret Secret
 	Unit   string // the organizational unit by which nodes recognize edges
 }
 
-// Refresh writes a new edge certificate to e.Secret if there is none, the current one is due for renewal or lacks its
-// key, or the list of authorities has changed.
+// Refresh writes a new edge certificate to e.Secret if there is none, the current one is due for
+// renewal or lacks its key, or the list of authorities has changed.
 func (e Edges) Refresh(ctx context.Context, now time.Time) error {
 	value, _, err := e.Authorities.Read(ctx)
 	if err != nil {

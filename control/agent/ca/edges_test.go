@@ -34,7 +34,8 @@ func (m *memory) Write(_ context.Context, old objstore.Version, value []byte) er
 	return nil
 }
 
-// TestNodesAndEdgesAlwaysTrustEachOther lets five years pass. The edges have what is in their secret.
+// TestNodesAndEdgesAlwaysTrustEachOther lets five years pass. The edges have what is in their
+// secret.
 func TestNodesAndEdgesAlwaysTrustEachOther(t *testing.T) {
 	begin := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	var shared Authorities

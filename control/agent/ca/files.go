@@ -21,8 +21,8 @@ import (
 type Secret interface {
 	// Read returns the value and its version, or an error that wraps objstore.ErrNotFound.
 	Read(ctx context.Context) ([]byte, objstore.Version, error)
-	// Write replaces the given version, or creates the value if the version is "". The error wraps objstore.ErrConflict
-	// if the current version differs.
+	// Write replaces the given version, or creates the value if the version is "". The error wraps
+	// objstore.ErrConflict if the current version differs.
 	Write(ctx context.Context, old objstore.Version, value []byte) error
 }
 
@@ -44,10 +44,11 @@ type Files struct {
 
 var errGone = errors.New("the secret with the CA is gone, and this node has certificates of it: restore the secret")
 
-// Refresh first renews the authorities in the secret, and then the node's TLS files, each only if it is due.
+// Refresh first renews the authorities in the secret, and then the node's TLS files, each only if
+// it is due.
 //
-// If the secret is missing or empty, Refresh creates it with a new CA. But if the node already has its TLS files, the secret
-// must have been lost, and Refresh returns an error instead.
+// If the secret is missing or empty, Refresh creates it with a new CA. But if the node already has
+// its TLS files, the secret must have been lost, and Refresh returns an error instead.
 func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	all, err := f.renewAuthorities(ctx, s, now)
 	if errors.Is(err, objstore.ErrConflict) {
@@ -78,7 +79,8 @@ func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	return f.write(NodeFile, certificate)
 }
 
-// due reports whether the node's certificate is old, lacks its key, or is not signed by one of the authorities.
+// due reports whether the node's certificate is old, lacks its key, or is not signed by one of the
+// authorities.
 func (f Files) due(all Authorities, now time.Time) (bool, error) {
 	certificate, err := f.read(NodeFile)
 	if err != nil {
@@ -92,7 +94,8 @@ func (f Files) due(all Authorities, now time.Time) (bool, error) {
 	return err != nil || Due(certificate, now) || !all.signed(pair.Leaf), nil
 }
 
-// Complete reports whether the node has all three TLS files: its certificate, its key and the trusted CA certificates.
+// Complete reports whether the node has all three TLS files: its certificate, its key and the
+// trusted CA certificates.
 func (f Files) Complete() bool {
 	for _, name := range []string{NodeFile, KeyFile, TrustedFile} {
 		if text, err := f.read(name); err != nil || text == nil {
@@ -102,8 +105,8 @@ func (f Files) Complete() bool {
 	return true
 }
 
-// parseAuthorities parses the JSON list of authorities that is stored in the secret. It accepts several text encodings,
-// because an operator may have restored the secret from a file.
+// parseAuthorities parses the JSON list of authorities that is stored in the secret. It accepts
+// several text encodings, because an operator may have restored the secret from a file.
 func parseAuthorities(value []byte) (all Authorities, err error) {
 	if value, err = textfile.Decode(value); err == nil {
 		err = json.Unmarshal(value, &all)
@@ -114,7 +117,8 @@ func parseAuthorities(value []byte) (all Authorities, err error) {
 	return all, nil
 }
 
-// renewAuthorities reads the authorities from the secret, renews them if due, and writes back any change.
+// renewAuthorities reads the authorities from the secret, renews them if due, and writes back any
+// change.
 func (f Files) renewAuthorities(ctx context.Context, s Secret, now time.Time) (Authorities, error) {
 	var all Authorities
 	value, version, err := s.Read(ctx)
@@ -141,7 +145,8 @@ func (f Files) renewAuthorities(ctx context.Context, s Secret, now time.Time) (A
 	return next, s.Write(ctx, version, text)
 }
 
-// read returns the content of the named file in f.Dir. For a missing file it returns nil and no error.
+// read returns the content of the named file in f.Dir. For a missing file it returns nil and no
+// error.
 func (f Files) read(name string) ([]byte, error) {
 	text, err := vfs.ReadFile(f.FS, path.Join(f.Dir, name), maxFile)
 	if errors.Is(err, fs.ErrNotExist) {

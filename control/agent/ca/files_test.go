@@ -21,7 +21,8 @@ func (k keyless) Rename(from, to string) error {
 	return k.FS.Rename(from, to)
 }
 
-// A new certificate beside the old key would not be due for two weeks, and the node could not start until then.
+// A new certificate beside the old key would not be due for two weeks, and the node could not start
+// until then.
 func TestARenewalThatCannotWriteItsKeyIsRepeated(t *testing.T) {
 	secret, now := new(memory), time.Now()
 	f := Files{FS: vfs.OS{}, Dir: t.TempDir(), Node: "a"}
@@ -47,7 +48,8 @@ func TestARenewalThatCannotWriteItsKeyIsRepeated(t *testing.T) {
 	refresh()
 }
 
-// Whatever the secret becomes, the node keeps files with which it can start. Only a CA that can sign replaces them.
+// Whatever the secret becomes, the node keeps files with which it can start. Only a CA that can
+// sign replaces them.
 func TestOnlyAUsableSecretReplacesTheFiles(t *testing.T) {
 	must := func(err error) {
 		t.Helper()

@@ -111,7 +111,8 @@ func (o fileSecret) Write(ctx context.Context, old objstore.Version, value []byt
 	return err
 }
 
-// owner returns a file's owner. ok is false unless this process is root, since only root can change owners.
+// owner returns a file's owner. ok is false unless this process is root, since only root can change
+// owners.
 func owner(path string) (user, group int, ok bool, err error) {
 	info, err := os.Stat(path)
 	if err != nil {

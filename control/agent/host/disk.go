@@ -36,7 +36,8 @@ func (d Disk) Claim() error {
 	return d.withLock(func(*datadir.Directory) error { return nil })
 }
 
-// Bootstrap implements agent.Disk. It writes the state of a node that crashed after deciding to bootstrap; the next start continues from there.
+// Bootstrap implements agent.Disk. It writes the state of a node that crashed after deciding to
+// bootstrap; the next start continues from there.
 func (d Disk) Bootstrap(id agent.ClusterIdentity, w agent.Wanted) error {
 	return d.withLock(func(dir *datadir.Directory) error {
 		groups := dir.Identity().Groups

@@ -105,7 +105,8 @@ func makeDir(dir string, mode os.FileMode) error {
 	return vfs.SyncParents(vfs.OS{}, dir)
 }
 
-// replaceProgram copies instead of renaming, because the fetched binary may be on another file system.
+// replaceProgram copies instead of renaming, because the fetched binary may be on another file
+// system.
 func (f *Files) replaceProgram() error {
 	from, err := os.Open(f.Fetched)
 	if err != nil {

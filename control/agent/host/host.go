@@ -1,4 +1,5 @@
-// Package host implements the agent's interfaces on a real machine: its service, installed files, certificates and data directory.
+// Package host implements the agent's interfaces on a real machine: its service, installed files,
+// certificates and data directory.
 package host
 
 import (

@@ -1,5 +1,6 @@
-// Package wantedfile tells a node which nodes its cluster should have. The agent writes their ids to the data directory,
-// and the node follows that file. Unlike a setting, the file changes without a restart, and earlier releases ignore it.
+// Package wantedfile tells a node which nodes its cluster should have. The agent writes their ids
+// to the data directory, and the node follows that file. Unlike a setting, the file changes without
+// a restart, and earlier releases ignore it.
 package wantedfile
 
 import (
@@ -39,8 +40,8 @@ func Write(files vfs.FS, dir string, ids []string) error {
 	return vfs.ReplaceFile(files, path, text)
 }
 
-// Follow reads the file until ctx ends. The returned function does not block, and gives the ids that were last read. There
-// are none without a file.
+// Follow reads the file until ctx ends. The returned function does not block, and gives the ids
+// that were last read. There are none without a file.
 func Follow(ctx context.Context, files vfs.FS, dir string) func() []string {
 	var last atomic.Pointer[content]
 	last.Store(new(content))

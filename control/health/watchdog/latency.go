@@ -15,7 +15,8 @@ const (
 	slowRatio = 3
 )
 
-// latency is the recent history of a disk's or a link's latency. The zero value has no measurements.
+// latency is the recent history of a disk's or a link's latency. The zero value has no
+// measurements.
 type latency struct {
 	values   [windows]time.Duration // the newest first
 	measured [windows]bool
@@ -33,9 +34,10 @@ func (l *latency) sorted() []time.Duration { return slices.Sorted(slices.Values(
 // sustained returns the latency that most windows have reached, so that a burst does not count.
 func (l *latency) sustained() time.Duration { return l.sorted()[windows/2-1] }
 
-// reference returns the latency that others are compared with, or 0 if most windows had no measurement. It rises two
-// windows earlier than sustained, and falls two later. So no member seems slower than the others when all of them slow
-// down or recover together, although their windows end at different times.
+// reference returns the latency that others are compared with, or 0 if most windows had no
+// measurement. It rises two windows earlier than sustained, and falls two later. So no member seems
+// slower than the others when all of them slow down or recover together, although their windows end
+// at different times.
 func (l *latency) reference() time.Duration {
 	measured := 0
 	for _, m := range l.measured {

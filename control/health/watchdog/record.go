@@ -7,12 +7,15 @@ import (
 )
 
 const (
-	// incidentTicks is how long after a failure it is classified. Those that follow meanwhile, such as the same one in other
-	// groups, belong to the same incident. By then a member that has started has answered a poll.
+	// incidentTicks is how long after a failure it is classified. Those that follow meanwhile, such
+	// as the same one in other groups, belong to the same incident. By then a member that has
+	// started has answered a poll.
 	incidentTicks = 12
-	// settling is how long failed leaderships are not counted after a member has started, or after most members have lost some.
+	// settling is how long failed leaderships are not counted after a member has started, or after
+	// most members have lost some.
 	settling = 10 * time.Second
-	// forgetAfter is how long an incident or the end of a probation is remembered. Only a further incident within it starts a probation.
+	// forgetAfter is how long an incident or the end of a probation is remembered. Only a further
+	// incident within it starts a probation.
 	forgetAfter = 10 * time.Minute
 )
 
@@ -28,22 +31,24 @@ const (
 // record decides whether one member is on probation. The zero value is clean.
 type record struct {
 	probation backoff.Probation
-	// verdict is the reason for the current probation; "" if there is none, or the member was only suspended or slow.
+	// verdict is the reason for the current probation; "" if there is none, or the member was only
+	// suspended or slow.
 	verdict      failure
 	pending      failure   // failure of the incident that is not classified yet
 	due          int       // the tick at which pending is classified
 	lastIncident time.Time // time of the last incident; also advances while verdict is set
 }
 
-// note records a failure. One during a verdict does not count, because the member then gets only leaderships that no
-// other can take.
+// note records a failure. One during a verdict does not count, because the member then gets only
+// leaderships that no other can take.
 func (r *record) note(f failure, ticks int) {
 	if r.pending == "" && r.verdict == "" {
 		r.pending, r.due = f, ticks+incidentTicks
 	}
 }
 
-// advance records a tick. A sick (suspended or slow) member goes on probation when it recovers. excused discards an incident that is due.
+// advance records a tick. A sick (suspended or slow) member goes on probation when it recovers.
+// excused discards an incident that is due.
 func (r *record) advance(now time.Time, ticks int, sick, excused bool) {
 	var repeated bool
 	if r.pending != "" && ticks >= r.due {
@@ -65,7 +70,8 @@ func (r *record) advance(now time.Time, ticks int, sick, excused bool) {
 	}
 }
 
-// classify advances the records of this node and its peers. A suspended or slow node counts no incidents, since it may be their cause.
+// classify advances the records of this node and its peers. A suspended or slow node counts no
+// incidents, since it may be their cause.
 func (s *state) classify(now time.Time) {
 	sick := s.suspended || s.slow != ""
 	excused := sick || s.mostHaveLost()
@@ -79,8 +85,8 @@ func (s *state) classify(now time.Time) {
 	}
 }
 
-// mostHaveLost reports whether most members have just lost leaderships. The cause is then one that they share, such as
-// their network, and no other member would have done better.
+// mostHaveLost reports whether most members have just lost leaderships. The cause is then one that
+// they share, such as their network, and no other member would have done better.
 func (s *state) mostHaveLost() bool {
 	var losers int
 	if s.ticks < s.lostUntil {
@@ -104,7 +110,8 @@ func (s *state) anyStarted(except *peer) bool {
 	return s.uptime() < settling
 }
 
-// verdict returns the failure for which this node, or a peer that polls it, has put this node on probation, or "".
+// verdict returns the failure for which this node, or a peer that polls it, has put this node on
+// probation, or "".
 func (s *state) verdict() failure {
 	verdict := s.record.verdict
 	for _, p := range s.peers {
@@ -126,7 +133,8 @@ func (w *Watchdog) NotKept() {
 	}
 }
 
-// NotTaken reports that this node has transferred a leadership to a peer, but another member was elected.
+// NotTaken reports that this node has transferred a leadership to a peer, but another member was
+// elected.
 func (w *Watchdog) NotTaken(peer string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,11 +10,13 @@ import (
 )
 
 const (
-	// tick is the time between two samples of the disk, and the mean time between two polls of a peer.
+	// tick is the time between two samples of the disk, and the mean time between two polls of a
+	// peer.
 	tick = 250 * time.Millisecond
 
-	// A node is suspended when an operation has stalled for relativeStall, and for stallRatio times as long as any recent one
-	// of some peer. Without a peer's disk to compare with, that takes absoluteStall.
+	// A node is suspended when an operation has stalled for relativeStall, and for stallRatio times
+	// as long as any recent one of some peer. Without a peer's disk to compare with, that takes
+	// absoluteStall.
 	relativeStall = 2 * time.Second
 	stallRatio    = 4
 	absoluteStall = 5 * time.Second
@@ -24,8 +26,9 @@ const (
 	// staleTicks is how long a peer's vitals count. It allows for one poll that times out.
 	staleTicks = 10
 
-	// brokenTicks is how long a link must be down, while another member reaches both of its ends, to count as broken. It
-	// exceeds the difference between the times at which members notice a failure or a recovery.
+	// brokenTicks is how long a link must be down, while another member reaches both of its ends,
+	// to count as broken. It exceeds the difference between the times at which members notice a
+	// failure or a recovery.
 	brokenTicks = 24
 	// steadyRun is how long a process must run for the restarts before it to be forgotten.
 	steadyRun = 30 * time.Second
@@ -37,7 +40,8 @@ type Vitals struct {
 	// Sync is the reference latency of its syncs; 0 if it is not known yet.
 	Sync      time.Duration `json:"sync,omitempty"`
 	Suspended bool          `json:"suspended,omitempty"` // the member resigned its leaderships
-	// Lagging is how long the caller takes to answer this member's polls, if that is slow compared with the other members.
+	// Lagging is how long the caller takes to answer this member's polls, if that is slow compared
+	// with the other members.
 	Lagging time.Duration `json:"lagging,omitempty"`
 	Misses  []string      `json:"misses,omitempty"` // the members to which it has no connection
 	Uptime  time.Duration `json:"uptime,omitempty"` // uptime of the member's watchdog
@@ -47,13 +51,14 @@ type Vitals struct {
 	Sick []string `json:"sick,omitempty"`
 }
 
-// Poll is what a member sends when it asks for Vitals. It reaches even a member that can open no connection.
+// Poll is what a member sends when it asks for Vitals. It reaches even a member that can open no
+// connection.
 type Poll struct {
 	Verdict string `json:"verdict,omitempty"` // why the caller has put the callee on probation
 }
 
-// state derives a node's condition from samples of its disk and polls of its peers. It measures time in ticks, so a
-// process that was paused does not take the pause for a stall.
+// state derives a node's condition from samples of its disk and polls of its peers. It measures
+// time in ticks, so a process that was paused does not take the pause for a stall.
 type state struct {
 	ticks  int
 	stalls [stallTicks]time.Duration // disk stalls of the latest ticks, newest first
@@ -81,7 +86,8 @@ type peer struct {
 	vitals    Vitals
 	expires   int // the tick from which vitals are stale
 	missed    int // consecutive ticks for which blamedForLink was true
-	// unheard counts the ticks for which the peer has answered and reached most members, but has not polled this node.
+	// unheard counts the ticks for which the peer has answered and reached most members, but has
+	// not polled this node.
 	unheard  int
 	down     bool // the peer has had no connection since it last answered
 	restarts int  // restarts since the peer last ran for steadyRun
@@ -183,8 +189,9 @@ func (s *state) polled(id string, took time.Duration, vitals *Vitals) {
 	p.vitals, p.expires, p.down = *vitals, s.ticks+staleTicks, false
 }
 
-// blamedForLink reports whether a missing connection to a peer counts against this node. It does if another member reaches the peer and finds
-// it healthy. If this node is cut off from most peers, it is enough that the peer is running: another member reaches it, or it polls this node.
+// blamedForLink reports whether a missing connection to a peer counts against this node. It does if
+// another member reaches the peer and finds it healthy. If this node is cut off from most peers, it
+// is enough that the peer is running: another member reaches it, or it polls this node.
 func (s *state) blamedForLink(id string, p *peer) bool {
 	if p.connected {
 		return false
@@ -210,8 +217,9 @@ func (s *state) disconnected() (ids []string) {
 // most reports whether the given number is a majority of a member's peers.
 func (s *state) most(peers int) bool { return 2*peers > len(s.peers) }
 
-// brokenLink describes a link that has counted against this node for brokenTicks, or returns "". Such a node counts as
-// slow, because it cannot serve the groups that the peer leads, nor lead for that peer.
+// brokenLink describes a link that has counted against this node for brokenTicks, or returns "".
+// Such a node counts as slow, because it cannot serve the groups that the peer leads, nor lead for
+// that peer.
 func (s *state) brokenLink() string {
 	missed := slices.DeleteFunc(s.disconnected(), func(id string) bool { return s.peers[id].missed < brokenTicks })
 	if len(missed) == 0 {
@@ -230,7 +238,8 @@ func (s *state) unsteady(id string) bool {
 
 func (s *state) recentStall() time.Duration { return slices.Max(s.stalls[:]) }
 
-// stalledAlone reports whether the disk is stalled now, and not merely as slow as those of all other members.
+// stalledAlone reports whether the disk is stalled now, and not merely as slow as those of all
+// other members.
 func (s *state) stalledAlone() bool {
 	stall := s.stalls[0]
 	for _, p := range s.peers {
@@ -249,7 +258,8 @@ func (s *state) outpaces(p *peer, stall time.Duration) bool {
 	return p.connected && stallRatio*p.vitals.Stall < stall
 }
 
-// successors returns the peers that can work in place of this node. There are none unless it is suspended.
+// successors returns the peers that can work in place of this node. There are none unless it is
+// suspended.
 func (s *state) successors() (ids []string) {
 	for id, p := range s.peers {
 		if s.suspended && s.outpaces(p, s.recentStall()) {
@@ -259,8 +269,9 @@ func (s *state) successors() (ids []string) {
 	return ids
 }
 
-// slowness says how this node is slower than most other members that answer, or returns "". A node cannot notice its own pauses, so its
-// peers measure how fast it answers. One slow link makes neither of its ends slow.
+// slowness says how this node is slower than most other members that answer, or returns "". A node
+// cannot notice its own pauses, so its peers measure how fast it answers. One slow link makes
+// neither of its ends slow.
 func (s *state) slowness() string {
 	var answering, disks, fasterDisks, unheard int
 	var lagging []time.Duration

@@ -1,12 +1,16 @@
-// Package watchdog finds out whether its node is stalled, slow or under disk pressure (placement.Health).
+// Package watchdog finds out whether its node is stalled, slow or under disk pressure
+// (placement.Health).
 //
-// It samples the age of the disk's unfinished operations, and exchanges Vitals with the other members. A node is stalled
-// or slow only in comparison with them, so nothing happens when all are overloaded. A stalled node cannot transfer its
-// leaderships, so the watchdog suspends its replicas. The reconciler acts on the other conditions.
+// It samples the age of the disk's unfinished operations, and exchanges Vitals with the other
+// members. A node is stalled or slow only in comparison with them, so nothing happens when all are
+// overloaded. A stalled node cannot transfer its leaderships, so the watchdog suspends its
+// replicas. The reconciler acts on the other conditions.
 //
-// It also keeps a record of each member, and puts one on probation that keeps failing to take or keep leaderships.
+// It also keeps a record of each member, and puts one on probation that keeps failing to take or
+// keep leaderships.
 //
-// Only the probe waits for the disk. A wrong verdict costs an election, and never data. DESIGN.md gives the reasons.
+// Only the probe waits for the disk. A wrong verdict costs an election, and never data. DESIGN.md
+// gives the reasons.
 //
 // The package knows nothing of Raft or the transport.
 package watchdog
@@ -32,12 +36,13 @@ type Disk interface {
 
 // Cluster is a member's view of the others. Only Poll may block.
 type Cluster interface {
-	// Connected has an entry for each other member, which says whether Raft's messages can reach it.
+	// Connected has an entry for each other member, which says whether Raft's messages can reach
+	// it.
 	Connected() map[string]bool
 	// Poll returns the result of Watchdog.Vitals on a peer.
 	Poll(ctx context.Context, peer string, poll Poll) (Vitals, error)
-	// Suspend takes those replicas out of service whose groups have a majority among the given peers, and returns the
-	// others to service. It is called repeatedly.
+	// Suspend takes those replicas out of service whose groups have a majority among the given
+	// peers, and returns the others to service. It is called repeatedly.
 	Suspend(successors []string)
 	// Resigned reports that a peer is suspended. It is called repeatedly.
 	Resigned(peer string)
@@ -48,10 +53,11 @@ type Cluster interface {
 // Options configure a Watchdog. All fields but Cluster are required.
 type Options struct {
 	Disk Disk
-	// Probe writes and syncs a small file, so that an idle node notices a stall too. A disk on which it keeps
-	// failing counts as stalled.
+	// Probe writes and syncs a small file, so that an idle node notices a stall too. A disk on
+	// which it keeps failing counts as stalled.
 	Probe func() error
-	// Space returns the size of the volume, and why the disk is under pressure, or "". It may wait for the disk.
+	// Space returns the size of the volume, and why the disk is under pressure, or "". It may wait
+	// for the disk.
 	Space   func() (volume placement.Volume, pressure string)
 	Cluster Cluster // nil on a standalone node
 	Log     *slog.Logger
@@ -113,8 +119,9 @@ func (w *Watchdog) Volume() placement.Volume {
 	return w.volume
 }
 
-// Review completes the health that a peer has reported. A peer cannot know that it keeps restarting, and one that has
-// just started or runs release 0.5 does not know the verdict of this node.
+// Review completes the health that a peer has reported. A peer cannot know that it keeps
+// restarting, and one that has just started or runs release 0.5 does not know the verdict of this
+// node.
 func (w *Watchdog) Review(peer string, reported placement.Health) placement.Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -130,8 +137,8 @@ func (w *Watchdog) Vitals(caller string, poll Poll) Vitals {
 	return w.state.answer(caller, poll)
 }
 
-// probePause is the time between two probes. Peers' disks are compared after relativeStall, by when each must have had a
-// probe in progress for more than a stallRatio-th of that time.
+// probePause is the time between two probes. Peers' disks are compared after relativeStall, by when
+// each must have had a probe in progress for more than a stallRatio-th of that time.
 const probePause = 750 * time.Millisecond
 
 func (w *Watchdog) probe(ctx context.Context) {
@@ -233,10 +240,11 @@ func (w *Watchdog) updatePolls(ctx context.Context, polls map[string]context.Can
 // pollTimeout bounds one poll.
 const pollTimeout = time.Second
 
-// poll polls a peer until ctx ends. The pauses are random, or all polls could miss a pause that recurs at a fixed rate.
+// poll polls a peer until ctx ends. The pauses are random, or all polls could miss a pause that
+// recurs at a fixed rate.
 //
-// A timeout counts as a slow answer, so a member that was frozen or cut off returns on probation. A refused connection does
-// not count, so one that was restarted leads again at once.
+// A timeout counts as a slow answer, so a member that was frozen or cut off returns on probation. A
+// refused connection does not count, so one that was restarted leads again at once.
 func (w *Watchdog) poll(ctx context.Context, peer string) {
 	for ctx.Err() == nil {
 		w.mu.Lock()

@@ -41,7 +41,8 @@ type node struct {
 	resigned      string
 }
 
-// inWorld runs a test on nodes "1" to count, which have been running for a minute. Their ticks are out of step.
+// inWorld runs a test on nodes "1" to count, which have been running for a minute. Their ticks are
+// out of step.
 func inWorld(t *testing.T, count int, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{nodes: map[string]*node{}}

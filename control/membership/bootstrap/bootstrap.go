@@ -1,8 +1,9 @@
-// Package bootstrap determines, before a node serves, which cluster its data directory belongs to: its previous one,
-// that of its peers, or a new one that it creates with them.
+// Package bootstrap determines, before a node serves, which cluster its data directory belongs to:
+// its previous one, that of its peers, or a new one that it creates with them.
 //
-// The rules are pure (membership.Decide). This package queries the peers, executes the decision, and answers the peers'
-// queries. A decision is persisted before it is acted on, so a crash at any moment leads to the same cluster.
+// The rules are pure (membership.Decide). This package queries the peers, executes the decision,
+// and answers the peers' queries. A decision is persisted before it is acted on, so a crash at any
+// moment leads to the same cluster.
 //
 // The package knows neither the transport nor the layout of a data directory.
 package bootstrap
@@ -25,11 +26,14 @@ import (
 
 // Directory is the data directory of this node.
 type Directory interface {
-	// Describe returns the node id, data directory id, cluster and number of groups, and whether the directory is empty.
+	// Describe returns the node id, data directory id, cluster and number of groups, and whether
+	// the directory is empty.
 	Describe() membership.Hello
-	// Form persists the cluster that the directory belongs to. voters are the initial members; nil on a node that joins later.
+	// Form persists the cluster that the directory belongs to. voters are the initial members; nil
+	// on a node that joins later.
 	Form(cluster string, groups int, voters []string) error
-	// RecordFeatureVersion durably makes programs that do not support the version refuse the directory.
+	// RecordFeatureVersion durably makes programs that do not support the version refuse the
+	// directory.
 	RecordFeatureVersion(version uint64) error
 }
 
@@ -59,13 +63,15 @@ type Bootstrap struct {
 	CheckStore func(context.Context) error
 }
 
-// A peer has answerTimeout to answer. Peers are polled again after pause, because nothing signals that one has started.
+// A peer has answerTimeout to answer. Peers are polled again after pause, because nothing signals
+// that one has started.
 const (
 	answerTimeout = 2 * time.Second
 	pause         = 250 * time.Millisecond
 )
 
-// silenceTimeout is how long a start waits for silent peers before it accepts a provisional refusal.
+// silenceTimeout is how long a start waits for silent peers before it accepts a provisional
+// refusal.
 const silenceTimeout = time.Minute
 
 // Run returns once the directory belongs to a cluster, or with the reason why it cannot.
@@ -93,8 +99,8 @@ func (b *Bootstrap) Run(ctx context.Context) error {
 	}
 }
 
-// decide queries the peers. It keeps empty nodes from bootstrapping a cluster on another cluster's object store, so that
-// their directories can still be used for a restore.
+// decide queries the peers. It keeps empty nodes from bootstrapping a cluster on another cluster's
+// object store, so that their directories can still be used for a restore.
 func (b *Bootstrap) decide(ctx context.Context) (membership.Decision, map[string]membership.Hello, error) {
 	for used := error(nil); ; {
 		self, answers := b.hello(), b.ask(ctx)
@@ -107,7 +113,8 @@ func (b *Bootstrap) decide(ctx context.Context) (membership.Decision, map[string
 			_ = backoff.Sleep(ctx, answerTimeout)
 			return d, answers, used
 		}
-		// If the store is claimed, ask again: only answers from after the check prove that the peers have not just claimed it.
+		// If the store is claimed, ask again: only answers from after the check prove that the
+		// peers have not just claimed it.
 		if used = b.CheckStore(ctx); used == nil {
 			return d, answers, nil
 		}
@@ -149,7 +156,8 @@ func (b *Bootstrap) create(d membership.Decision) error {
 	return b.Directory.Form(d.Cluster, d.Groups, voters)
 }
 
-// proceed persists the peers' member list and placement before the cluster's id. Otherwise the node would not know its groups.
+// proceed persists the peers' member list and placement before the cluster's id. Otherwise the node
+// would not know its groups.
 func (b *Bootstrap) proceed(d membership.Decision, answers map[string]membership.Hello) error {
 	if b.Directory.Describe().Cluster == d.Cluster {
 		return nil
@@ -254,7 +262,8 @@ func (b *Bootstrap) Answer(hello []byte) ([]byte, error) {
 // Update changes the member list of the cluster.
 type Update func(ctx context.Context, change func(membership.List) (membership.List, error)) error
 
-// AnswerJoin records a node's data directory id in the member list. The node must have been added before.
+// AnswerJoin records a node's data directory id in the member list. The node must have been added
+// before.
 func (b *Bootstrap) AnswerJoin(ctx context.Context, hello []byte, update Update) ([]byte, error) {
 	joining, err := membership.DecodeHello(hello)
 	if err != nil {

@@ -221,8 +221,8 @@ func TestANodeJoins(t *testing.T) {
 	})
 }
 
-// Initial members that share a store agree on which of them begins with which groups, and a node that
-// joins knows it before it has any.
+// Initial members that share a store agree on which of them begins with which groups, and a node
+// that joins knows it before it has any.
 func TestManyNodesBeginWithSomeOfTheGroupsEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &network{running: map[string]*node{}}
@@ -260,7 +260,8 @@ func TestManyNodesBeginWithSomeOfTheGroupsEach(t *testing.T) {
 	})
 }
 
-// Initial members record a feature version only if all of them support it. A node that joins records the cluster's.
+// Initial members record a feature version only if all of them support it. A node that joins
+// records the cluster's.
 func TestNodesRecordTheFeatureVersionOfTheirCluster(t *testing.T) {
 	for second, recorded := range map[uint64]uint64{2: 0, 3: 3} {
 		synctest.Test(t, func(t *testing.T) {

@@ -1,7 +1,9 @@
-// Package detector is the failure detector. It watches the connections to the other members, and reports which have exited or are unreachable.
+// Package detector is the failure detector. It watches the connections to the other members, and
+// reports which have exited or are unreachable.
 //
-// A live host answers ECONNREFUSED when the process has exited. A host that is down or partitioned does not answer. That
-// takes longer to notice, and may be this node's own fault, so an unreachable member is only suspected.
+// A live host answers ECONNREFUSED when the process has exited. A host that is down or partitioned
+// does not answer. That takes longer to notice, and may be this node's own fault, so an unreachable
+// member is only suspected.
 //
 // The package does not know what connections carry, or what follows from a failure.
 package detector
@@ -25,14 +27,16 @@ type Peer struct {
 
 // Links are the connections to the other members.
 type Links interface {
-	// Changed returns a channel that is closed when a connection next changes state, or a dial fails.
+	// Changed returns a channel that is closed when a connection next changes state, or a dial
+	// fails.
 	Changed() <-chan struct{}
 	Peers() []Peer
 	// Probe tries a new connection.
 	Probe(ctx context.Context, address string) error
 }
 
-// Detector reports failures and recoveries of the other members. Its callbacks may run concurrently. Exited and Unreachable may block.
+// Detector reports failures and recoveries of the other members. Its callbacks may run
+// concurrently. Exited and Unreachable may block.
 type Detector struct {
 	Links       Links
 	Reconnected func()                               // a member has become connected
@@ -71,7 +75,8 @@ func (d *Detector) Run(ctx context.Context) {
 	}
 }
 
-// observe records a member's state. If the connection was just lost, it returns a channel that is closed when a later dial is refused.
+// observe records a member's state. If the connection was just lost, it returns a channel that is
+// closed when a later dial is refused.
 func (d *Detector) observe(p Peer) (refused chan struct{}) {
 	switch {
 	case p.Connected && !d.up[p.ID]:
@@ -91,8 +96,9 @@ func (d *Detector) observe(p Peer) (refused chan struct{}) {
 
 func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
-// examine determines whether a disconnected member has exited. The first probe may be too early: the kernel closes the
-// sockets of an exited process one by one, and may accept a connection after it has reset others.
+// examine determines whether a disconnected member has exited. The first probe may be too early:
+// the kernel closes the sockets of an exited process one by one, and may accept a connection after
+// it has reset others.
 func (d *Detector) examine(ctx context.Context, p Peer, refused <-chan struct{}) {
 	if !d.exited(ctx, p) {
 		select {

@@ -1,8 +1,10 @@
-// Package memberlist follows the replicated member list and placement, and caches their newest versions in the data directory.
+// Package memberlist follows the replicated member list and placement, and caches their newest
+// versions in the data directory.
 //
-// Group 0 holds both records, but not every node has that group, and a node must reach others to learn what is
-// committed. Until then, the cache says which nodes to dial and admit, and where the groups are. It also names the
-// initial members, so that a crash during the bootstrap leads to the same cluster.
+// Group 0 holds both records, but not every node has that group, and a node must reach others to
+// learn what is committed. Until then, the cache says which nodes to dial and admit, and where the
+// groups are. It also names the initial members, so that a crash during the bootstrap leads to the
+// same cluster.
 //
 // The package does not know where the records are kept, or how nodes talk.
 package memberlist
@@ -52,8 +54,8 @@ type content struct {
 	Placement json.RawMessage `json:"placement,omitempty"`
 }
 
-// Open reads the file, if there is one. changed is called with each newer member list, and placed with each newer
-// placement. They must not call Learn or LearnPlacement.
+// Open reads the file, if there is one. changed is called with each newer member list, and placed
+// with each newer placement. They must not call Learn or LearnPlacement.
 func Open(d Directory, changed func(membership.List), placed func(placement.Placement)) (*Store, error) {
 	s := &Store{directory: d, changed: changed, placed: placed, hasList: make(chan struct{})}
 	stored, err := d.Load(file)
@@ -103,7 +105,8 @@ func (s *Store) SetInitialMembers(initialMembers []membership.InitialMember, p p
 	return s.change(next, p)
 }
 
-// Learn adopts a member list if it is newer than the known one. After an error the list is in effect, but may not survive a restart.
+// Learn adopts a member list if it is newer than the known one. After an error the list is in
+// effect, but may not survive a restart.
 func (s *Store) Learn(l membership.List) error {
 	s.learning.Lock()
 	defer s.learning.Unlock()
@@ -129,8 +132,8 @@ func (s *Store) LearnPlacement(p placement.Placement) error {
 	return err
 }
 
-// change saves new values, and then publishes them, even if saving failed. Readers get the old ones meanwhile, so they
-// never wait for the disk. The caller holds s.learning.
+// change saves new values, and then publishes them, even if saving failed. Readers get the old ones
+// meanwhile, so they never wait for the disk. The caller holds s.learning.
 func (s *Store) change(next content, p placement.Placement) error {
 	err := s.save(next, p)
 	s.mu.Lock()
@@ -171,17 +174,20 @@ type Record interface {
 	// Next returns the value as this node knows it, once its version is later than the given
 	// one. Version 0 stands for no value.
 	Next(ctx context.Context, version uint64) (value []byte, now uint64, err error)
-	// Update reads the value linearizably, and replaces it with the result of change, unless that is nil. It retries after a conflict.
+	// Update reads the value linearizably, and replaces it with the result of change, unless that
+	// is nil. It retries after a conflict.
 	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
 }
 
-// Replicated gives access to the replicated member list and placement. Store is this node's cache of them.
+// Replicated gives access to the replicated member list and placement. Store is this node's cache
+// of them.
 type Replicated struct {
 	*Store
 	Members, Placements Record
 }
 
-// Update replaces the member list with the result of change, which gets version 0 if there is no list. An unchanged version writes nothing.
+// Update replaces the member list with the result of change, which gets version 0 if there is no
+// list. An unchanged version writes nothing.
 func (r Replicated) Update(ctx context.Context, change func(membership.List) (membership.List, error)) error {
 	return r.members().update(ctx, change)
 }

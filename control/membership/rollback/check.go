@@ -1,9 +1,11 @@
-// Package rollback detects a disk rollback: a data directory that was replaced by an older copy, such as a restored
-// backup. Its node would vote without entries that it has acknowledged, and these could be lost.
+// Package rollback detects a disk rollback: a data directory that was replaced by an older copy,
+// such as a restored backup. Its node would vote without entries that it has acknowledged, and
+// these could be lost.
 //
-// Each member records what the others' data directories have acknowledged to it: for each group, the newest term and the
-// last entry in that term (Acknowledged). A starting node asks the others what its own directory has acknowledged, and
-// exits if its logs end earlier (Check). control/membership/DESIGN.md has the reasons.
+// Each member records what the others' data directories have acknowledged to it: for each group,
+// the newest term and the last entry in that term (Acknowledged). A starting node asks the others
+// what its own directory has acknowledged, and exits if its logs end earlier (Check).
+// control/membership/DESIGN.md has the reasons.
 //
 // The package does not know how nodes talk, or what a log holds.
 package rollback
@@ -72,9 +74,9 @@ func Validate(known map[uint32]LogEnd, ends []LogEnd) error {
 	return nil
 }
 
-// lacks reports whether a log that ends at e cannot have acknowledged known. A node persists a term before it answers in
-// it, and terms never decrease. Within a term the log only grows, because there is one leader. A later leader may
-// truncate it, but then the directory has the later term.
+// lacks reports whether a log that ends at e cannot have acknowledged known. A node persists a term
+// before it answers in it, and terms never decrease. Within a term the log only grows, because
+// there is one leader. A later leader may truncate it, but then the directory has the later term.
 func (e LogEnd) lacks(known LogEnd) bool {
 	return e.Term < known.Term || e.Term == known.Term && e.Index < known.Index
 }
@@ -88,14 +90,16 @@ type Check struct {
 	silent []string // members that have not answered yet
 }
 
-// Start checks the ends of the local logs with the peers, before the groups open. An error that wraps ErrRolledBack names what is missing.
+// Start checks the ends of the local logs with the peers, before the groups open. An error that
+// wraps ErrRolledBack names what is missing.
 func (c *Check) Start(ctx context.Context, peers []string, ends []LogEnd) (err error) {
 	c.silent, err = c.ask(ctx, peers, func() []LogEnd { return ends })
 	return err
 }
 
-// Finish retries the members that did not answer Start, until all have answered or ctx ends. It does so whenever changed
-// signals, and also periodically, because a member may only have been busy.
+// Finish retries the members that did not answer Start, until all have answered or ctx ends. It
+// does so whenever changed signals, and also periodically, because a member may only have been
+// busy.
 func (c *Check) Finish(ctx context.Context, changed func() <-chan struct{}, ends func() []LogEnd) (err error) {
 	for len(c.silent) > 0 {
 		change := changed()
@@ -112,7 +116,8 @@ func (c *Check) Finish(ctx context.Context, changed func() <-chan struct{}, ends
 	return nil
 }
 
-// ask returns the members that did not answer. It reads the log ends after each answer, because open groups keep acknowledging entries.
+// ask returns the members that did not answer. It reads the log ends after each answer, because
+// open groups keep acknowledging entries.
 func (c *Check) ask(ctx context.Context, peers []string, ends func() []LogEnd) (silent []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()

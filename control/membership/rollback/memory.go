@@ -15,10 +15,12 @@ import (
 // file persists the other data directories' acknowledgements.
 const file = "acknowledged.json"
 
-// pause is the time between two rounds of queries and saves. A killed node loses what it has learned since the last one.
+// pause is the time between two rounds of queries and saves. A killed node loses what it has
+// learned since the last one.
 const pause = 5 * time.Second
 
-// peersPerRound is how many members a round queries. In a large cluster, acknowledgements spread by gossip within a few rounds.
+// peersPerRound is how many members a round queries. In a large cluster, acknowledgements spread by
+// gossip within a few rounds.
 const peersPerRound = 4
 
 // answerTimeout bounds the queries to other members.
@@ -59,7 +61,8 @@ func Open(d Directory, members func() membership.List, log *slog.Logger) (*Memor
 	return m, nil
 }
 
-// SetSource sets the source of acknowledgements, which calls note for all that this process has received so far.
+// SetSource sets the source of acknowledgements, which calls note for all that this process has
+// received so far.
 func (m *Memory) SetSource(source func(note func(directory string, group uint32, end LogEnd))) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,8 +91,8 @@ func (m *Memory) learn() {
 	}
 }
 
-// Run periodically merges and saves the other members' records, so that any member can answer for those that are down.
-// It saves once more when ctx ends.
+// Run periodically merges and saves the other members' records, so that any member can answer for
+// those that are down. It saves once more when ctx ends.
 func (m *Memory) Run(ctx context.Context, self string, ask Ask) {
 	every := time.NewTicker(pause)
 	defer every.Stop()
@@ -163,7 +166,8 @@ func (m *Memory) merge(directory string, known map[uint32]LogEnd) {
 	}
 }
 
-// save writes the file without blocking Answer. It tolerates errors such as a full disk, because a stale file is still correct.
+// save writes the file without blocking Answer. It tolerates errors such as a full disk, because a
+// stale file is still correct.
 func (m *Memory) save() {
 	content, err := m.takeUnsaved()
 	if err == nil && content != nil {

@@ -14,17 +14,20 @@ import (
 )
 
 const (
-	// catchUpTime is how long a replica may take to get what its group had committed at a poll, and still count as caught
-	// up. An orderly stop may delay appends by a second, and the other half is for a leadership transfer.
+	// catchUpTime is how long a replica may take to get what its group had committed at a poll, and
+	// still count as caught up. An orderly stop may delay appends by a second, and the other half
+	// is for a leadership transfer.
 	catchUpTime = 500 * time.Millisecond
-	// A member that trails is asked again at times that grow fourfold, from firstRecheck to catchUpTime.
+	// A member that trails is asked again at times that grow fourfold, from firstRecheck to
+	// catchUpTime.
 	firstRecheck = catchUpTime / 64
 	// lastAnswerTime is how long the answer to the last recheck may take.
 	lastAnswerTime = 150 * time.Millisecond
 )
 
-// awaitTrailing gives the replicas that trail in a view catchUpTime, and returns the view with the outcome. The view
-// is from a poll with the given start and reports. The wait ends early with a view that is good enough for the caller.
+// awaitTrailing gives the replicas that trail in a view catchUpTime, and returns the view with the
+// outcome. The view is from a poll with the given start and reports. The wait ends early with a
+// view that is good enough for the caller.
 func (k *Reconciler) awaitTrailing(
 	ctx context.Context, v placement.View, began time.Time, reports map[string]placement.Report, enough func(placement.View) bool,
 ) placement.View {
@@ -50,7 +53,8 @@ func (k *Reconciler) awaitTrailing(
 	return k.pace.Review(v, reports, began, polled)
 }
 
-// fetch returns the reports of those of the given members that answer in time. This node may be one of them.
+// fetch returns the reports of those of the given members that answer in time. This node may be one
+// of them.
 func (k *Reconciler) fetch(ctx context.Context, ids []string) map[string]placement.Report {
 	return ask.All(ctx, k.Timeout, ids, func(ctx context.Context, id string) (placement.Report, error) {
 		if id == k.Self {
@@ -60,7 +64,8 @@ func (k *Reconciler) fetch(ctx context.Context, ids []string) map[string]placeme
 	})
 }
 
-// extraPolls are the polls outside of rounds. One runs at a time, and serves all callers that came before it began.
+// extraPolls are the polls outside of rounds. One runs at a time, and serves all callers that came
+// before it began.
 type extraPolls struct {
 	begun atomic.Uint64
 
@@ -69,9 +74,10 @@ type extraPolls struct {
 	status placement.Status
 }
 
-// current returns the view and status of the last round, with log positions that were polled after the call began. A
-// round's own positions cannot tell that a node may stop: a burst of appends may have followed, or the loop may be stuck.
-// Members that did not answer in that round are not asked, so that they delay no caller.
+// current returns the view and status of the last round, with log positions that were polled after
+// the call began. A round's own positions cannot tell that a node may stop: a burst of appends may
+// have followed, or the loop may be stuck. Members that did not answer in that round are not asked,
+// so that they delay no caller.
 func (k *Reconciler) current(ctx context.Context) (placement.View, placement.Status) {
 	p := &k.extraPolls
 	before := p.begun.Load()
@@ -100,8 +106,8 @@ func (k *Reconciler) current(ctx context.Context) (placement.View, placement.Sta
 	return p.view, p.status
 }
 
-// CurrentStatus is like Status, but asks the members who has caught up now. Whatever tells an operator or a tool that a
-// node may stop must use it.
+// CurrentStatus is like Status, but asks the members who has caught up now. Whatever tells an
+// operator or a tool that a node may stop must use it.
 func (k *Reconciler) CurrentStatus() placement.Status {
 	_, status := k.current(context.Background())
 	return status

@@ -22,8 +22,9 @@ func (p port) RecordFeatureVersion(version uint64) error {
 	})
 }
 
-// Members are upgraded, rolled back and stopped at random. No program that can open a member's directory may lack the
-// cluster's feature version, and the cluster reaches a version once all members run it.
+// Members are upgraded, rolled back and stopped at random. No program that can open a member's
+// directory may lack the cluster's feature version, and the cluster reaches a version once all
+// members run it.
 func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
 	ids := []string{"1", "2", "3"}
 	for seed := range uint64(30) {

@@ -8,11 +8,11 @@ import (
 	"ursula/control/placement"
 )
 
-// bootstrap writes the cluster's first member list (k.First). Only the leader of group 0 does this; on other nodes
-// bootstrap does nothing.
+// bootstrap writes the cluster's first member list (k.First). Only the leader of group 0 does this;
+// on other nodes bootstrap does nothing.
 //
-// Only the initial members know k.First. At this point the leader is always an initial member, because no other node can
-// become a voter before a member list exists.
+// Only the initial members know k.First. At this point the leader is always an initial member,
+// because no other node can become a voter before a member list exists.
 func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {
@@ -26,12 +26,12 @@ func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (pr
 	})
 }
 
-// bootstrapPlacement stores the cluster's initial placement. Before this call, that placement exists only in the memory
-// of the initial members, each of which computes it. The result is true if the placement has been stored, or if the
-// cluster needs none.
+// bootstrapPlacement stores the cluster's initial placement. Before this call, that placement
+// exists only in the memory of the initial members, each of which computes it. The result is true
+// if the placement has been stored, or if the cluster needs none.
 //
-// Call it before writing the first member list. Once that list exists, the bootstrap counts as complete and is not run
-// again, so the placement would never be stored.
+// Call it before writing the first member list. Once that list exists, the bootstrap counts as
+// complete and is not run again, so the placement would never be stored.
 func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	first := k.Members.Placement()
 	if first.Version == 0 {
@@ -51,8 +51,8 @@ func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	return err == nil
 }
 
-// updateTraits updates this node's traits (such as its zone and object store) in the member list if they are out of
-// date.
+// updateTraits updates this node's traits (such as its zone and object store) in the member list if
+// they are out of date.
 func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progress bool) {
 	m, known := r.Find(k.Self)
 	if k.Traits == nil || !known || m.Disk == "" {
@@ -64,8 +64,8 @@ func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progr
 	})
 }
 
-// reconcileMembers activates a member that has finished joining, or removes one that has finished leaving. It
-// changes one member per round, so that the next decision is based on the updated list.
+// reconcileMembers activates a member that has finished joining, or removes one that has finished
+// leaving. It changes one member per round, so that the next decision is based on the updated list.
 func (k *Reconciler) reconcileMembers(ctx context.Context, r membership.List, v placement.View) (progress bool) {
 	for _, m := range r.Members {
 		switch {

@@ -22,7 +22,8 @@ func (w *world) awaitVoting(id string, newDisk bool) {
 	}
 }
 
-// A node is evicted as soon as the replaced one is ready, so every group must have three voters by then.
+// A node is evicted as soon as the replaced one is ready, so every group must have three voters by
+// then.
 func TestAReplacedNodeIsReadyOnceGroupsTolerateAFailure(t *testing.T) {
 	for name, create := range map[string]func(*testing.T) *world{
 		"without a shared store": func(t *testing.T) *world { w := newWorld(t, 6); grow(w); return w },

@@ -17,14 +17,15 @@ import (
 
 // Members gives access to the stored member list and placement.
 type Members interface {
-	// List returns the newest member list that this node has applied, with version 0 if there is none. It does not
-	// block.
+	// List returns the newest member list that this node has applied, with version 0 if there is
+	// none. It does not block.
 	List() membership.List
-	// Update changes the member list, and can be called on any node. It reads the list linearizably, passes it to the
-	// callback, and stores the result. After a conflicting write it tries again.
+	// Update changes the member list, and can be called on any node. It reads the list
+	// linearizably, passes it to the callback, and stores the result. After a conflicting write it
+	// tries again.
 	//
-	// If there is no list yet, the callback receives one with version 0. If the callback leaves the version unchanged,
-	// nothing is written. An error from the callback is returned unwrapped.
+	// If there is no list yet, the callback receives one with version 0. If the callback leaves the
+	// version unchanged, nothing is written. An error from the callback is returned unwrapped.
 	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error
 	// Placement and UpdatePlacement are like List and Update, for the placement.
 	Placement() placement.Placement
@@ -35,17 +36,18 @@ type Members interface {
 type Groups interface {
 	// View describes every local replica. It does not block.
 	View() []placement.Replica
-	// OpenReplica creates an empty local replica of a group, so that the group's leader can send it the log. It does
-	// nothing if the replica exists.
+	// OpenReplica creates an empty local replica of a group, so that the group's leader can send it
+	// the log. It does nothing if the replica exists.
 	OpenReplica(group uint32) error
-	// DropReplica deletes the local replica of a group. It first asks the group's leader for permission, and fails if
-	// the leader refuses.
+	// DropReplica deletes the local replica of a group. It first asks the group's leader for
+	// permission, and fails if the leader refuses.
 	DropReplica(ctx context.Context, group uint32) error
-	// Slots returns this node's view of how the slots are divided among the groups. It does not block.
+	// Slots returns this node's view of how the slots are divided among the groups. It does not
+	// block.
 	Slots() placement.Slots
-	// Split requests that half of a group's slots move to a new group, or every slot if all is true. The group's leader
-	// performs the split later. Moving every slot is meant for group 0, so that it then holds only cluster metadata,
-	// such as the member list, and no streams.
+	// Split requests that half of a group's slots move to a new group, or every slot if all is
+	// true. The group's leader performs the split later. Moving every slot is meant for group 0, so
+	// that it then holds only cluster metadata, such as the member list, and no streams.
 	Split(ctx context.Context, group uint32, all bool) error
 	placement.Mover
 }
@@ -63,45 +65,52 @@ type Options struct {
 	Groups  Groups
 	Peers   Peers
 
-	// First is the member list that a new cluster starts with. The reconciler stores it if the cluster has no member
-	// list yet. On a node that is not an initial member, First has version 0 and is not used.
+	// First is the member list that a new cluster starts with. The reconciler stores it if the
+	// cluster has no member list yet. On a node that is not an initial member, First has version 0
+	// and is not used.
 	First membership.List
-	// Traits returns this node's properties, such as its zone and object store, for publication in the member list. It
-	// must not block. If nil, the published traits are left unchanged.
+	// Traits returns this node's properties, such as its zone and object store, for publication in
+	// the member list. It must not block. If nil, the published traits are left unchanged.
 	Traits func() membership.Traits
-	// Directory is this node's data directory, in which the reconciler records feature versions. If it is nil, the
-	// cluster's feature version is never raised.
+	// Directory is this node's data directory, in which the reconciler records feature versions. If
+	// it is nil, the cluster's feature version is never raised.
 	Directory Directory
-	// Cold reports whether this node can read all cold objects, from copies on its own disk or from a shared store. It
-	// must not block. If the function is nil, the node counts as having a copy of every object.
+	// Cold reports whether this node can read all cold objects, from copies on its own disk or from
+	// a shared store. It must not block. If the function is nil, the node counts as having a copy
+	// of every object.
 	//
-	// Cold must be at least as current as Groups.View. Suppose that View has reported a log entry as applied, and that
-	// the entry refers to a new cold object. From then on, Cold must not report the copies as complete without having
-	// checked for that object.
+	// Cold must be at least as current as Groups.View. Suppose that View has reported a log entry
+	// as applied, and that the entry refers to a new cold object. From then on, Cold must not
+	// report the copies as complete without having checked for that object.
 	Cold func() placement.Cold
-	// Health returns the state of this node's disk, speed, object store and certificates. It must not block. If nil, the
-	// node is healthy.
+	// Health returns the state of this node's disk, speed, object store and certificates. It must
+	// not block. If nil, the node is healthy.
 	Health func() placement.Health
-	// Bill returns this node's object store usage. It must not block. It is nil for stores that do not charge for
-	// requests.
+	// Bill returns this node's object store usage. It must not block. It is nil for stores that do
+	// not charge for requests.
 	Bill func() placement.Bill
-	// Volume returns the free and total space of the data directory. It must not block. If nil, the space is unknown.
+	// Volume returns the free and total space of the data directory. It must not block. If nil, the
+	// space is unknown.
 	Volume func() placement.Volume
-	// Wanted returns the nodes that should be members, for the status only. It must not block, and may be nil.
+	// Wanted returns the nodes that should be members, for the status only. It must not block, and
+	// may be nil.
 	Wanted func() []string
 	// Probation puts members on probation. If nil, none is.
 	Probation Probation
 
-	// ReplaceAfter is how long a member may be unreachable before its groups are reassigned; 10 min if 0.
+	// ReplaceAfter is how long a member may be unreachable before its groups are reassigned; 10 min
+	// if 0.
 	ReplaceAfter time.Duration
 
 	Limits   placement.Limits // placement.DefaultLimits if zero
 	PerNode  func() int       // returns placement.Input.PerNode; may be nil
 	Interval time.Duration    // time between idle rounds; 1 s if 0
 	PerGroup time.Duration    // raises Interval to at least PerGroup times the number of groups
-	// Timeout is the time limit for fetching a member's report; a move gets 10 times as long; 1 s if 0.
+	// Timeout is the time limit for fetching a member's report; a move gets 10 times as long; 1 s
+	// if 0.
 	Timeout time.Duration
-	// Outage is how long a group may lack a reachable leader before this node is unready; 10 s if 0; see longestOutage.
+	// Outage is how long a group may lack a reachable leader before this node is unready; 10 s if
+	// 0; see longestOutage.
 	Outage time.Duration
 	Log    *slog.Logger // nil disables logging
 
@@ -169,7 +178,8 @@ func (k *Reconciler) Run(ctx context.Context) {
 		interval := k.interval(k.Status())
 		next := time.Until(began.Add(interval))
 		if progress {
-			// Poll again soon: the next change can be planned once the reports show this round's changes.
+			// Poll again soon: the next change can be planned once the reports show this round's
+			// changes.
 			next = interval / 50
 		}
 		select {
@@ -180,19 +190,20 @@ func (k *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// interval returns the time between idle rounds. It is longer in a cluster with many groups. It is computed from the
-// given status, because splits add groups while the reconciler runs.
+// interval returns the time between idle rounds. It is longer in a cluster with many groups. It is
+// computed from the given status, because splits add groups while the reconciler runs.
 func (k *Reconciler) interval(s placement.Status) time.Duration {
 	return max(k.Interval, time.Duration(len(s.Groups))*k.PerGroup)
 }
 
-// Wake starts the next round immediately. Call it when the member list, a leader or this node's health has
-// changed. It never blocks.
+// Wake starts the next round immediately. Call it when the member list, a leader or this node's
+// health has changed. It never blocks.
 func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	// Read the view before k.report calls k.Cold, which must be at least as current (see Options.Cold).
+	// Read the view before k.report calls k.Cold, which must be at least as current (see
+	// Options.Cold).
 	own := k.Groups.View()
 	return k.report(k.records(), own)
 }
@@ -242,12 +253,14 @@ func (r records) upToDate(reports map[string]placement.Report) bool {
 	return true
 }
 
-// agreed reports whether the cluster agrees on the member list and placement in r. Both of these must hold:
+// agreed reports whether the cluster agrees on the member list and placement in r. Both of these
+// must hold:
 //   - no member knows a newer member list or placement;
 //   - every group leader uses exactly the versions in r.
 //
-// While the result is false, the Raft configurations that the leaders report may still change, so no decision may rely
-// on them. For example, a leader with an older member list could add a removed member back to its group.
+// While the result is false, the Raft configurations that the leaders report may still change, so
+// no decision may rely on them. For example, a leader with an older member list could add a removed
+// member back to its group.
 func (r records) agreed(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if len(report.Led) > 0 && (report.MemberList != r.list.Version || report.Placement != r.placement.Version) {
@@ -257,8 +270,8 @@ func (r records) agreed(reports map[string]placement.Report) bool {
 	return r.upToDate(reports)
 }
 
-// round polls the members once and acts on the result. It returns true if it changed anything. The next round should
-// then start soon.
+// round polls the members once and acts on the result. It returns true if it changed anything. The
+// next round should then start soon.
 func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	// These must be read before the reports are fetched; see placement.Assemble.
 	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records()
@@ -289,10 +302,11 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	return progress
 }
 
-// collect requests all members' reports concurrently. The result omits members that do not answer in time.
+// collect requests all members' reports concurrently. The result omits members that do not answer
+// in time.
 //
-// It skips members whose data directory id is not in the member list yet. Without that id, nothing would prove that the
-// node which answers is really that member.
+// It skips members whose data directory id is not in the member list yet. Without that id, nothing
+// would prove that the node which answers is really that member.
 func (k *Reconciler) collect(ctx context.Context, own []placement.Replica, r records) map[string]placement.Report {
 	self := k.report(r, own)
 	var ids []string
@@ -324,8 +338,9 @@ func (k *Reconciler) mine(moves []placement.Move) (mine []placement.Move) {
 	return mine
 }
 
-// execute runs the moves concurrently. That is safe because each move is for a different group, and placement.Limits
-// bounds their number. A failed move is not retried here: the reconciler's next round plans it again.
+// execute runs the moves concurrently. That is safe because each move is for a different group, and
+// placement.Limits bounds their number. A failed move is not retried here: the reconciler's next
+// round plans it again.
 func (k *Reconciler) execute(ctx context.Context, moves []placement.Move) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()
@@ -367,8 +382,8 @@ func (k *Reconciler) publishStatus(r membership.List, v placement.View, reports 
 	k.reportMismatches(before, v)
 }
 
-// reportMismatches reports the groups whose replicas had different voters in two consecutive rounds. One is no proof,
-// because a report is not read at one instant.
+// reportMismatches reports the groups whose replicas had different voters in two consecutive
+// rounds. One is no proof, because a report is not read at one instant.
 func (k *Reconciler) reportMismatches(before, now placement.View) {
 	for i, g := range now.Groups[:min(len(now.Groups), len(before.Groups))] {
 		if len(g.Mismatched) > 0 && len(before.Groups[i].Mismatched) > 0 {
@@ -377,8 +392,8 @@ func (k *Reconciler) reportMismatches(before, now placement.View) {
 	}
 }
 
-// finish ends a round. It empties the status's list of moves, because the round's moves are no longer running. It also
-// wakes the goroutines that wait for the end of the round.
+// finish ends a round. It empties the status's list of moves, because the round's moves are no
+// longer running. It also wakes the goroutines that wait for the end of the round.
 func (k *Reconciler) finish() {
 	k.mu.Lock()
 	k.status.Moves = []string{}
@@ -402,9 +417,9 @@ type silence struct {
 	polled time.Time
 }
 
-// observe records which members were unreachable in this round. It sets Gone on those that have been unreachable for at
-// least limit. If more than maxGap has passed since the previous call, all timers restart, because a member may have
-// been reachable in between.
+// observe records which members were unreachable in this round. It sets Gone on those that have
+// been unreachable for at least limit. If more than maxGap has passed since the previous call, all
+// timers restart, because a member may have been reachable in between.
 func (s *silence) observe(members []placement.Member, now time.Time, limit, maxGap time.Duration) {
 	if now.Sub(s.polled) > maxGap {
 		s.since = nil

@@ -172,7 +172,8 @@ func TestANodeThatStopsHandsOver(t *testing.T) {
 			t.Errorf("with nobody who could take over: %v", err)
 		}
 
-		// The clock would never reach the deadline if rounds that take no time were repeated at once.
+		// The clock would never reach the deadline if rounds that take no time were repeated at
+		// once.
 		w.mu.Lock()
 		w.refusing = true
 		w.mu.Unlock()

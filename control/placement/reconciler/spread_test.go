@@ -31,8 +31,8 @@ func (w *world) joins(ids ...string) {
 	}
 }
 
-// spread says that these nodes are the active members, and that each group is on three of them, which
-// are those of the placement, and on no other node.
+// spread says that these nodes are the active members, and that each group is on three of them,
+// which are those of the placement, and on no other node.
 func (w *world) spread(ids ...string) func() bool {
 	return func() bool {
 		has := map[string]int{}

@@ -12,17 +12,20 @@ import (
 type Probation interface {
 	// NotKept reports that this node has lost a leadership that it had not tried to transfer.
 	NotKept()
-	// NotTaken reports that this node has transferred a leadership to a member, but another one was elected.
+	// NotTaken reports that this node has transferred a leadership to a member, but another one was
+	// elected.
 	NotTaken(member string)
-	// Review completes the health that another member has reported by what this node has seen of that member.
+	// Review completes the health that another member has reported by what this node has seen of
+	// that member.
 	Review(member string, reported placement.Health) placement.Health
 }
 
 // transferWindow is how long after a transfer the next election of the group counts as its outcome.
 const transferWindow = 15 * time.Second
 
-// tenures tracks how each leadership of this node ends. Raft's result of a transfer does not show that, because it succeeds as
-// soon as the leader is deposed. Nor does the current leader, because a successor may pass the group on between two rounds.
+// tenures tracks how each leadership of this node ends. Raft's result of a transfer does not show
+// that, because it succeeds as soon as the leader is deposed. Nor does the current leader, because
+// a successor may pass the group on between two rounds.
 type tenures struct {
 	mu     sync.Mutex
 	groups map[uint32]tenure
@@ -41,7 +44,8 @@ func (t *tenures) offer(group uint32, to string, now time.Time) {
 	t.groups[group] = tenure{t.groups[group].term, to, now}
 }
 
-// observe returns what has failed since its last call: whether a leadership was lost, and who has not taken one.
+// observe returns what has failed since its last call: whether a leadership was lost, and who has
+// not taken one.
 func (t *tenures) observe(self string, own []placement.Replica, now time.Time) (lost bool, refusers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,7 +74,8 @@ func (t *tenures) observe(self string, own []placement.Replica, now time.Time) (
 	return lost, refusers
 }
 
-// Transfer hands the leadership of a group to a member. All transfers must use it, or they count as lost leaderships.
+// Transfer hands the leadership of a group to a member. All transfers must use it, or they count as
+// lost leaderships.
 func (k *Reconciler) Transfer(ctx context.Context, group uint32, to string) error {
 	k.tenures.offer(group, to, time.Now())
 	return k.Groups.Transfer(ctx, group, to)
@@ -87,7 +92,8 @@ func (m mover) Transfer(ctx context.Context, group uint32, to string) error {
 	return m.k.Transfer(ctx, group, to)
 }
 
-// reportLeaderships reports failed leaderships to Probation. It exempts a target that has begun to stop or drain.
+// reportLeaderships reports failed leaderships to Probation. It exempts a target that has begun to
+// stop or drain.
 func (k *Reconciler) reportLeaderships(own []placement.Replica, v placement.View) {
 	lost, refusers := k.tenures.observe(k.Self, own, time.Now())
 	if k.Probation == nil {

@@ -1,14 +1,16 @@
 // Package moving migrates objects from one store to another while both are in use.
 //
-// A Store writes to the current store, and reads from both. Run copies each object of the former store to the current
-// one. The former store is left unchanged, so an operator who chose the new one by mistake can go back. Copied and
-// deleted objects are only hidden there, until the process exits; Purge deletes them on request.
+// A Store writes to the current store, and reads from both. Run copies each object of the former
+// store to the current one. The former store is left unchanged, so an operator who chose the new
+// one by mistake can go back. Copied and deleted objects are only hidden there, until the process
+// exits; Purge deletes them on request.
 //
-// Invariants: a live object is always in at least one of the stores, and a read finds it; Run hides an object only after the current
-// store has a complete, verified copy; Run does not finish before the current store has every object that the state references.
+// Invariants: a live object is always in at least one of the stores, and a read finds it; Run hides
+// an object only after the current store has a complete, verified copy; Run does not finish before
+// the current store has every object that the state references.
 //
-// The package does not know what objects contain, or which store is faster. Objects must be immutable, and keys must
-// never be reused. DESIGN.md covers races and crashes.
+// The package does not know what objects contain, or which store is faster. Objects must be
+// immutable, and keys must never be reused. DESIGN.md covers races and crashes.
 package moving
 
 import (
@@ -45,20 +47,26 @@ type Options struct {
 	Moves func(key string) bool
 	// MaxObject is the size of the largest object, in bytes. Run holds one in memory.
 	MaxObject int64
-	// Backups is the key prefix of named backups. While the former store has any, all its objects are copied, even deleted ones.
+	// Backups is the key prefix of named backups. While the former store has any, all its objects
+	// are copied, even deleted ones.
 	Backups string
-	// BackupPrefixes are the key prefixes of what completes the named backups. They are copied in this order, after the objects.
+	// BackupPrefixes are the key prefixes of what completes the named backups. They are copied in
+	// this order, after the objects.
 	BackupPrefixes []string
-	// Deleted reports whether a key belongs to a deleted backup. It must know every deletion that has begun, even in another
-	// process. Such a key is not copied, and is removed from the current store before Run returns. Optional.
+	// Deleted reports whether a key belongs to a deleted backup. It must know every deletion that
+	// has begun, even in another process. Such a key is not copied, and is removed from the current
+	// store before Run returns. Optional.
 	Deleted func(ctx context.Context, key string) (bool, error)
-	// First selects the objects to copy first, so that nodes that migrate to the same store start with different ones. Optional.
+	// First selects the objects to copy first, so that nodes that migrate to the same store start
+	// with different ones. Optional.
 	First func(key string) bool
-	// Needed reports whether other nodes may still use the former store. While they do, Run copies objects, but neither
-	// hides them nor finishes. It must not block. Nil means that no other node uses the store.
+	// Needed reports whether other nodes may still use the former store. While they do, Run copies
+	// objects, but neither hides them nor finishes. It must not block. Nil means that no other node
+	// uses the store.
 	Needed func() bool
 
-	// StartDelay delays Run. If an earlier process was leaving the current store, its last deletions may still be in flight.
+	// StartDelay delays Run. If an earlier process was leaving the current store, its last
+	// deletions may still be in flight.
 	StartDelay time.Duration
 
 	Logger *slog.Logger // nil discards
@@ -116,7 +124,8 @@ func (b *Store) Stat(ctx context.Context, key string) (object objstore.Object, e
 	return object, err
 }
 
-// read tries the stores in turn. It returns ErrNotFound only if all of them do, because a failing store may have the object.
+// read tries the stores in turn. It returns ErrNotFound only if all of them do, because a failing
+// store may have the object.
 func (b *Store) read(ctx context.Context, ask func(objstore.Store) error) error {
 	var missing, failure error
 	for _, store := range b.readOrder() {
@@ -135,8 +144,9 @@ func (b *Store) read(ctx context.Context, ask func(objstore.Store) error) error 
 	return missing
 }
 
-// readOrder returns the stores to try. Objects move from the former store to the current one, so a read in that order
-// cannot miss one. A read in the opposite order can, and therefore tries the current store a second time.
+// readOrder returns the stores to try. Objects move from the former store to the current one, so a
+// read in that order cannot miss one. A read in the opposite order can, and therefore tries the
+// current store a second time.
 func (b *Store) readOrder() []objstore.Store {
 	current, former := b.options.Current, b.options.Former
 	switch {
@@ -159,7 +169,8 @@ func (b *Store) ReadAhead(paged bool) objstore.ReadAhead {
 	return objstore.NewReadAhead(b.options.Current, paged)
 }
 
-// Delete implements objstore.Store. It records the tombstone first: Run checks for one after each copy, and repeats the deletion.
+// Delete implements objstore.Store. It records the tombstone first: Run checks for one after each
+// copy, and repeats the deletion.
 func (b *Store) Delete(ctx context.Context, key string) error {
 	if err := cmp.Or(objstore.CheckKey(key), ctx.Err()); err != nil {
 		return err
@@ -174,8 +185,9 @@ func (o Options) isBackup(key string) bool {
 	return o.Backups != "" && strings.HasPrefix(key, o.Backups)
 }
 
-// mustKeepFormer reports whether nothing may be hidden in the former store now: other nodes use it, it has named backups,
-// or it fails. A failure must not stop deletions in the current store, because the former one may be permanently lost.
+// mustKeepFormer reports whether nothing may be hidden in the former store now: other nodes use it,
+// it has named backups, or it fails. A failure must not stop deletions in the current store,
+// because the former one may be permanently lost.
 func (b *Store) mustKeepFormer(ctx context.Context) bool {
 	if b.options.needed() {
 		return true
@@ -184,7 +196,8 @@ func (b *Store) mustKeepFormer(ctx context.Context) bool {
 	return pinned || err != nil
 }
 
-// formerHasBackups reports whether the former store has named backups, which may need any of its objects.
+// formerHasBackups reports whether the former store has named backups, which may need any of its
+// objects.
 func (b *Store) formerHasBackups(ctx context.Context) (bool, error) {
 	if b.options.Backups == "" {
 		return false, nil
@@ -195,8 +208,8 @@ func (b *Store) formerHasBackups(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// List implements objstore.Store for the objects of both stores. Callers list in order to delete, so it omits the former
-// store while mustKeepFormer holds, except with objstore.ListAll.
+// List implements objstore.Store for the objects of both stores. Callers list in order to delete,
+// so it omits the former store while mustKeepFormer holds, except with objstore.ListAll.
 func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		if b.done.Load() || !objstore.IsListAll(ctx) && b.mustKeepFormer(ctx) {
@@ -245,7 +258,8 @@ func merge(one, other iter.Seq2[objstore.Object, error]) iter.Seq2[objstore.Obje
 	}
 }
 
-// formerView hides the former store's objects that were deleted or copied during the migration. It keeps their keys in memory.
+// formerView hides the former store's objects that were deleted or copied during the migration. It
+// keeps their keys in memory.
 type formerView struct {
 	objstore.Store
 	deleted deletion.Tombstones

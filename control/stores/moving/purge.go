@@ -21,10 +21,12 @@ var ErrNeeded = errors.New("the store is still needed")
 
 const purgeConcurrency = 16
 
-// Purge deletes the objects, manifest documents and named backups of a former store after its migration.
+// Purge deletes the objects, manifest documents and named backups of a former store after its
+// migration.
 type Purge struct {
 	Options
-	// Last is the key of the store's identity. It is deleted last, so that an interrupted purge can verify the owner again.
+	// Last is the key of the store's identity. It is deleted last, so that an interrupted purge can
+	// verify the owner again.
 	Last string
 	// WithBackups allows deleting named backups that the current store does not have.
 	WithBackups bool
@@ -32,15 +34,16 @@ type Purge struct {
 	AcceptLoss bool
 	// Damage is the cluster's list of damage.
 	Damage []cold.DamageNote
-	// Verified carries the check of the copies from one Run to the next. If it is nil, each Run checks all.
+	// Verified carries the check of the copies from one Run to the next. If it is nil, each Run
+	// checks all.
 	Verified *Verified
 	// Slice is how long one Run keeps checking copies, and how long it keeps deleting.
 	Slice time.Duration
 }
 
-// Run returns how many objects it deleted and how many are left; call it again until none is left. It deletes nothing and
-// fails with ErrNeeded unless the current store is a different store, has every object that the state references, and has
-// no damaged copy of a good original.
+// Run returns how many objects it deleted and how many are left; call it again until none is left.
+// It deletes nothing and fails with ErrNeeded unless the current store is a different store, has
+// every object that the state references, and has no damaged copy of a good original.
 func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error) {
 	stages, sizes, err := p.stages(ctx)
 	left = len(slices.Concat(stages...))
@@ -86,8 +89,9 @@ func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error
 	return deleted, left, nil
 }
 
-// stages lists the keys in the order of deletion. Backups and manifest documents precede the objects that they
-// reference, so that a partly purged store does not look restorable. It also returns the sizes of the cold objects.
+// stages lists the keys in the order of deletion. Backups and manifest documents precede the
+// objects that they reference, so that a partly purged store does not look restorable. It also
+// returns the sizes of the cold objects.
 func (p Purge) stages(ctx context.Context) ([][]string, map[string]int64, error) {
 	sizes := make(map[string]int64)
 	var backups, records, objects, last []string

@@ -17,15 +17,17 @@ import (
 	"ursula/core/objstore"
 )
 
-// The backoff after an incomplete round is limited to quickRoundPause, so that a migration ends soon after its obstacle.
-// A slow round makes many requests, so its limit is pausePerRound times its duration, up to maxRoundPause.
+// The backoff after an incomplete round is limited to quickRoundPause, so that a migration ends
+// soon after its obstacle. A slow round makes many requests, so its limit is pausePerRound times
+// its duration, up to maxRoundPause.
 const (
 	quickRoundPause = time.Minute
 	maxRoundPause   = 5 * time.Minute
 	pausePerRound   = 10
 )
 
-// Catalog describes the objects that the replicated state references. Its methods must not wait for disk or network.
+// Catalog describes the objects that the replicated state references. Its methods must not wait for
+// disk or network.
 type Catalog interface {
 	// Prefixes returns each group's key prefix, which matches that group's objects only.
 	Prefixes() []string
@@ -35,8 +37,8 @@ type Catalog interface {
 	Verify(key string, content []byte) error
 }
 
-// Run migrates all objects and returns true, after which the former store is no longer read. It returns false if ctx is
-// done first. It may be called only once.
+// Run migrates all objects and returns true, after which the former store is no longer read. It
+// returns false if ctx is done first. It may be called only once.
 func (b *Store) Run(ctx context.Context, c Catalog) bool {
 	_ = backoff.Sleep(ctx, b.options.StartDelay)
 	pause := backoff.Backoff{Schedule: backoff.Schedule{Longest: maxRoundPause}}
@@ -66,7 +68,8 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	if err := deletion.CheckDistinct(ctx, b.options.Former, b.options.Current); err != nil {
 		return 0, err
 	}
-	// Check this before the listing, which is complete only if nobody can add to the store any more.
+	// Check this before the listing, which is complete only if nobody can add to the store any
+	// more.
 	shared := b.options.needed()
 	pinned, err := b.formerHasBackups(ctx)
 	if err != nil {
@@ -100,7 +103,8 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	}
 	switch {
 	case shared || b.options.needed():
-		// A leader that uses the former store adds objects there, and would delete a backup and not its copy.
+		// A leader that uses the former store adds objects there, and would delete a backup and not
+		// its copy.
 		return 1, nil
 	case !pinned:
 		err = b.removeProbes(ctx, probes)
@@ -113,7 +117,8 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	return 0, b.removeDeletedBackups(ctx)
 }
 
-// listPending returns the former store's objects in the order of migration, and the keys of probes left by interrupted rounds.
+// listPending returns the former store's objects in the order of migration, and the keys of probes
+// left by interrupted rounds.
 func (b *Store) listPending(ctx context.Context) (objects []objstore.Object, probes []string, err error) {
 	var later []objstore.Object
 	for object, err := range b.options.listFormer(ctx, "") {
@@ -132,8 +137,8 @@ func (b *Store) listPending(ctx context.Context) (objects []objstore.Object, pro
 	return append(objects, later...), probes, nil
 }
 
-// incompleteGroups counts the groups that reference objects which the current store lacks. An empty former store does
-// not prove that the migration is complete: its disk may be unmounted.
+// incompleteGroups counts the groups that reference objects which the current store lacks. An empty
+// former store does not prove that the migration is complete: its disk may be unmounted.
 func (b *Store) incompleteGroups(ctx context.Context, c Catalog) (n int64, err error) {
 	for _, prefix := range c.Prefixes() {
 		missing, err := b.missing(ctx, c, prefix)
@@ -197,7 +202,8 @@ type counters struct{ moved, left atomic.Int64 }
 // errSkipped means that one object cannot be migrated. The migration continues with the others.
 var errSkipped = errors.New("object stays in the former store")
 
-// move copies an object and hides it in the former store, or else counts it in left. It returns only errors that would affect other objects too.
+// move copies an object and hides it in the former store, or else counts it in left. It returns
+// only errors that would affect other objects too.
 func (b *Store) move(ctx context.Context, c Catalog, object objstore.Object, pinned bool, left *int64) error {
 	err := b.copy(ctx, c, object)
 	switch {
@@ -240,8 +246,8 @@ func (b *Store) copy(ctx context.Context, c Catalog, object objstore.Object) err
 	return b.undoIfDeleted(ctx, object.Key)
 }
 
-// isCopied reports whether the current store has the object. Comparing sizes suffices, because keys are never reused. An
-// object of another size is a different one, and must not be overwritten.
+// isCopied reports whether the current store has the object. Comparing sizes suffices, because keys
+// are never reused. An object of another size is a different one, and must not be overwritten.
 func (b *Store) isCopied(ctx context.Context, object objstore.Object) (bool, error) {
 	objstore.Forget(b.options.Current, object.Key) // the cached size may be stale
 	found, err := b.options.Current.Stat(ctx, object.Key)
@@ -255,7 +261,8 @@ func (b *Store) isCopied(ctx context.Context, object objstore.Object) (bool, err
 	return err == nil, err
 }
 
-// load reads and verifies an object of the former store. The error wraps errSkipped if it affects only this object.
+// load reads and verifies an object of the former store. The error wraps errSkipped if it affects
+// only this object.
 func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]byte, error) {
 	if object.Size > b.options.MaxObject {
 		return nil, fmt.Errorf("%w: %w: %d bytes", errSkipped, objstore.ErrTooLarge, object.Size)
@@ -285,8 +292,9 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 	return content, nil
 }
 
-// undoIfDeleted removes the copy of an object that was deleted while it was being copied. Only a tombstone proves a
-// deletion: if the object is merely missing from the former store, the copy may be the only one.
+// undoIfDeleted removes the copy of an object that was deleted while it was being copied. Only a
+// tombstone proves a deletion: if the object is merely missing from the former store, the copy may
+// be the only one.
 func (b *Store) undoIfDeleted(ctx context.Context, key string) error {
 	if !b.former.deleted.Has(key) {
 		return nil
@@ -294,7 +302,8 @@ func (b *Store) undoIfDeleted(ctx context.Context, key string) error {
 	return b.former.deleted.Repeat(ctx, b.options.Current, key)
 }
 
-// copyBackups copies the objects under Options.BackupPrefixes, without hiding them in the former store.
+// copyBackups copies the objects under Options.BackupPrefixes, without hiding them in the former
+// store.
 func (b *Store) copyBackups(ctx context.Context) error {
 	for _, prefix := range b.options.BackupPrefixes {
 		for object, err := range b.options.listFormer(ctx, prefix) {
@@ -335,7 +344,8 @@ func (b *Store) removeDeletedBackups(ctx context.Context) error {
 	return nil
 }
 
-// loadTwice reads an object that the catalog cannot verify, and compares two reads. A damaged response would otherwise become the only copy.
+// loadTwice reads an object that the catalog cannot verify, and compares two reads. A damaged
+// response would otherwise become the only copy.
 func (b *Store) loadTwice(ctx context.Context, object objstore.Object) ([]byte, error) {
 	content := make([]byte, object.Size+1) // the listed size has no checksum either
 	return content[:object.Size], objstore.Confirm(object.Key, func() ([]byte, bool, error) {
@@ -350,7 +360,8 @@ func (b *Store) loadTwice(ctx context.Context, object objstore.Object) ([]byte, 
 	})
 }
 
-// copyUnverified copies an object that the catalog cannot verify, unless the current store has a newer one or its backup is deleted.
+// copyUnverified copies an object that the catalog cannot verify, unless the current store has a
+// newer one or its backup is deleted.
 func (b *Store) copyUnverified(ctx context.Context, object objstore.Object) error {
 	if _, err := b.options.Current.Stat(ctx, object.Key); !errors.Is(err, objstore.ErrNotFound) {
 		return err

@@ -70,7 +70,8 @@ func TestReadsGoOnDuringAMove(t *testing.T) {
 	}
 }
 
-// The former store loses an object at each step of a move. That is no deletion, so a copy that has arrived stays.
+// The former store loses an object at each step of a move. That is no deletion, so a copy that has
+// arrived stays.
 func TestTheOnlyCopyIsNotTakenBack(t *testing.T) {
 	for step, more := 1, true; more; step++ {
 		o := options(t, faultfs.New())
@@ -374,8 +375,8 @@ func TestABackupIsDeletedDuringAMove(t *testing.T) {
 	}
 }
 
-// Another process deletes a backup at each step of a move, in the current store only. Step 0 is before the move, when no copy
-// of the backup may appear at all.
+// Another process deletes a backup at each step of a move, in the current store only. Step 0 is
+// before the move, when no copy of the backup may appear at all.
 func TestABackupIsDeletedElsewhere(t *testing.T) {
 	const gone, kept = "backups/monday/r/g00001.json", "backups/tuesday/r/g00001.json"
 	for step, more := 0, true; more; step++ {

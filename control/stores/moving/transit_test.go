@@ -15,7 +15,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// wrongListing is a store that clears one bit of an object's size, in only the nth listing that has it.
+// wrongListing is a store that clears one bit of an object's size, in only the nth listing that has
+// it.
 type wrongListing struct {
 	objstore.Store
 	key string

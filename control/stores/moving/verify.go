@@ -16,7 +16,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Verified is the progress of the check that precedes a purge, which may take many calls of Purge.Run.
+// Verified is the progress of the check that precedes a purge, which may take many calls of
+// Purge.Run.
 type Verified struct {
 	key string    // the copies up to this key are intact
 	at  time.Time // time of the last call
@@ -25,8 +26,8 @@ type Verified struct {
 // verifiedFor is how long after a call of Purge.Run the next one trusts its checks.
 const verifiedFor = 10 * time.Minute
 
-// verify reads the current store's copies of the originals for about p.Slice, and reports whether all are checked. It refuses
-// to delete the good original of a damaged copy.
+// verify reads the current store's copies of the originals for about p.Slice, and reports whether
+// all are checked. It refuses to delete the good original of a damaged copy.
 func (p Purge) verify(ctx context.Context, c Catalog, originals map[string]int64) (done bool, err error) {
 	v := p.Verified
 	if v == nil {
@@ -51,7 +52,8 @@ func (p Purge) verify(ctx context.Context, c Catalog, originals map[string]int64
 	return true, nil
 }
 
-// checkCopy fails if the current store's copy of an object is damaged, unless the original has the same damage.
+// checkCopy fails if the current store's copy of an object is damaged, unless the original has the
+// same damage.
 func (p Purge) checkCopy(ctx context.Context, c Catalog, key string) error {
 	id, _ := coldobject.ParseAnyKey(key)
 	copied, err := p.content(ctx, p.Current, key)
@@ -77,7 +79,8 @@ func refuseForDamage(damage string) error {
 		ErrNeeded, audit.ErrLastCopy, damage)
 }
 
-// content reads an object, up to p.MaxObject bytes and bypassing caches. It returns nil if there is none.
+// content reads an object, up to p.MaxObject bytes and bypassing caches. It returns nil if there is
+// none.
 func (p Purge) content(ctx context.Context, store objstore.Store, key string) ([]byte, error) {
 	ctx = objstore.ReadOnce(ctx)
 	objstore.Forget(store, key)
@@ -94,8 +97,8 @@ func (p Purge) content(ctx context.Context, store objstore.Store, key string) ([
 	return content[:n], nil
 }
 
-// checkDamage refuses to delete what may repair an object on the list of damage: its original, or an older object with
-// some of its ranges, which the current store no longer has.
+// checkDamage refuses to delete what may repair an object on the list of damage: its original, or
+// an older object with some of its ranges, which the current store no longer has.
 func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]int64) error {
 	for _, n := range p.Damage {
 		_, err := n.Check(ctx, p.Current)
@@ -148,7 +151,8 @@ func readIndex(ctx context.Context, store objstore.Store, id coldobject.ID) (ind
 	return index, err
 }
 
-// overlap reports whether two objects have a byte of the same stream. Tables belong to no incarnation.
+// overlap reports whether two objects have a byte of the same stream. Tables belong to no
+// incarnation.
 func overlap(a, b *coldobject.Index) bool {
 	byID := make(map[uint64][]coldobject.Entry)
 	for _, e := range a.Entries() {

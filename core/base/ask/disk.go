@@ -18,7 +18,8 @@ const (
 	bufferBytes = 260 << 10
 )
 
-// Disk runs uninterruptible calls on separate goroutines, so that their callers can time out. It may be used concurrently.
+// Disk runs uninterruptible calls on separate goroutines, so that their callers can time out. It
+// may be used concurrently.
 type Disk struct {
 	timeout time.Duration
 	calls   chan struct{} // one value for each call in progress
@@ -34,7 +35,8 @@ func NewDisk(timeout time.Duration) *Disk {
 // Hung reports whether a call that has timed out is still in progress.
 func (d *Disk) Hung() bool { return d.overdue.Load() > 0 }
 
-// Do returns nil once call has returned. After an error, call may still run: the caller must not use what it writes.
+// Do returns nil once call has returned. After an error, call may still run: the caller must not
+// use what it writes.
 func (d *Disk) Do(ctx context.Context, call func()) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -69,8 +71,8 @@ func (d *Disk) Do(ctx context.Context, call func()) error {
 	return ErrHung
 }
 
-// ReadAt fills dst by calls of read, which has the contract of io.ReaderAt. read never gets dst, because it may go on writing
-// after ReadAt has returned.
+// ReadAt fills dst by calls of read, which has the contract of io.ReaderAt. read never gets dst,
+// because it may go on writing after ReadAt has returned.
 func (d *Disk) ReadAt(ctx context.Context, dst []byte, offset int64, read func([]byte, int64) (int, error)) (n int, err error) {
 	for {
 		var buffer *[bufferBytes]byte

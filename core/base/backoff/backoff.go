@@ -1,4 +1,5 @@
-// Package backoff implements exponential backoff: pauses double from the first to the longest, and a success resets them.
+// Package backoff implements exponential backoff: pauses double from the first to the longest, and
+// a success resets them.
 //
 // Schedule computes the pauses, for callers that store how often they failed. Backoff
 // counts the failures of one activity. Cooldown serves a loop that does other work during
@@ -24,7 +25,8 @@ func (s Schedule) Pause(failures int) time.Duration {
 	return min(pause, longest)
 }
 
-// Jitter varies a pause by up to 20%, so that clients that failed together do not retry together. draw is uniform in [0, 1).
+// Jitter varies a pause by up to 20%, so that clients that failed together do not retry together.
+// draw is uniform in [0, 1).
 func Jitter(pause time.Duration, draw float64) time.Duration {
 	return time.Duration(float64(pause) * (0.8 + 0.4*draw))
 }

@@ -9,8 +9,9 @@ const (
 	relapseWithin = time.Hour
 )
 
-// Probation keeps something that has failed from being trusted as soon as it recovers. It lasts 30 s. Each relapse within
-// an hour doubles that time, up to 16 minutes. The zero value has never failed.
+// Probation keeps something that has failed from being trusted as soon as it recovers. It lasts 30
+// s. Each relapse within an hour doubles that time, up to 16 minutes. The zero value has never
+// failed.
 type Probation struct {
 	failing   bool
 	recovered time.Time

@@ -14,7 +14,8 @@ const (
 	classes  = 13
 )
 
-// Pool keeps slices in size classes that double from Smallest. The zero value is ready, and safe for concurrent use.
+// Pool keeps slices in size classes that double from Smallest. The zero value is ready, and safe
+// for concurrent use.
 type Pool struct {
 	Smallest int // in bytes; 1 KiB when zero
 

@@ -5,15 +5,17 @@ import (
 	"time"
 )
 
-// Seam intercepts every call through an interface of one server, and decides what happens to it. Unlike points, seams also
-// cover the calls that are added later. Use one only if invariants.Enabled is true. Its methods are called concurrently.
+// Seam intercepts every call through an interface of one server, and decides what happens to it.
+// Unlike points, seams also cover the calls that are added later. Use one only if
+// invariants.Enabled is true. Its methods are called concurrently.
 type Seam interface {
-	// Before is called before a call, and may sleep for tens of seconds. It returns one of the call's possible faults, or 0.
-	// The duration is the time until a Late call takes effect.
+	// Before is called before a call, and may sleep for tens of seconds. It returns one of the
+	// call's possible faults, or 0. The duration is the time until a Late call takes effect.
 	Before(Call) (Fault, time.Duration)
 	// After is called when a call has taken effect, and may sleep as long.
 	After(Call)
-	// Crash stops the server as a panic would. Its goroutines keep running, but have no visible effect.
+	// Crash stops the server as a panic would. Its goroutines keep running, but have no visible
+	// effect.
 	Crash(cause error)
 }
 

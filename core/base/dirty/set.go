@@ -1,9 +1,11 @@
-// Package dirty provides a deduplicating set of pending work for a loop, and the signal that wakes the loop.
+// Package dirty provides a deduplicating set of pending work for a loop, and the signal that wakes
+// the loop.
 package dirty
 
 import "sync"
 
-// Set holds each element once, however often it is marked. Its methods are safe for concurrent use and do not block.
+// Set holds each element once, however often it is marked. Its methods are safe for concurrent use
+// and do not block.
 type Set[K comparable] struct {
 	kick chan struct{} // has an element when something was marked
 

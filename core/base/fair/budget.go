@@ -1,7 +1,9 @@
-// Package fair divides a limited resource among clients, so that none of them can keep it from the others.
+// Package fair divides a limited resource among clients, so that none of them can keep it from the
+// others.
 //
-// A client may take all that is free. When the resource is used up, the largest user yields first: what is released
-// goes to the waiting client that holds least, and claims can be evicted for a client that holds less than their owner.
+// A client may take all that is free. When the resource is used up, the largest user yields first:
+// what is released goes to the waiting client that holds least, and claims can be evicted for a
+// client that holds less than their owner.
 //
 // Invariants:
 //   - the claims of a Budget never exceed its size. An evicted claim counts until it is released;
@@ -21,12 +23,13 @@ import (
 
 // Holder is the owner of a claim.
 type Holder interface {
-	// Evict makes the holder release its claim soon, or returns false if it cannot. It is called with the budget's lock,
-	// so it must neither block nor use the budget.
+	// Evict makes the holder release its claim soon, or returns false if it cannot. It is called
+	// with the budget's lock, so it must neither block nor use the budget.
 	Evict() bool
 }
 
-// Budget is an amount of a resource. Its methods, and those of its claims, may be called concurrently.
+// Budget is an amount of a resource. Its methods, and those of its claims, may be called
+// concurrently.
 type Budget struct {
 	size int64
 
@@ -90,8 +93,8 @@ func (b *Budget) Claim(client string, holder Holder) Claim {
 	return Claim{budget: b, client: client, holder: holder}
 }
 
-// Claim is the part of a budget that one request holds. It must not be copied after its first use, and at most one call
-// at a time may wait for it to grow.
+// Claim is the part of a budget that one request holds. It must not be copied after its first use,
+// and at most one call at a time may wait for it to grow.
 type Claim struct {
 	budget *Budget
 	client string
@@ -110,8 +113,8 @@ func (c *Claim) TryGrow(n int64) bool {
 	return c.budget.tryGrow(c, n)
 }
 
-// GrowOrEvict is TryGrow for callers that must not wait. If it fails, it evicts claims of larger users, so that a later
-// call succeeds.
+// GrowOrEvict is TryGrow for callers that must not wait. If it fails, it evicts claims of larger
+// users, so that a later call succeeds.
 func (c *Claim) GrowOrEvict(n int64) bool {
 	b := c.budget
 	b.mu.Lock()
@@ -123,8 +126,8 @@ func (c *Claim) GrowOrEvict(n int64) bool {
 	return false
 }
 
-// Seize adds n to the claim, and evicts claims of larger users if that much is not free. It waits only for those to be
-// released, at most until ctx ends.
+// Seize adds n to the claim, and evicts claims of larger users if that much is not free. It waits
+// only for those to be released, at most until ctx ends.
 func (c *Claim) Seize(ctx context.Context, n int64) bool {
 	b := c.budget
 	b.mu.Lock()
@@ -141,7 +144,8 @@ func (c *Claim) Seize(ctx context.Context, n int64) bool {
 // NeverEvict, as the evictAfter of Grow, disables eviction.
 const NeverEvict time.Duration = math.MaxInt64
 
-// Grow adds n to the claim, waiting until ctx ends if necessary. After waiting for evictAfter, it evicts claims of larger users.
+// Grow adds n to the claim, waiting until ctx ends if necessary. After waiting for evictAfter, it
+// evicts claims of larger users.
 func (c *Claim) Grow(ctx context.Context, n int64, evictAfter time.Duration) bool {
 	b := c.budget
 	b.mu.Lock()
@@ -309,8 +313,8 @@ func (b *Budget) serve() {
 	}
 }
 
-// evictFor evicts the newest claims of the largest users, as long as those hold more than c's client would with n more.
-// It reports whether that makes room for n.
+// evictFor evicts the newest claims of the largest users, as long as those hold more than c's
+// client would with n more. It reports whether that makes room for n.
 func (b *Budget) evictFor(c *Claim, n int64) bool {
 	after, lacking := b.held(c.client)+n, n
 	if b.entitled.Len() > 0 { // the free amount is reserved for them

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Sample estimates the largest user of a resource that is acquired too often to track in a Budget. When the resource is exhausted, the
-// caller adds some of its holders. The zero value is an empty sample.
+// Sample estimates the largest user of a resource that is acquired too often to track in a Budget.
+// When the resource is exhausted, the caller adds some of its holders. The zero value is an empty
+// sample.
 type Sample[T any] struct {
 	clients map[string]tally[T]
 	largest tally[T]
@@ -39,8 +40,8 @@ func (s *Sample[T]) Largest() (first T, count int) { return s.largest.first, s.l
 // Count returns the number of a client's holders.
 func (s *Sample[T]) Count(client string) int { return s.clients[client].count }
 
-// Anonymous returns the name of a client that is known only by its "host:port": the IPv4 address, or the /64 of the IPv6
-// address, because one host can use all of that.
+// Anonymous returns the name of a client that is known only by its "host:port": the IPv4 address,
+// or the /64 of the IPv6 address, because one host can use all of that.
 func Anonymous(address string) string {
 	if !strings.HasPrefix(address, "[") {
 		host, _, _ := strings.Cut(address, ":")

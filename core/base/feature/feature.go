@@ -1,19 +1,21 @@
 // Package feature lists the feature versions.
 //
-// A group's feature version selects the rules that its replicas apply. The cluster's is the highest that all members
-// support, and enables the features outside the state machine. Neither decreases: stream.OpUpgrade raises a group's
-// version once the cluster has reached a higher one.
+// A group's feature version selects the rules that its replicas apply. The cluster's is the highest
+// that all members support, and enables the features outside the state machine. Neither decreases:
+// stream.OpUpgrade raises a group's version once the cluster has reached a higher one.
 //
-// The numbers are stored, so a released version never changes its meaning. A new command, rule or stored format that a
-// member of the last release would misread needs a new version: add it at the end, and point Newest to it.
+// The numbers are stored, so a released version never changes its meaning. A new command, rule or
+// stored format that a member of the last release would misread needs a new version: add it at the
+// end, and point Newest to it.
 package feature
 
 const (
-	// Initial has the rules of release 0.1. A group starts here, because its log may begin with commands of that
-	// release.
+	// Initial has the rules of release 0.1. A group starts here, because its log may begin with
+	// commands of that release.
 	Initial = 0
 
-	// Extensions (release 0.2) adds buckets, snapshots, trims, attributes, transactions, record counts and digests.
+	// Extensions (release 0.2) adds buckets, snapshots, trims, attributes, transactions, record
+	// counts and digests.
 	Extensions = 1
 
 	// Index (release 0.3) adds:
@@ -35,8 +37,8 @@ const (
 	// From this version on, a node records the cluster's version in its data directory.
 	Identity = 3
 
-	// Applications (release 0.4) adds deep paths and subscriptions in every bucket, marked appends, folds, and the
-	// bucket settings that depend on them.
+	// Applications (release 0.4) adds deep paths and subscriptions in every bucket, marked appends,
+	// folds, and the bucket settings that depend on them.
 	Applications = 4
 
 	// Recovery (release 0.5) changes these rules:
@@ -45,12 +47,14 @@ const (
 	//   - temporary producers outlive a jump of the clock.
 	Recovery = 5
 
-	// Workers (release 0.6) adds the worker extension of subscriptions, whose records hold attempts, the length of a
-	// lease, and whether closes are reported. It changes no rule of the state machine.
+	// Workers (release 0.6) adds the worker extension of subscriptions, whose records hold
+	// attempts, the length of a lease, and whether closes are reported. It changes no rule of the
+	// state machine.
 	Workers = 6
 
-	// LargeGroups enables the rules for groups with millions of idle streams, which release 0.7 cannot split without a
-	// long pause. It also adds the division of flushed ranges, by which a repair replaces a part of one.
+	// LargeGroups enables the rules for groups with millions of idle streams, which release 0.7
+	// cannot split without a long pause. It also adds the division of flushed ranges, by which a
+	// repair replaces a part of one.
 	LargeGroups = 7
 
 	// Newest is the highest feature version that this build supports.

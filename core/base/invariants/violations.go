@@ -34,8 +34,8 @@ const logEvery = time.Minute
 // Counts has the number of violations of each Rule.
 type Counts [rules]int64
 
-// Violations counts and logs what the checks of one server find. Its methods may be called concurrently. On a nil
-// Violations, as in unit tests, Report is a failed Check.
+// Violations counts and logs what the checks of one server find. Its methods may be called
+// concurrently. On a nil Violations, as in unit tests, Report is a failed Check.
 type Violations struct {
 	log *slog.Logger
 
@@ -47,7 +47,8 @@ type Violations struct {
 // NewViolations returns a Violations that logs errors to log.
 func NewViolations(log *slog.Logger) *Violations { return &Violations{log: log} }
 
-// Report records a violation. details are key-value pairs for the log. A rule's first violation is always logged.
+// Report records a violation. details are key-value pairs for the log. A rule's first violation is
+// always logged.
 func (v *Violations) Report(r Rule, details ...any) {
 	if v == nil {
 		Check(false, fmt.Sprintln(r, details))

@@ -5,12 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// RWMutex is like sync.RWMutex, but a goroutine that waits for it is durably blocked. While there is no writer, a
-// reader takes one atomic operation to lock it. A waiting writer keeps new readers out, and those get the lock
-// before the next writer. The zero value is unlocked.
+// RWMutex is like sync.RWMutex, but a goroutine that waits for it is durably blocked. While there
+// is no writer, a reader takes one atomic operation to lock it. A waiting writer keeps new readers
+// out, and those get the lock before the next writer. The zero value is unlocked.
 type RWMutex struct {
 	writers Mutex
-	// readers counts the readers that hold or wait for the lock, minus excluded while a writer holds or waits for it.
+	// readers counts the readers that hold or wait for the lock, minus excluded while a writer
+	// holds or waits for it.
 	readers atomic.Int64
 	leaving atomic.Int64 // readers for which the writer waits
 
@@ -26,7 +27,8 @@ func (m *RWMutex) RLock() {
 	}
 }
 
-// TryRLock locks m for reading unless a writer holds it or waits for it, and reports whether it did.
+// TryRLock locks m for reading unless a writer holds it or waits for it, and reports whether it
+// did.
 func (m *RWMutex) TryRLock() bool {
 	for n := m.readers.Load(); n >= 0; n = m.readers.Load() {
 		if m.readers.CompareAndSwap(n, n+1) {

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// Mutex is a set of locks that may be held during slow operations, because waiting for one can be cancelled. It takes
-// memory only for the locks that are held. The zero value is ready to use.
+// Mutex is a set of locks that may be held during slow operations, because waiting for one can be
+// cancelled. It takes memory only for the locks that are held. The zero value is ready to use.
 type Mutex[K comparable] struct {
 	mu   sync.Mutex
 	held map[K]chan struct{} // closed by Unlock

@@ -1,4 +1,5 @@
-// Package lru is a cache that is bounded by the memory of its values, and evicts the least recently used.
+// Package lru is a cache that is bounded by the memory of its values, and evicts the least recently
+// used.
 package lru
 
 import (

@@ -9,15 +9,18 @@ import (
 )
 
 const (
-	// timeSlice is how long a job computes between two pauses. All jobs without urgency together compute for 1/cpuShare of the time.
+	// timeSlice is how long a job computes between two pauses. All jobs without urgency together
+	// compute for 1/cpuShare of the time.
 	timeSlice = 300 * time.Microsecond
 	cpuShare  = 5
 
-	// Without urgency, each kind writes diskRateFactor times as fast as the journal, and at least minDiskRate bytes a second.
+	// Without urgency, each kind writes diskRateFactor times as fast as the journal, and at least
+	// minDiskRate bytes a second.
 	diskRateFactor = 4
 	minDiskRate    = 8 << 20
 
-	// minSize is the lower bound of a job's size when computing urgency. Otherwise a single append would make a small job urgent.
+	// minSize is the lower bound of a job's size when computing urgency. Otherwise a single append
+	// would make a small job urgent.
 	minSize = 1 << 20
 	// urgentPieces is how many pieces a job at full speed writes between two syncs.
 	urgentPieces = 32
@@ -28,8 +31,9 @@ const (
 	timerSlack = time.Millisecond
 )
 
-// Job is one piece of background work, such as a snapshot or the upload of an object. Its methods may be called concurrently.
-// Yield, Wrote and WriteAt may sleep, so call them without a lock that requests need.
+// Job is one piece of background work, such as a snapshot or the upload of an object. Its methods
+// may be called concurrently. Yield, Wrote and WriteAt may sleep, so call them without a lock that
+// requests need.
 type Job struct {
 	p       *Pacer
 	kind    Kind
@@ -45,7 +49,8 @@ type Job struct {
 	ended    bool
 }
 
-// Begin begins a job of about size bytes, or 0 if that is unknown. urgency may be nil, and must not block.
+// Begin begins a job of about size bytes, or 0 if that is unknown. urgency may be nil, and must not
+// block.
 func (p *Pacer) Begin(k Kind, size int64, urgency func() float64) *Job {
 	if p == nil {
 		return nil
@@ -93,7 +98,8 @@ func From(ctx context.Context) *Job {
 	return j
 }
 
-// Yield pauses if the job has used up its time slice. Call it between steps that are shorter than that.
+// Yield pauses if the job has used up its time slice. Call it between steps that are shorter than
+// that.
 func (j *Job) Yield() {
 	if j == nil {
 		return
@@ -107,7 +113,8 @@ func (j *Job) Yield() {
 	}
 }
 
-// Wrote counts bytes that the job has written to the disk or the network, and pauses to keep to its rate limit.
+// Wrote counts bytes that the job has written to the disk or the network, and pauses to keep to its
+// rate limit.
 func (j *Job) Wrote(bytes int64) {
 	if j == nil {
 		return
@@ -142,7 +149,8 @@ func (j *Job) slack() float64 {
 	return max(0, 1-max(urgency, growth, float64(now.Sub(j.began))/float64(MaxDelay)))
 }
 
-// throttle extends a resource's reservation by period, scaled down by the job's urgency, and sleeps until the reservation ends.
+// throttle extends a resource's reservation by period, scaled down by the job's urgency, and sleeps
+// until the reservation ends.
 func (j *Job) throttle(reservedUntil *time.Time, period time.Duration) {
 	if slack := j.slack(); slack > 0 {
 		j.p.mu.Lock()
@@ -165,8 +173,9 @@ type File interface {
 	Sync() error
 }
 
-// WriteAt writes to f in pieces, and syncs and pauses after each. The kernel would otherwise write the whole file at once, at the
-// final sync, and appends would queue behind it. The caller must still sync the last piece.
+// WriteAt writes to f in pieces, and syncs and pauses after each. The kernel would otherwise write
+// the whole file at once, at the final sync, and appends would queue behind it. The caller must
+// still sync the last piece.
 func (j *Job) WriteAt(f File, b []byte, at int64) (n int, err error) {
 	if j == nil {
 		return f.WriteAt(b, at)

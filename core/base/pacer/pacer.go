@@ -1,14 +1,17 @@
 // Package pacer spreads a node's background work over time, so that it does not delay appends.
 //
-// A Job works in small pieces and pauses between them. The pauses shrink as the job's urgency rises from 0 to 1, at which
-// it runs at full speed. The urgency is the highest of these:
-//   - the bytes appended since the job began, relative to half of its size, so that work is done faster than it arises;
+// A Job works in small pieces and pauses between them. The pauses shrink as the job's urgency rises
+// from 0 to 1, at which it runs at full speed. The urgency is the highest of these:
+//   - the bytes appended since the job began, relative to half of its size, so that work is done
+//     faster than it arises;
 //   - its age, relative to MaxDelay;
 //   - what its owner reports, such as the nearness of a watermark or a deadline.
 //
-// No job pauses while the node receives few appends, or during Hurry. A nil *Pacer begins nil jobs, which never pause.
+// No job pauses while the node receives few appends, or during Hurry. A nil *Pacer begins nil jobs,
+// which never pause.
 //
-// The package does not know what the work is. docs/internals/decisions/0040-pacing.md has the reasons.
+// The package does not know what the work is. docs/internals/decisions/0040-pacing.md has the
+// reasons.
 package pacer
 
 import (
@@ -52,11 +55,13 @@ const (
 	// PieceBytes is the most that a job writes between two pauses.
 	PieceBytes = 256 << 10
 
-	// activeWrites is the number of journal writes per second from which jobs are throttled. Background commits alone stay below it.
+	// activeWrites is the number of journal writes per second from which jobs are throttled.
+	// Background commits alone stay below it.
 	activeWrites = 16
 )
 
-// Pacer paces the background work of one node. Its methods may be called concurrently, and none blocks.
+// Pacer paces the background work of one node. Its methods may be called concurrently, and none
+// blocks.
 type Pacer struct {
 	piece int64
 
@@ -82,8 +87,8 @@ type work struct {
 	backlog int64
 }
 
-// New returns a pacer for a journal with segments of the given size, or of the default size if that is 0. Small segments get
-// small pieces.
+// New returns a pacer for a journal with segments of the given size, or of the default size if that
+// is 0. Small segments get small pieces.
 func New(segmentBytes int64) *Pacer {
 	if segmentBytes == 0 {
 		return &Pacer{piece: PieceBytes}
@@ -184,8 +189,9 @@ func (p *Pacer) Usage() (all []Usage) {
 	return all
 }
 
-// Offset returns a fraction in [0, 1) by which the nth of several groups does its periodic work early. Consecutive numbers get
-// evenly spread offsets, however many there are. phase, also in [0, 1), shifts them all, and differs between members.
+// Offset returns a fraction in [0, 1) by which the nth of several groups does its periodic work
+// early. Consecutive numbers get evenly spread offsets, however many there are. phase, also in [0,
+// 1), shifts them all, and differs between members.
 func Offset(n uint32, phase float64) float64 {
 	const goldenRatio = 0x9E3779B9 // the ratio's fractional part, in 32 bits
 	return float64(n*goldenRatio+uint32(phase*(1<<32))) / (1 << 32)

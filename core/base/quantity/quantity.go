@@ -1,6 +1,6 @@
-// Package quantity parses and formats durations and sizes as people write them, such as 7d, 1d12h, 10GB and 512Mi.
-// Flags, variables and files all use it, so a spelling has the same value everywhere. Ambiguous spellings and values
-// that overflow are errors.
+// Package quantity parses and formats durations and sizes as people write them, such as 7d, 1d12h,
+// 10GB and 512Mi. Flags, variables and files all use it, so a spelling has the same value
+// everywhere. Ambiguous spellings and values that overflow are errors.
 package quantity
 
 import (
@@ -16,8 +16,8 @@ import (
 
 const day = 24 * time.Hour
 
-// ParseDuration parses Go's notation and also days and weeks, such as "500ms", "7d", "1d12h" or "2 weeks". A day is
-// 24 hours. Only 0 needs no unit.
+// ParseDuration parses Go's notation and also days and weeks, such as "500ms", "7d", "1d12h" or "2
+// weeks". A day is 24 hours. Only 0 needs no unit.
 func ParseDuration(s string) (time.Duration, error) {
 	text := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(text); err == nil {
@@ -48,7 +48,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	return time.Duration(d), nil
 }
 
-// durationUnit returns the length of a unit, or 0 if it is unknown. Months and years have no fixed length.
+// durationUnit returns the length of a unit, or 0 if it is unknown. Months and years have no fixed
+// length.
 func durationUnit(name string) time.Duration {
 	switch name {
 	case "w", "week", "weeks":
@@ -66,7 +67,8 @@ func durationUnit(name string) time.Duration {
 	return d
 }
 
-// FormatDuration formats d in Go's notation without trailing zero units: 1m30s, 1m, 168h. Earlier releases can parse the result.
+// FormatDuration formats d in Go's notation without trailing zero units: 1m30s, 1m, 168h. Earlier
+// releases can parse the result.
 func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
@@ -81,8 +83,9 @@ func FormatDuration(d time.Duration) string {
 // prefixes are the first letters of the units of size, in ascending order.
 const prefixes = "KMGTP"
 
-// ParseSize parses a number of bytes, such as "65536", "10GB", "512Mi" or "1.5 GiB". kB, MB, GB, TB and PB are powers
-// of 1000. KiB to PiB, also without the B, are powers of 1024. Case does not matter. Fractions of a byte are dropped.
+// ParseSize parses a number of bytes, such as "65536", "10GB", "512Mi" or "1.5 GiB". kB, MB, GB, TB
+// and PB are powers of 1000. KiB to PiB, also without the B, are powers of 1024. Case does not
+// matter. Fractions of a byte are dropped.
 func ParseSize(s string) (int64, error) {
 	text := strings.TrimSpace(s)
 	digits := strings.TrimRightFunc(text, unicode.IsLetter)
@@ -126,7 +129,8 @@ func truncate(n *big.Rat) (int64, bool) {
 	return whole.Int64(), whole.IsInt64()
 }
 
-// FormatSize formats n exactly, in the largest binary unit up to TiB that divides it. Earlier releases can parse the result.
+// FormatSize formats n exactly, in the largest binary unit up to TiB that divides it. Earlier
+// releases can parse the result.
 func FormatSize(n int64) string {
 	for power := 4; power > 0 && n != 0; power-- {
 		if factor := int64(1) << (10 * power); n%factor == 0 {

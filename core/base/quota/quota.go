@@ -1,7 +1,8 @@
 // Package quota limits the bytes that many goroutines hold together.
 //
-// Both of its types admit an amount above the limit if nothing else is held, so no amount is refused or delayed for
-// ever. A nil value has no limit. Unlike package fair, they do not tell their users apart.
+// Both of its types admit an amount above the limit if nothing else is held, so no amount is
+// refused or delayed for ever. A nil value has no limit. Unlike package fair, they do not tell
+// their users apart.
 package quota
 
 import (
@@ -75,7 +76,8 @@ func (q *Queue) Release(n int64) {
 	}
 }
 
-// Queues holds a Queue for each of few names, so that a user of one never waits for the user of another.
+// Queues holds a Queue for each of few names, so that a user of one never waits for the user of
+// another.
 type Queues struct {
 	Limit int64 // limit of each queue
 

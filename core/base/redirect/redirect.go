@@ -1,7 +1,8 @@
 // Package redirect is the redirect policy of HTTP clients that send credentials.
 //
-// The policy of net/http forwards Authorization to other ports, schemes and subdomains, repeats the previous URL with
-// its query in Referer, and turns a write into a GET, whose success would then pass for that of the write.
+// The policy of net/http forwards Authorization to other ports, schemes and subdomains, repeats the
+// previous URL with its query in Referer, and turns a write into a GET, whose success would then
+// pass for that of the write.
 package redirect
 
 import (
@@ -15,8 +16,9 @@ import (
 // maxRequests limits a chain of redirects, as net/http does.
 const maxRequests = 10
 
-// Confine returns a copy of client that sends credentials only to the origin of the first request. It does not follow
-// a redirect that changes the method: the caller gets that 3xx response. The client's own CheckRedirect still applies.
+// Confine returns a copy of client that sends credentials only to the origin of the first request.
+// It does not follow a redirect that changes the method: the caller gets that 3xx response. The
+// client's own CheckRedirect still applies.
 func Confine(client *http.Client) *http.Client {
 	confined, check := *client, client.CheckRedirect
 	confined.CheckRedirect = func(next *http.Request, via []*http.Request) error {
@@ -39,8 +41,8 @@ func Confine(client *http.Client) *http.Client {
 	return &confined
 }
 
-// LeftOrigin reports whether any redirect that led to r went to another origin. Coming back does not count, because
-// the other origin has then chosen the URL.
+// LeftOrigin reports whether any redirect that led to r went to another origin. Coming back does
+// not count, because the other origin has then chosen the URL.
 func LeftOrigin(r *http.Request) bool {
 	for ; r != nil && r.Response != nil; r = r.Response.Request {
 		if before := r.Response.Request; before == nil || !SameOrigin(before.URL, r.URL) {
@@ -50,7 +52,8 @@ func LeftOrigin(r *http.Request) bool {
 	return false
 }
 
-// Explain describes how a redirect may have caused an error response. It returns "" if none was involved.
+// Explain describes how a redirect may have caused an error response. It returns "" if none was
+// involved.
 func Explain(refusal *http.Response) string {
 	if to, err := refusal.Location(); err == nil && refusal.StatusCode/100 == 3 {
 		return "the redirect to " + to.Scheme + "://" + to.Host + " was not followed; use that address"

@@ -10,10 +10,11 @@ var (
 	// ErrUnreachable means that a request was not carried out, and will not be. After any other
 	// error it may have been.
 	ErrUnreachable = errors.New("node cannot be reached")
-	// ErrBusy is wrapped together with ErrUnreachable if a request was rejected for lack of capacity. It implies nothing about the peer's
-	// health, or about who leads.
+	// ErrBusy is wrapped together with ErrUnreachable if a request was rejected for lack of
+	// capacity. It implies nothing about the peer's health, or about who leads.
 	ErrBusy = errors.New("peer is busy")
-	// ErrStarting is the answer of a node that cannot serve a call yet. Only its text reaches the caller.
+	// ErrStarting is the answer of a node that cannot serve a call yet. Only its text reaches the
+	// caller.
 	ErrStarting = errors.New("node is starting")
 )
 
@@ -24,16 +25,18 @@ type Caller interface {
 	Call(ctx context.Context, peer string, m Method, payload ...[]byte) ([]byte, error)
 	// CallUntil is Call, but may end sooner.
 	CallUntil(ctx context.Context, u Until, peer string, m Method, payload ...[]byte) ([]byte, error)
-	// Notify sends a message without waiting, and reports whether it was queued. It may still be lost.
+	// Notify sends a message without waiting, and reports whether it was queued. It may still be
+	// lost.
 	Notify(peer string, m Method, payload []byte) bool
 }
 
 // Starter sends asynchronous calls. It is safe for concurrent use.
 type Starter interface {
-	// Start queues a call without blocking, and returns the outbox that the caller must flush. It does not keep the
-	// payload. After an error nothing was queued, and the receiver is not called.
+	// Start queues a call without blocking, and returns the outbox that the caller must flush. It
+	// does not keep the payload. After an error nothing was queued, and the receiver is not called.
 	//
-	// The method's handler must return an error only before it has acted, because the receiver gets ErrUnreachable for it.
+	// The method's handler must return an error only before it has acted, because the receiver gets
+	// ErrUnreachable for it.
 	Start(u Until, peer string, m Method, payload []byte, to Receiver) (Outbox, error)
 }
 
@@ -53,15 +56,17 @@ type Outbox interface {
 type Until struct {
 	// Over, when closed, cancels the call with ErrUnreachable, unless the request has been sent.
 	Cancel <-chan struct{}
-	// Retryable means that the caller can retry the call. It is then canceled even after it was sent, unless the answer is about to arrive.
+	// Retryable means that the caller can retry the call. It is then canceled even after it was
+	// sent, unless the answer is about to arrive.
 	Retryable bool
-	// Priority marks a call as internal although its method is ForClients, so that it does not queue behind client requests.
+	// Priority marks a call as internal although its method is ForClients, so that it does not
+	// queue behind client requests.
 	Priority bool
 }
 
-// Handler answers a call on a goroutine of its own. It owns the payload. The context is canceled when
-// the caller gives up or its connection closes, and the handler returns soon after that. The text of
-// an error reaches the caller.
+// Handler answers a call on a goroutine of its own. It owns the payload. The context is canceled
+// when the caller gives up or its connection closes, and the handler returns soon after that. The
+// text of an error reaches the caller.
 type Handler func(ctx context.Context, from string, payload []byte) ([]byte, error)
 
 // Mux passes incoming calls to their handlers. Handle may be called at any time.
@@ -69,8 +74,8 @@ type Mux interface {
 	Handle(Method, Handler)
 }
 
-// JSON is a method whose request and answer are JSON. The package that owns the call declares it once,
-// so that both ends agree on the types:
+// JSON is a method whose request and answer are JSON. The package that owns the call declares it
+// once, so that both ends agree on the types:
 //
 //	const count = rpc.JSON[Totals, Usage](rpc.Count)
 type JSON[Request, Answer any] Method

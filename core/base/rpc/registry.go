@@ -1,13 +1,14 @@
 // Package rpc is the registry of everything that one process of a cluster can ask of another: the
 // methods of calls and the services of streams, each with who may use it and the release that
-// introduced it. It also declares the interfaces through which calls are sent and answered, and JSON,
-// which encodes both ends of a call.
+// introduced it. It also declares the interfaces through which calls are sent and answered, and
+// JSON, which encodes both ends of a call.
 //
 // The package knows neither what the payloads mean nor how they travel. Package infra/rpc/transport
-// carries them, and docs/internals/formats describes them; a test compares those pages with the tables here.
+// carries them, and docs/internals/formats describes them; a test compares those pages with the
+// tables here.
 //
-// To add a call, declare a Method with an unused number, list it in methods, and document it. Numbers
-// are never reused or changed, because a cluster runs two releases during an upgrade.
+// To add a call, declare a Method with an unused number, list it in methods, and document it.
+// Numbers are never reused or changed, because a cluster runs two releases during an upgrade.
 package rpc
 
 import (
@@ -19,7 +20,8 @@ import (
 // Method identifies a call. Its value is part of the wire format.
 type Method uint8
 
-// Calls about the cluster. Their payloads are JSON, except for Acknowledged's request, Resync and Sync.
+// Calls about the cluster. Their payloads are JSON, except for Acknowledged's request, Resync and
+// Sync.
 const (
 	Hello        Method = 1  // exchange what two processes know of the cluster
 	Join         Method = 2  // record the caller's data directory in the member list
@@ -60,7 +62,8 @@ const (
 	Prepared   Method = 29 // report whether the callee is prepared for the planned split of a group
 )
 
-// Service identifies what a stream between two processes carries. Its value is part of the wire format.
+// Service identifies what a stream between two processes carries. Its value is part of the wire
+// format.
 type Service string
 
 // The services.
@@ -75,14 +78,15 @@ const (
 	ServiceRepairs  Service = "repairs"       // the steps of a repair, over HTTP
 )
 
-// Compressed reports whether calls of a method, and their answers, are compressed together with others. These methods are on the append
-// path. One whose answers may contain keys or credentials must not be listed.
+// Compressed reports whether calls of a method, and their answers, are compressed together with
+// others. These methods are on the append path. One whose answers may contain keys or credentials
+// must not be listed.
 func (m Method) Compressed() bool {
 	return m == Propose || m == ProposeAll || m == ReadIndex || m == Advance || m == Plan
 }
 
-// ForClients reports whether a method carries the requests of clients, so that its calls grow with the load. The others
-// are the cluster's own calls, which never wait behind these.
+// ForClients reports whether a method carries the requests of clients, so that its calls grow with
+// the load. The others are the cluster's own calls, which never wait behind these.
 func (m Method) ForClients() bool {
 	return m == Propose || m == ProposeAll || m == Drive || m == Plan || m == List || m == Buckets || m == TakeOver
 }
@@ -98,8 +102,8 @@ const (
 	Nodes Callers = 1 << iota
 	// Edges are refused whatever is not listed for them.
 	Edges
-	// Newcomers are nodes that belong to no cluster yet. They cannot open streams. The transport does
-	// not restrict their calls, because a node keeps its connection when it becomes a member.
+	// Newcomers are nodes that belong to no cluster yet. They cannot open streams. The transport
+	// does not restrict their calls, because a node keeps its connection when it becomes a member.
 	Newcomers
 )
 

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// Conn wraps a net.Conn to read and write its socket with raw system calls. One goroutine may read while another writes. Deadlines and
-// Close work as they do for the wrapped connection.
+// Conn wraps a net.Conn to read and write its socket with raw system calls. One goroutine may read
+// while another writes. Deadlines and Close work as they do for the wrapped connection.
 type Conn struct {
 	net.Conn
 	raw     syscall.RawConn
@@ -22,7 +22,8 @@ type transfer struct {
 	p    []byte
 	n    int
 	err  error
-	// wait is the RawConn callback, which is retried on EAGAIN. It is bound once, to avoid an allocation per call.
+	// wait is the RawConn callback, which is retried on EAGAIN. It is bound once, to avoid an
+	// allocation per call.
 	wait func(fd uintptr) bool
 	once func(fd uintptr) // like wait, but never blocks
 }
@@ -79,7 +80,8 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	return n, wrapErrno("write", err)
 }
 
-// TryWrite writes as much of p as it can without blocking. It must not run concurrently with another write.
+// TryWrite writes as much of p as it can without blocking. It must not run concurrently with
+// another write.
 func (c *Conn) TryWrite(p []byte) (n int, err error) {
 	w := &c.writing
 	w.p = p
@@ -94,7 +96,8 @@ func TryWrite(to syscall.RawConn, p []byte) (n int, err error) {
 	return tryWriteResult(n, err, closed)
 }
 
-// tryWriteResult returns the outcome of a write that must not wait. closed is the error of RawConn.Control.
+// tryWriteResult returns the outcome of a write that must not wait. closed is the error of
+// RawConn.Control.
 func tryWriteResult(n int, err, closed error) (int, error) {
 	switch {
 	case closed != nil:

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Hangups detects connections that their peers have closed. One goroutine watches all of them, and runs only while there are any. The
-// zero value is ready, and safe for concurrent use.
+// Hangups detects connections that their peers have closed. One goroutine watches all of them, and
+// runs only while there are any. The zero value is ready, and safe for concurrent use.
 type Hangups struct {
 	mu      sync.Mutex
 	epoll   *epoll            // nil while nothing is watched
@@ -25,8 +25,9 @@ type Hangup struct {
 	notify func()
 }
 
-// Watch calls notify, on the shared goroutine, when the peer closes or half-closes the connection. A local close does not trigger it.
-// The caller must call Forget. An error means that the system cannot watch this connection.
+// Watch calls notify, on the shared goroutine, when the peer closes or half-closes the connection.
+// A local close does not trigger it. The caller must call Forget. An error means that the system
+// cannot watch this connection.
 func (h *Hangups) Watch(raw syscall.RawConn, notify func()) (w *Hangup, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -92,7 +93,8 @@ func (h *Hangups) find(fd int32) *Hangup {
 	return h.watched[fd]
 }
 
-// epoll is an epoll instance registered with the runtime's poller, so that waiting on it blocks no thread.
+// epoll is an epoll instance registered with the runtime's poller, so that waiting on it blocks no
+// thread.
 type epoll struct {
 	fd     int
 	file   *os.File

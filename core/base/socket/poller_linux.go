@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Poller reports new input on many sockets to one goroutine. It is edge-triggered: input that is left unread is not
-// reported again. Only Wake may be called concurrently.
+// Poller reports new input on many sockets to one goroutine. It is edge-triggered: input that is
+// left unread is not reported again. Only Wake may be called concurrently.
 type Poller struct {
 	epoll *epoll
 	raw   syscall.RawConn
@@ -54,7 +54,8 @@ func (p *Poller) Remove(socket syscall.RawConn) {
 	_ = socket.Control(func(fd uintptr) { p.epoll.remove(int32(fd)) })
 }
 
-// Poll returns some of the pending events without waiting. They are valid until the next Poll or Wait.
+// Poll returns some of the pending events without waiting. They are valid until the next Poll or
+// Wait.
 func (p *Poller) Poll() []Event {
 	events := &p.epoll.events
 	n, _, err := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll.fd), uintptr(unsafe.Pointer(events)), uintptr(len(events)), 0, 0, 0)
@@ -77,7 +78,8 @@ func (p *Poller) Wait() []Event {
 	return p.ready
 }
 
-// Wake ends the current or the next Wait. It uses an expired deadline, which unlike an eventfd costs no system call.
+// Wake ends the current or the next Wait. It uses an expired deadline, which unlike an eventfd
+// costs no system call.
 func (p *Poller) Wake() { _ = p.epoll.file.SetReadDeadline(time.Unix(1, 0)) }
 
 // Close releases the poller.

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// SendQueue is the kernel's queue of the bytes that a TCP socket has not sent yet. It is accessible only on Linux.
+// SendQueue is the kernel's queue of the bytes that a TCP socket has not sent yet. It is accessible
+// only on Linux.
 type SendQueue struct{ Socket syscall.RawConn }
 
 // SetLimit returns errors.ErrUnsupported.

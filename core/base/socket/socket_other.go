@@ -4,8 +4,8 @@ package socket
 
 import "syscall"
 
-// Read reads the available bytes into p. It returns 0 at the end of the stream, and syscall.EAGAIN if it would block. Unlike raw system
-// calls, these are visible to the race detector.
+// Read reads the available bytes into p. It returns 0 at the end of the stream, and syscall.EAGAIN
+// if it would block. Unlike raw system calls, these are visible to the race detector.
 func Read(fd uintptr, p []byte) (int, error) {
 	return ignoringEINTR(func() (int, error) { return syscall.Read(int(fd), p) })
 }

@@ -12,8 +12,8 @@ const (
 	bufferSize = 64 << 10
 )
 
-// NewReader returns a reader of the decoded text of r. Lines may have any length. It returns each line as soon as r
-// has delivered its end, so it is suitable for pipes and terminals.
+// NewReader returns a reader of the decoded text of r. Lines may have any length. It returns each
+// line as soon as r has delivered its end, so it is suitable for pipes and terminals.
 func NewReader(r io.Reader) io.Reader {
 	return &reader{in: bufio.NewReaderSize(r, bufferSize)}
 }

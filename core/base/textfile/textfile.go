@@ -1,14 +1,18 @@
-// Package textfile reads text that people write: settings, policies, tokens, keys, PEM and JSON Lines.
+// Package textfile reads text that people write: settings, policies, tokens, keys, PEM and JSON
+// Lines.
 //
-// Editors and shells save the same text in different ways. This package turns all of them into UTF-8 with LF line
-// endings and without byte order marks (BOM), so that no parser has to know about them:
+// Editors and shells save the same text in different ways. This package turns all of them into
+// UTF-8 with LF line endings and without byte order marks (BOM), so that no parser has to know
+// about them:
 //
 //   - UTF-16 of either byte order is decoded, with or without a BOM.
-//   - A BOM is removed from the start of every line, because concatenated files have one in the middle.
+//   - A BOM is removed from the start of every line, because concatenated files have one in the
+//     middle.
 //   - CRLF becomes LF.
 //
-// All other bytes pass unchanged, including those that are not valid UTF-8. Damaged UTF-16 is an error and is never
-// replaced with U+FFFD. Line numbers stay the same. The package knows nothing about the syntax of the text.
+// All other bytes pass unchanged, including those that are not valid UTF-8. Damaged UTF-16 is an
+// error and is never replaced with U+FFFD. Line numbers stay the same. The package knows nothing
+// about the syntax of the text.
 package textfile
 
 import (
@@ -38,8 +42,8 @@ func Read(path string) ([]byte, error) {
 	return text, nil
 }
 
-// Decode returns the text of a whole file. It is stricter than NewReader: NUL bytes and mixed encodings are errors.
-// In a file without any LF, CR ends the lines.
+// Decode returns the text of a whole file. It is stricter than NewReader: NUL bytes and mixed
+// encodings are errors. In a file without any LF, CR ends the lines.
 func Decode(raw []byte) ([]byte, error) {
 	if detect(raw) != nil && hasASCIILine(raw) {
 		return nil, errMixed
@@ -57,8 +61,8 @@ func Decode(raw []byte) ([]byte, error) {
 	return text, nil
 }
 
-// hasASCIILine reports whether UTF-16 text has a line in a one-byte encoding at its end or between other lines. Such a
-// line would decode without an error, as Chinese characters.
+// hasASCIILine reports whether UTF-16 text has a line in a one-byte encoding at its end or between
+// other lines. Such a line would decode without an error, as Chinese characters.
 func hasASCIILine(raw []byte) bool {
 	// tail is what follows the last ASCII character in UTF-16.
 	tail := raw[min(len(raw), (bytes.LastIndexByte(raw, 0)+2)&^1):]
@@ -68,8 +72,8 @@ func hasASCIILine(raw []byte) bool {
 	return len(tail) >= 4 && isLine && utf8.Valid(tail) || between.Match(raw)
 }
 
-// EncodeLike encodes text, which is UTF-8 with LF, so that it can be appended to a file with the contents existing:
-// in the encoding of that file, and with its line endings.
+// EncodeLike encodes text, which is UTF-8 with LF, so that it can be appended to a file with the
+// contents existing: in the encoding of that file, and with its line endings.
 func EncodeLike(existing, text []byte) []byte {
 	order := detect(existing)
 	encode := func(s []byte) []byte {
@@ -93,8 +97,9 @@ func EncodeLike(existing, text []byte) []byte {
 	return encode(text)
 }
 
-// Hint returns an addition to the message of a syntax error at a line and byte column of decoded text, both counted
-// from 1. It names what an editor does not show there, such as a no-break space from a web page. It is usually empty.
+// Hint returns an addition to the message of a syntax error at a line and byte column of decoded
+// text, both counted from 1. It names what an editor does not show there, such as a no-break space
+// from a web page. It is usually empty.
 func Hint(text []byte, line, column int) string {
 	lines := bytes.Split(text, []byte("\n"))
 	if line < 1 || line > len(lines) || column < 1 || column > len(lines[line-1]) {
@@ -109,8 +114,9 @@ func Hint(text []byte, line, column int) string {
 	return ""
 }
 
-// DecodeSecrets is Decode for files whose lines may be random bytes. It decodes only what is unmistakably text, in
-// UTF-16 or with CR line endings, and returns everything else unchanged. Pass each line of the result to TrimLine.
+// DecodeSecrets is Decode for files whose lines may be random bytes. It decodes only what is
+// unmistakably text, in UTF-16 or with CR line endings, and returns everything else unchanged. Pass
+// each line of the result to TrimLine.
 func DecodeSecrets(raw []byte) ([]byte, error) {
 	text, err := Decode(raw)
 	unprintable := func(c rune) bool { return !unicode.IsPrint(c) && !unicode.IsSpace(c) }
@@ -123,8 +129,8 @@ func DecodeSecrets(raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// hasUTF16Word reports whether raw contains eight ASCII characters in UTF-16. In random bytes, the chance of that
-// is below 2^-64 at each position.
+// hasUTF16Word reports whether raw contains eight ASCII characters in UTF-16. In random bytes, the
+// chance of that is below 2^-64 at each position.
 func hasUTF16Word(raw []byte) bool {
 	var runs [2]int // run lengths for even and odd positions
 	for i := range len(raw) - 1 {
@@ -139,8 +145,8 @@ func hasUTF16Word(raw []byte) bool {
 	return false
 }
 
-// TrimLine removes the white space around a line, and the BOMs before it. That includes a BOM that a program has read
-// as Windows-1252 and saved again.
+// TrimLine removes the white space around a line, and the BOMs before it. That includes a BOM that
+// a program has read as Windows-1252 and saved again.
 func TrimLine(line []byte) []byte {
 	for {
 		before := len(line)

@@ -14,8 +14,9 @@ import (
 // detectBytes limits how much text is examined to detect its encoding.
 const detectBytes = 4096
 
-// detect returns the byte order of the UTF-16 text that starts with head, or nil if it is not UTF-16. Without a BOM,
-// the first character or the first line ending decides: in UTF-16 it has a NUL byte, which UTF-8 text never has.
+// detect returns the byte order of the UTF-16 text that starts with head, or nil if it is not
+// UTF-16. Without a BOM, the first character or the first line ending decides: in UTF-16 it has a
+// NUL byte, which UTF-8 text never has.
 func detect(head []byte) binary.ByteOrder {
 	if len(head) < 2 {
 		return nil
@@ -39,8 +40,8 @@ func isUTF32(head []byte) bool {
 	return bytes.HasPrefix(head, []byte("\xFF\xFE\x00\x00")) || bytes.HasPrefix(head, []byte("\x00\x00\xFE\xFF"))
 }
 
-// utf16Reader converts UTF-16 to UTF-8. The decoder of golang.org/x/text replaces damaged input with U+FFFD, which
-// would silently change a key or a message.
+// utf16Reader converts UTF-16 to UTF-8. The decoder of golang.org/x/text replaces damaged input
+// with U+FFFD, which would silently change a key or a message.
 type utf16Reader struct {
 	in    *bufio.Reader
 	order binary.ByteOrder

@@ -1,4 +1,5 @@
-// Package trace defines the core's interfaces for distributed tracing, independent of any library. infra/otel implements them.
+// Package trace defines the core's interfaces for distributed tracing, independent of any library.
+// infra/otel implements them.
 //
 // Invariants:
 //   - a nil Tracer disables tracing, at the cost of one comparison;
@@ -16,8 +17,8 @@ type Tracer interface {
 	Span(ctx context.Context) Span
 	// Continue starts a child of another node's span. It returns a nil Span if that is not sampled.
 	Continue(ctx context.Context, from Context, name string) (context.Context, Span)
-	// Begin starts a new trace for work done on behalf of several spans, and links to them. It returns a nil Span if the server may start no
-	// more traces for now.
+	// Begin starts a new trace for work done on behalf of several spans, and links to them. It
+	// returns a nil Span if the server may start no more traces for now.
 	Begin(ctx context.Context, name string, of []Context) (context.Context, Span)
 }
 
@@ -28,7 +29,8 @@ type Span interface {
 	Context() Context
 	// Child starts a child span. began may be in the past.
 	Child(name string, k Kind, began time.Time) Span
-	// Step records a finished child span that has only a name and times. It is much cheaper than Child.
+	// Step records a finished child span that has only a name and times. It is much cheaper than
+	// Child.
 	Step(name string, began, ended time.Time)
 	// Link adds a link to a span of another trace.
 	Link(to Context)

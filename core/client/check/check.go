@@ -1,7 +1,9 @@
-// Package check tests whether streams work through a front: a load balancer, CDN, proxy or relay. It uses one scratch
-// stream, and names the likely cause of each failure. It knows only the protocol and Ursula's extensions of it.
+// Package check tests whether streams work through a front: a load balancer, CDN, proxy or relay.
+// It uses one scratch stream, and names the likely cause of each failure. It knows only the
+// protocol and Ursula's extensions of it.
 //
-// A step passes only if it has seen the expected answer. A failed request is not retried, and a lost live read is not resumed.
+// A step passes only if it has seen the expected answer. A failed request is not retried, and a
+// lost live read is not resumed.
 package check
 
 import (
@@ -39,9 +41,9 @@ type Options struct {
 	Idle      time.Duration   // the silence that live reads must survive; 0 skips those steps
 }
 
-// Run checks the front at prefix, the URL below which it creates the scratch stream. A URL without a path means
-// /v1/stream/. Run writes a line for each step to out, and returns an error if one fails or ctx ends.
-// It tries to delete the stream in any case.
+// Run checks the front at prefix, the URL below which it creates the scratch stream. A URL without
+// a path means /v1/stream/. Run writes a line for each step to out, and returns an error if one
+// fails or ctx ends. It tries to delete the stream in any case.
 func Run(ctx context.Context, prefix *url.URL, o Options, out io.Writer) error {
 	if strings.Trim(prefix.Path, "/") == "" {
 		prefix = prefix.JoinPath("v1/stream")
@@ -102,7 +104,8 @@ type step struct {
 	do      func(context.Context, *client.Stream) error
 	edit    func(*http.Request) error // changes each request; may be nil
 	anyType bool                      // the step's reads are not of the JSON stream
-	// atTail is set if the step's reads end at the tail of the open stream, so no browser may reuse them.
+	// atTail is set if the step's reads end at the tail of the open stream, so no browser may reuse
+	// them.
 	atTail bool
 }
 
@@ -178,7 +181,8 @@ func (c *checker) use(ctx context.Context) {
 // connectPause lets a live read reach the server before the append that it waits for.
 const connectPause = 250 * time.Millisecond
 
-// live starts the reads at the tail, and appends a message after a silence. Each read must deliver that message.
+// live starts the reads at the tail, and appends a message after a silence. Each read must deliver
+// that message.
 func (c *checker) live(ctx context.Context, label string, silence time.Duration, reads ...liveRead) []result {
 	from, want, limit := c.tail, message(0), silence+c.Timeout
 	writing, cancel := context.WithTimeout(ctx, limit)

@@ -268,7 +268,8 @@ func TestWarningsDoNotFail(t *testing.T) {
 		"documents: no identity":  only("PUT", buffering("Stream-Identity")),
 		"invalid path":            only("//", refusing(308)),
 		"large body": func(w http.ResponseWriter, r *http.Request, server http.Handler) {
-			// An abandoned upload must not reach the later binary stream: unlike a server, clienttest ignores its Content-Type.
+			// An abandoned upload must not reach the later binary stream: unlike a server,
+			// clienttest ignores its Content-Type.
 			if backoff.Sleep(r.Context(), time.Duration(r.ContentLength)*time.Second/50_000) == nil {
 				server.ServeHTTP(w, r)
 			}

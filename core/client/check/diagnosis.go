@@ -85,7 +85,8 @@ func diagnoseRefusal(e *client.Error) cause {
 	return otherRefusal
 }
 
-// whileIdle blames the silence if a live read that has worked before is cut off or stops delivering.
+// whileIdle blames the silence if a live read that has worked before is cut off or stops
+// delivering.
 func whileIdle(err error) error {
 	if err == nil || errors.Is(err, errUnfinished) {
 		return err

@@ -11,11 +11,13 @@ import (
 	"ursula/core/client"
 )
 
-// The steps of this file find fronts through which streams seem to work, but which change what is stored or refused.
+// The steps of this file find fronts through which streams seem to work, but which change what is
+// stored or refused.
 
 const binaryType = "application/octet-stream"
 
-// refused checks that err is the server's own refusal and matches want. If the request succeeded, it returns the error accepted.
+// refused checks that err is the server's own refusal and matches want. If the request succeeded,
+// it returns the error accepted.
 func refused(err, want, accepted error) error {
 	refusal, _ := errors.AsType[*client.Error](err)
 	switch {
@@ -122,7 +124,8 @@ func publishAndLoad(ctx context.Context, s *client.Stream) error {
 	return nil
 }
 
-// largeBody exceeds the common limit of 1 MB. If the front refuses that, a smaller body shows whether the server's limit is lower still.
+// largeBody exceeds the common limit of 1 MB. If the front refuses that, a smaller body shows
+// whether the server's limit is lower still.
 func largeBody(ctx context.Context, s *client.Stream) error {
 	var limited error
 	for _, size := range []int{1<<20 + 1024, 999_000} {
@@ -153,7 +156,8 @@ func (c *checker) missing(ctx context.Context, s *client.Stream) error {
 	return refused(err, client.ErrNotFound, &fault{cachedTail, "the deleted stream can still be read"})
 }
 
-// binary creates the stream again, with bytes that are not UTF-8, and reads the URL that was missing.
+// binary creates the stream again, with bytes that are not UTF-8, and reads the URL that was
+// missing.
 func (c *checker) binary(ctx context.Context, s *client.Stream) error {
 	if c.created {
 		return warning("Binary data is not tested, because the delete has failed.")

@@ -80,7 +80,8 @@ func describe(err error) string {
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return failed.Err.Error()
 	}
-	// The client's own texts for these have excerpts of the response, in which a truncated secret would not be recognized.
+	// The client's own texts for these have excerpts of the response, in which a truncated secret
+	// would not be recognized.
 	switch {
 	case errors.Is(err, client.ErrUnconfirmed):
 		return "the response lacks Stream-Next-Offset or the right Content-Type, or is the front's own page"

@@ -16,7 +16,8 @@ import (
 
 const (
 	contentType = "application/json"
-	// compressible is a size above which servers and fronts compress. Live messages stay small, so that they fill no buffer.
+	// compressible is a size above which servers and fronts compress. Live messages stay small, so
+	// that they fill no buffer.
 	compressible = 4 << 10
 	// pollPause keeps a reader from spinning on a cached empty answer.
 	pollPause = 100 * time.Millisecond

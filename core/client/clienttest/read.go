@@ -36,7 +36,8 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// position looks up a stream and resolves an offset. A missing offset, as in a HEAD request, means the tail.
+// position looks up a stream and resolves an offset. A missing offset, as in a HEAD request, means
+// the tail.
 func (s *server) position(path, at string) (int, *stream, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package clienttest provides a minimal in-memory stream server for testing clients. It persists nothing, validates little, and is not a
-// reference implementation.
+// Package clienttest provides a minimal in-memory stream server for testing clients. It persists
+// nothing, validates little, and is not a reference implementation.
 package clienttest
 
 import (

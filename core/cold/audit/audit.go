@@ -1,16 +1,18 @@
-// Package audit keeps the list of damage: the cold objects and roots (checkpoint descriptions, see manifest.Root) that a node
-// needs but that are missing or damaged in the object store. It never writes to the store.
+// Package audit keeps the list of damage: the cold objects and roots (checkpoint descriptions, see
+// manifest.Root) that a node needs but that are missing or damaged in the object store. It never
+// writes to the store.
 //
-// When a read, a compaction or a backup cannot read an object, that object becomes a suspect. The auditor checks each
-// suspect. If a group needs the object and two checks in a row fail, the suspect becomes a finding (a confirmed loss).
-// One check is not enough, because a lagging replica may still reference an object that was rightly deleted. A finding
-// stays until the object is readable again or no longer needed.
+// When a read, a compaction or a backup cannot read an object, that object becomes a suspect. The
+// auditor checks each suspect. If a group needs the object and two checks in a row fail, the
+// suspect becomes a finding (a confirmed loss). One check is not enough, because a lagging replica
+// may still reference an object that was rightly deleted. A finding stays until the object is
+// readable again or no longer needed.
 //
-// Each finding is also recorded in the state of the groups that need the object (cold.DamageNote), where their leaders
-// and List read it. Finders call Auditor.Report.
+// Each finding is also recorded in the state of the groups that need the object (cold.DamageNote),
+// where their leaders and List read it. Finders call Auditor.Report.
 //
-// The auditor also spot-checks the groups that the node leads. Each spot check reads one group's root and two of the
-// group's objects.
+// The auditor also spot-checks the groups that the node leads. Each spot check reads one group's
+// root and two of the group's objects.
 package audit
 
 import (
@@ -42,8 +44,9 @@ const (
 type Groups interface {
 	// Led returns the groups that the node leads, in order.
 	Led() []uint32
-	// Checkpointed reports whether this process knows of any checkpoint of the group having been written. If it knows
-	// of none, a missing root does not count as lost, because the root may never have existed.
+	// Checkpointed reports whether this process knows of any checkpoint of the group having been
+	// written. If it knows of none, a missing root does not count as lost, because the root may
+	// never have existed.
 	Checkpointed(group uint32) bool
 	// Objects returns the cold objects that the streams of a group need.
 	Objects(group uint32) []coldobject.ID
@@ -62,7 +65,8 @@ type Options struct {
 	Log     *slog.Logger
 	// CatchUp waits until the replicas that refer to an object are up to date.
 	CatchUp func(ctx context.Context, key string) error
-	// Lost is called after each check with the cold objects that are confirmed to be lost. It must not block.
+	// Lost is called after each check with the cold objects that are confirmed to be lost. It must
+	// not block.
 	Lost func(map[coldobject.ID]bool)
 
 	Notes Notes           // if nil, findings stay on this node
@@ -71,8 +75,8 @@ type Options struct {
 	Own   objstore.Store  // this member's copies, if each member keeps its own
 }
 
-// Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged. The zero value is
-// ready, and methods may be called concurrently.
+// Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged.
+// The zero value is ready, and methods may be called concurrently.
 type Auditor struct {
 	mu           sync.Mutex
 	suspects     map[string]suspect
@@ -88,12 +92,13 @@ type suspect struct {
 	failed bool // the first check has failed
 }
 
-// NotFound notifies the auditor that a read did not find a key. It ignores keys that are not those of cold objects.
+// NotFound notifies the auditor that a read did not find a key. It ignores keys that are not those
+// of cold objects.
 func (a *Auditor) NotFound(key string) { a.Report(cold.Damage{Key: key}) }
 
-// Conflict notifies the auditor that a conditional write of the given key failed with a conflict. If the key is that of
-// a group's root, the auditor will check that root, because the conflict may mean that it was deleted or overwritten.
-// Other keys are ignored.
+// Conflict notifies the auditor that a conditional write of the given key failed with a conflict.
+// If the key is that of a group's root, the auditor will check that root, because the conflict may
+// mean that it was deleted or overwritten. Other keys are ignored.
 func (a *Auditor) Conflict(key string) {
 	if group, ok := manifest.ParseRootKey(key); ok {
 		a.mu.Lock()
@@ -102,8 +107,9 @@ func (a *Auditor) Conflict(key string) {
 	}
 }
 
-// Report notifies the auditor of damage to an object with stream bytes or tables, or to this member's copy of one. The
-// auditor repeats the read before it lists the damage, and removes the entry by itself. Report does not block.
+// Report notifies the auditor of damage to an object with stream bytes or tables, or to this
+// member's copy of one. The auditor repeats the read before it lists the damage, and removes the
+// entry by itself. Report does not block.
 func (a *Auditor) Report(d cold.Damage) {
 	if _, ok := coldobject.ParseAnyKey(d.Key); !ok {
 		return
@@ -125,7 +131,8 @@ func (a *Auditor) Objects() []cold.Damage {
 	return slices.SortedFunc(maps.Values(a.objects), func(x, y cold.Damage) int { return strings.Compare(x.Key, y.Key) })
 }
 
-// Resume restores the list of missing or damaged objects, as the Objects method returned it before a restart.
+// Resume restores the list of missing or damaged objects, as the Objects method returned it before
+// a restart.
 func (a *Auditor) Resume(objects []cold.Damage) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -141,9 +148,9 @@ func (a *Auditor) Roots() []uint32 {
 	return slices.Sorted(maps.Keys(a.roots))
 }
 
-// Run performs the audit until ctx is done. Every second, it checks the objects that are suspected to be missing or
-// damaged. At the interval o.Every, it rechecks the confirmed losses, checks suspect roots, and spot-checks one of the
-// groups that this node leads.
+// Run performs the audit until ctx is done. Every second, it checks the objects that are suspected
+// to be missing or damaged. At the interval o.Every, it rechecks the confirmed losses, checks
+// suspect roots, and spot-checks one of the groups that this node leads.
 func (a *Auditor) Run(ctx context.Context, o Options) {
 	c := checker{Auditor: a, Options: o}
 	often, rarely := time.NewTicker(checkEvery), time.NewTicker(o.Every)
@@ -173,7 +180,8 @@ func (c *checker) recheck(ctx context.Context) {
 	c.checkRoots(ctx)
 }
 
-// Recheck has Run check the confirmed losses within a second, and waits for that. Call it after a repair.
+// Recheck has Run check the confirmed losses within a second, and waits for that. Call it after a
+// repair.
 func (a *Auditor) Recheck(ctx context.Context) error {
 	a.mu.Lock()
 	if a.rechecked == nil {
@@ -265,12 +273,13 @@ func (c *checker) checkSuspects(ctx context.Context) {
 	}
 }
 
-// recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
-// needed.
+// recheckObjects checks the objects that are recorded as lost, and forgets those that are readable
+// again or no longer needed.
 //
-// Checking an object that a stream still references costs a request to the store. To limit these requests, a call skips
-// referenced objects once it has found 16 objects (the constant batch) to be still lost. Objects that no stream
-// references are never skipped, because the check may show that they are no longer needed and can be forgotten.
+// Checking an object that a stream still references costs a request to the store. To limit these
+// requests, a call skips referenced objects once it has found 16 objects (the constant batch) to be
+// still lost. Objects that no stream references are never skipped, because the check may show that
+// they are no longer needed and can be forgotten.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -295,8 +304,8 @@ func (c *checker) recheckObjects(ctx context.Context) {
 	}
 }
 
-// lost reports whether an object is needed and is damaged or missing. If so, it sets d to the damage as it is now. An error
-// means that the check was inconclusive.
+// lost reports whether an object is needed and is damaged or missing. If so, it sets d to the
+// damage as it is now. An error means that the check was inconclusive.
 func (c *checker) lost(ctx context.Context, d *cold.Damage) (bool, error) {
 	timeout := checkTimeout
 	if d.Anywhere {
@@ -329,7 +338,8 @@ func (c *checker) stillNeeded(ctx context.Context, id coldobject.ID, key string)
 
 // needed reports whether this node needs an object. It does in two cases:
 //   - a stream in one of the node's replicas has data in the object;
-//   - the node leads the object's group, and the object holds tables or metadata entries of that group's checkpoint.
+//   - the node leads the object's group, and the object holds tables or metadata entries of that
+//     group's checkpoint.
 func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (bool, error) {
 	if key == id.Key() && c.Groups.Refers(id) {
 		return true, nil
@@ -344,8 +354,9 @@ func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (boo
 	return err == nil && slices.Contains(root.Keys(), key), err
 }
 
-// read repeats the read that found damage; see cold.Damage.Check. A damaged copy of this member counts even if another
-// member can serve the read. An absent one does not, since members fetch their copies in the background.
+// read repeats the read that found damage; see cold.Damage.Check. A damaged copy of this member
+// counts even if another member can serve the read. An absent one does not, since members fetch
+// their copies in the background.
 func (c *checker) read(ctx context.Context, d cold.Damage) (cold.Damage, error) {
 	if c.Own != nil && !d.Missing() {
 		if now, err := d.Check(ctx, c.Own); !errors.Is(err, objstore.ErrNotFound) {
@@ -355,11 +366,12 @@ func (c *checker) read(ctx context.Context, d cold.Damage) (cold.Damage, error) 
 	return d.Check(ctx, c.Options.Objects)
 }
 
-// checkRoots looks for missing or damaged roots among the groups that this node leads. Each call spot-checks one group,
-// taking the groups in turn. It also checks a limited number of suspect roots. A group's root is suspect if any of
-// these holds:
+// checkRoots looks for missing or damaged roots among the groups that this node leads. Each call
+// spot-checks one group, taking the groups in turn. It also checks a limited number of suspect
+// roots. A group's root is suspect if any of these holds:
 //   - a conditional write of the root failed with a conflict;
-//   - this process has not checkpointed the group yet, so no successful write shows that the root is intact;
+//   - this process has not checkpointed the group yet, so no successful write shows that the root
+//     is intact;
 //   - an earlier check found the root missing or damaged.
 func (c *checker) checkRoots(ctx context.Context) {
 	if c.Options.Roots == nil {
@@ -390,8 +402,9 @@ func (c *checker) checkRoots(ctx context.Context) {
 	}
 }
 
-// checkRoot reads a group's root, and records in c.roots whether the root is lost (missing or damaged). It returns the
-// root, or nil if the root is unreadable. An error means that the check was inconclusive.
+// checkRoot reads a group's root, and records in c.roots whether the root is lost (missing or
+// damaged). It returns the root, or nil if the root is unreadable. An error means that the check
+// was inconclusive.
 func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -417,8 +430,8 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 	return root, nil
 }
 
-// sample checks two random objects: it reads a block of one that the root references, and a byte of one that the group's
-// streams reference.
+// sample checks two random objects: it reads a block of one that the root references, and a byte of
+// one that the group's streams reference.
 func (c *checker) sample(ctx context.Context, root *manifest.Root) {
 	var reads []cold.Damage
 	if all := root.Keys(); len(all) > 0 {
@@ -438,7 +451,8 @@ func (c *checker) sample(ctx context.Context, root *manifest.Root) {
 	}
 }
 
-// blockIn returns the read of a random block of a root's tables in an object. If there is none, it reads the first byte.
+// blockIn returns the read of a random block of a root's tables in an object. If there is none, it
+// reads the first byte.
 func blockIn(root *manifest.Root, key string) cold.Damage {
 	read, blocks := cold.Damage{Key: key}, 0
 	id, _ := coldobject.ParseAnyKey(key)

@@ -23,8 +23,8 @@ type Cluster interface {
 	Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error)
 }
 
-// List returns the list of damage of the whole cluster, sorted by group and key. After a split, several groups may have
-// a note of one object. List fails if a group has no leader.
+// List returns the list of damage of the whole cluster, sorted by group and key. After a split,
+// several groups may have a note of one object. List fails if a group has no leader.
 func List(ctx context.Context, c Cluster) (all []cold.DamageNote, err error) {
 	var mu sync.Mutex
 	err = c.Each(ctx, func(ctx context.Context, group uint32) error {
@@ -72,8 +72,8 @@ type Notes interface {
 	Commit(ctx context.Context, group uint32, c *stream.Command) error
 }
 
-// publish adds the findings that were proven since its last success to the list. A finding goes to the group that owns
-// the object, and to each one that shares it.
+// publish adds the findings that were proven since its last success to the list. A finding goes to
+// the group that owns the object, and to each one that shares it.
 func (c *checker) publish(ctx context.Context) {
 	if c.Notes == nil || len(c.proven) == 0 {
 		return
@@ -108,8 +108,9 @@ func (c *checker) publish(ctx context.Context) {
 	}
 }
 
-// adopt makes findings of the notes that this node has to recheck, and returns those notes. A member rechecks its own
-// copies, and a group's leader the store. The result also has the notes of former members, which are no findings.
+// adopt makes findings of the notes that this node has to recheck, and returns those notes. A
+// member rechecks its own copies, and a group's leader the store. The result also has the notes of
+// former members, which are no findings.
 func (c *checker) adopt() (notes []cold.DamageNote) {
 	if c.Notes == nil {
 		return nil

@@ -1,8 +1,9 @@
 // Package backup lists, creates and deletes the named backups of a cluster.
 //
-// Each group records a backup in a metadata entry, called its note. This package writes only the notes. The
-// flusher of each group's leader (package cold) sees the notes. It writes or deletes the group's part of the backup, a
-// copy of the group's checkpoint description (manifest.Root) in the object store.
+// Each group records a backup in a metadata entry, called its note. This package writes only the
+// notes. The flusher of each group's leader (package cold) sees the notes. It writes or deletes the
+// group's part of the backup, a copy of the group's checkpoint description (manifest.Root) in the
+// object store.
 package backup
 
 import (
@@ -51,25 +52,29 @@ type Status struct {
 // Complete reports whether the backup can be restored.
 func (s Status) Complete() bool { return s.Groups == s.Of && !s.Deleted && s.Damage == "" }
 
-// Damaged reports whether all groups have written their parts, but some part needs objects that are missing from the
-// object store. It is false for a backup that is being deleted.
+// Damaged reports whether all groups have written their parts, but some part needs objects that are
+// missing from the object store. It is false for a backup that is being deleted.
 func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.Of && !s.Deleted }
 
-// Groups gives access to the metadata entries of all groups in the cluster, including groups that other nodes lead.
+// Groups gives access to the metadata entries of all groups in the cluster, including groups that
+// other nodes lead.
 type Groups interface {
-	// Each calls the given function concurrently for every group, including those that a split is still creating.
+	// Each calls the given function concurrently for every group, including those that a split is
+	// still creating.
 	Each(ctx context.Context, do func(ctx context.Context, group uint32) error) error
-	// Metadata returns a group's metadata entries whose keys have the given prefix. The read is linearizable.
+	// Metadata returns a group's metadata entries whose keys have the given prefix. The read is
+	// linearizable.
 	Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error)
-	// Commit proposes a command to a group and waits for the result. If the group rejects the command, Commit returns
-	// the reason as its error.
+	// Commit proposes a command to a group and waits for the result. If the group rejects the
+	// command, Commit returns the reason as its error.
 	Commit(ctx context.Context, group uint32, c *stream.Command) error
 }
 
 // Manager manages the backups of one cluster. Its methods may be called concurrently.
 type Manager struct {
 	Groups Groups
-	// Store is required by CheckedBackups. It lets DeleteBackup find backups that no group has a note of.
+	// Store is required by CheckedBackups. It lets DeleteBackup find backups that no group has a
+	// note of.
 	Store objstore.Conditional
 	Kick  func() // makes this node's flusher act on the notes now
 
@@ -80,17 +85,18 @@ type Manager struct {
 const (
 	// kickCall is the RPC that makes another member's flusher act on the backup notes at once.
 	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
-	// kickTimeout limits the wait for kickCall, because the called member may be down. A member that misses the call
-	// acts on the notes at its next checkpoint.
+	// kickTimeout limits the wait for kickCall, because the called member may be down. A member
+	// that misses the call acts on the notes at its next checkpoint.
 	kickTimeout = time.Second
 
-	// checkTimeout covers all reads of CheckedBackups. It is shorter than the admin client's timeout.
+	// checkTimeout covers all reads of CheckedBackups. It is shorter than the admin client's
+	// timeout.
 	checkTimeout = 10 * time.Second
 	checksAtOnce = 4 // backups
 )
 
-// Join connects the Manager to the Managers of the other members. The peers function returns the ids of those members.
-// Call Join before any other method.
+// Join connects the Manager to the Managers of the other members. The peers function returns the
+// ids of those members. Call Join before any other method.
 func (m *Manager) Join(links rpc.Caller, mux rpc.Mux, peers func() []string) {
 	m.links, m.peers = links, peers
 	kickCall.Handle(mux, func(context.Context, string, rpc.None) (rpc.None, error) {
@@ -129,8 +135,9 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 	return all, nil
 }
 
-// CheckedBackups is like Backups, but also reads the parts of the complete ones. Of the objects that the parts name, it
-// checks only those on the list of damage. It lists the backups even if the store fails.
+// CheckedBackups is like Backups, but also reads the parts of the complete ones. Of the objects
+// that the parts name, it checks only those on the list of damage. It lists the backups even if the
+// store fails.
 func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	all, err := m.Backups(ctx)
 	if err != nil {
@@ -201,11 +208,12 @@ func summarize(notes []cold.BackupNote, groups int) Status {
 	return s
 }
 
-// CreateBackup asks the leaders of all groups to write their parts of a backup. It does so by committing a note in each
-// group. It returns once every group has the note, without waiting for the parts. It is safe to call it again with the
-// same name and request id.
+// CreateBackup asks the leaders of all groups to write their parts of a backup. It does so by
+// committing a note in each group. It returns once every group has the note, without waiting for
+// the parts. It is safe to call it again with the same name and request id.
 //
-// If it loses a race with another creation or with a deletion, it fails and deletes the notes that it has written.
+// If it loses a race with another creation or with a deletion, it fails and deletes the notes that
+// it has written.
 func (m *Manager) CreateBackup(ctx context.Context, name, request string) error {
 	id := manifest.BackupID{Name: name, Request: request}
 	if err := id.Check(); err != nil {
@@ -227,7 +235,8 @@ func (m *Manager) CreateBackup(ctx context.Context, name, request string) error 
 		return note, nil
 	})
 	if err == nil {
-		// A concurrent deletion may have visited some groups before they had the note. If so, it has already marked firstGroup.
+		// A concurrent deletion may have visited some groups before they had the note. If so, it
+		// has already marked firstGroup.
 		if kept, err := m.Keeps(ctx, firstGroup, id); kept || err != nil {
 			return err
 		}
@@ -241,24 +250,28 @@ func (m *Manager) CreateBackup(ctx context.Context, name, request string) error 
 	return err
 }
 
-// Keeps reports whether a group still needs its part of the given backup. That is so while the group has a note for
-// the backup that is not marked as Gone. The read is linearizable.
+// Keeps reports whether a group still needs its part of the given backup. That is so while the
+// group has a note for the backup that is not marked as Gone. The read is linearizable.
 //
-// A group commits the note before it writes its part. So if the caller has found a part in an object store, a missing
-// note means that the backup was deleted. The exception is a saved backup (deletion.IsSaved), which is noted later.
+// A group commits the note before it writes its part. So if the caller has found a part in an
+// object store, a missing note means that the backup was deleted. The exception is a saved backup
+// (deletion.IsSaved), which is noted later.
 func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
 	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err
 }
 
-// change computes a group's new backup note from the current one, which is zero if the group has none.
+// change computes a group's new backup note from the current one, which is zero if the group has
+// none.
 type change func(cold.BackupNote) (cold.BackupNote, error)
 
-// firstGroup gets each change before the other groups, so its log decides between concurrent requests for one name.
+// firstGroup gets each change before the other groups, so its log decides between concurrent
+// requests for one name.
 const firstGroup = 0
 
-// update applies a change to the note of a backup in firstGroup, and then in all groups concurrently.
-// If guard is not nil, the commit in firstGroup includes it, and a conflict there is returned.
+// update applies a change to the note of a backup in firstGroup, and then in all groups
+// concurrently. If guard is not nil, the commit in firstGroup includes it, and a conflict there is
+// returned.
 func (m *Manager) update(ctx context.Context, name string, guard *stream.MetadataBatch, apply change) (err error) {
 	do := func(ctx context.Context, group uint32) error {
 		for {

@@ -21,8 +21,8 @@ import (
 	"ursula/core/stream"
 )
 
-// groups has the notes of one backup name. Each call takes a random time, and a note that is marked as gone disappears at
-// once, as if its leader had deleted the part.
+// groups has the notes of one backup name. Each call takes a random time, and a note that is marked
+// as gone disappears at once, as if its leader had deleted the part.
 type groups struct {
 	mu      sync.Mutex
 	random  *rand.Rand
@@ -84,7 +84,8 @@ func (g *groups) owners() (all string) {
 	return all
 }
 
-// race runs two calls in many interleavings, and passes their errors and the groups' owners to check.
+// race runs two calls in many interleavings, and passes their errors and the groups' owners to
+// check.
 func race(t *testing.T, first, second func(*backup.Manager) error, check func(first, second error, owners string) bool) {
 	synctest.Test(t, func(t *testing.T) {
 		for seed := range uint64(200) {

@@ -17,7 +17,8 @@ import (
 	"ursula/core/stream"
 )
 
-// damageOf returns the Status.Damage of a backup with a part that needs an object on the list of damage, or "".
+// damageOf returns the Status.Damage of a backup with a part that needs an object on the list of
+// damage, or "".
 func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, damage []cold.DamageNote) (string, error) {
 	for _, part := range parts {
 		if !slices.ContainsFunc(damage, func(n cold.DamageNote) bool { return n.Group == part.Root.Group }) {
@@ -42,8 +43,9 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 	return "", nil
 }
 
-// CheckDeletion returns an audit.ErrLastCopy if only the named backup has a good copy of bytes that a stream has in a
-// missing or damaged object. It reads the store only if the list of damage has entries.
+// CheckDeletion returns an audit.ErrLastCopy if only the named backup has a good copy of bytes that
+// a stream has in a missing or damaged object. It reads the store only if the list of damage has
+// entries.
 func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 	damage, err := audit.List(ctx, m.Groups)
 	if err != nil || len(damage) == 0 {
@@ -130,8 +132,8 @@ type copySearch struct {
 // visitor gets a flushed range of a stream, with the key of its object.
 type visitor func(info *stream.Info, r span, key string) error
 
-// endangered returns the ranges that the groups' checkpoints locate in damaged objects. If a checkpoint is older than such an
-// object, it keeps the former copy itself.
+// endangered returns the ranges that the groups' checkpoints locate in damaged objects. If a
+// checkpoint is older than such an object, it keeps the former copy itself.
 func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incarnation][]span, error) {
 	found := make(map[incarnation][]span)
 	for _, group := range groups {
@@ -153,8 +155,8 @@ func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incar
 	return found, nil
 }
 
-// copies returns the parts of the wanted ranges that the backups have in objects without known damage.
-// each reads a backup, and usable decides whether such an object counts.
+// copies returns the parts of the wanted ranges that the backups have in objects without known
+// damage. each reads a backup, and usable decides whether such an object counts.
 func (c *copySearch) copies(
 	ctx context.Context, backups []manifest.BackupID, wanted map[incarnation][]span,
 	each func(context.Context, manifest.BackupID, visitor) error,

@@ -9,9 +9,9 @@ import (
 	"sort"
 )
 
-// A block consists of a header, followed by up to BlockSize bytes of payload. Only the last block of an object may have
-// a shorter payload. The header contains the payload's length, so a reader can find the end of the last block without
-// knowing the object's size.
+// A block consists of a header, followed by up to BlockSize bytes of payload. Only the last block
+// of an object may have a shorter payload. The header contains the payload's length, so a reader
+// can find the end of the last block without knowing the object's size.
 const (
 	headerSize = 8 // checksum, version, and payload length minus one
 	stride     = headerSize + BlockSize
@@ -26,13 +26,15 @@ func sealBlock(header []byte, id ID, block uint64, version uint16, length int, s
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
 
-// positionSize is the number of extra bytes that a block's checksum covers after the payload (see blockSum). These
-// bytes are the object's ID, the block's number, and the block's header without the checksum field.
+// positionSize is the number of extra bytes that a block's checksum covers after the payload (see
+// blockSum). These bytes are the object's ID, the block's number, and the block's header without
+// the checksum field.
 const positionSize = 20
 
-// blockSum returns a block's checksum, given the checksum of the block's payload. Besides the payload, the result
-// covers the version and length fields of the header, the object's ID and the block's number. So a block that comes
-// from another object, or from another place in this object, fails verification.
+// blockSum returns a block's checksum, given the checksum of the block's payload. Besides the
+// payload, the result covers the version and length fields of the header, the object's ID and the
+// block's number. So a block that comes from another object, or from another place in this object,
+// fails verification.
 func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 	var place [positionSize]byte
 	binary.LittleEndian.PutUint32(place[0:], id.Group)
@@ -51,12 +53,12 @@ func blocksOf(data uint64) uint64 { return (data + BlockSize - 1) / BlockSize }
 // blockStart returns the byte position of a block in an uncompressed (version 2) object.
 func blockStart(block uint64) int64 { return int64(block) * stride }
 
-// physicalSize returns the size of the given number of payload bytes plus their block headers, in format version 2
-// (uncompressed).
+// physicalSize returns the size of the given number of payload bytes plus their block headers, in
+// format version 2 (uncompressed).
 func physicalSize(data uint64) int64 { return int64(data + blocksOf(data)*headerSize) }
 
-// openBlock verifies the block at the start of buf and returns its payload. Any bytes after that block are ignored. The
-// error says which kind of damage was found, or wraps formats.ErrNewer.
+// openBlock verifies the block at the start of buf and returns its payload. Any bytes after that
+// block are ignored. The error says which kind of damage was found, or wraps formats.ErrNewer.
 func openBlock(buf []byte, id ID, block uint64, version uint16) ([]byte, error) {
 	if len(buf) < headerSize {
 		return nil, ErrTruncated
@@ -106,7 +108,8 @@ func (p *packer) open() {
 	p.starts, p.parts = append(p.starts, len(p.parts)), append(p.parts, p.header)
 }
 
-// close completes the block that is being filled, by writing its header. It does nothing if there is no such block.
+// close completes the block that is being filled, by writing its header. It does nothing if there
+// is no such block.
 func (p *packer) close() {
 	if p.header == nil {
 		return
@@ -115,8 +118,8 @@ func (p *packer) close() {
 	p.header, p.filled, p.sum = nil, 0, 0
 }
 
-// blocks returns one element for each block. The element is the list of byte slices that make up the block: first its
-// header, then the parts of its payload.
+// blocks returns one element for each block. The element is the list of byte slices that make up
+// the block: first its header, then the parts of its payload.
 func (p *packer) blocks() [][][]byte {
 	blocks, end := make([][][]byte, len(p.starts)), len(p.parts)
 	for i, start := range slices.Backward(p.starts) {
@@ -125,8 +128,8 @@ func (p *packer) blocks() [][][]byte {
 	return blocks
 }
 
-// encodeEnds encodes record ends (the stream positions at which messages or appends end) as varint deltas. The first
-// delta is relative to the start of the range [from, to).
+// encodeEnds encodes record ends (the stream positions at which messages or appends end) as varint
+// deltas. The first delta is relative to the start of the range [from, to).
 func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
 	b := make([]byte, 0, 2*len(ends))
 	last := from
@@ -147,8 +150,8 @@ func (r *Range) encodeEnds() ([]byte, error) {
 	return joinEnds(r.From, r.To, r.Copied)
 }
 
-// joinEnds returns the encoded record ends of the range [from, to). It takes them from the given entries, which must be
-// in order and cover that range exactly.
+// joinEnds returns the encoded record ends of the range [from, to). It takes them from the given
+// entries, which must be in order and cover that range exactly.
 func joinEnds(from, to uint64, entries []Entry) ([]byte, error) {
 	var b []byte
 	at, last := from, from
@@ -182,8 +185,8 @@ func validEnds(from, to uint64, b []byte) bool {
 	return true
 }
 
-// Ends iterates over e's record ends that lie in (from, to]. The bounds and the yielded values are stream positions.
-// It decodes the ends on demand, because one entry may have millions.
+// Ends iterates over e's record ends that lie in (from, to]. The bounds and the yielded values are
+// stream positions. It decodes the ends on demand, because one entry may have millions.
 func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		mark := e.markBefore(from)
@@ -198,23 +201,25 @@ func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	}
 }
 
-// markEvery is the approximate distance between two endMarks, in bytes of the encoded list of record ends.
+// markEvery is the approximate distance between two endMarks, in bytes of the encoded list of
+// record ends.
 const markEvery = 4 << 10
 
 // markMemory is the size of an endMark in memory, in bytes.
 const markMemory = 16
 
-// endMark is a shortcut into a range's list of record ends. The list is delta-encoded, so decoding can start only at
-// its beginning or at an endMark. Without endMarks, a reader would decode the list from its beginning for each page of
-// the range. endMarks are kept only in memory; they are not stored in the object.
+// endMark is a shortcut into a range's list of record ends. The list is delta-encoded, so decoding
+// can start only at its beginning or at an endMark. Without endMarks, a reader would decode the
+// list from its beginning for each page of the range. endMarks are kept only in memory; they are
+// not stored in the object.
 type endMark struct {
 	end uint64 // stream position of the last record end that is encoded before the mark
 	at  int    // the mark's byte offset in the encoded list
 }
 
-// markEnds returns the endMarks for a range's encoded list of record ends (table), which must be valid. The range
-// starts at the stream position from. There is one endMark for about every markEvery bytes of the list. A list of
-// markEvery bytes or fewer gets none.
+// markEnds returns the endMarks for a range's encoded list of record ends (table), which must be
+// valid. The range starts at the stream position from. There is one endMark for about every
+// markEvery bytes of the list. A list of markEvery bytes or fewer gets none.
 func markEnds(from uint64, table []byte) (marks []endMark) {
 	for at, next := 0, markEvery; next < len(table); {
 		delta, n := binary.Uvarint(table[at:])
@@ -226,8 +231,9 @@ func markEnds(from uint64, table []byte) (marks []endMark) {
 	return marks
 }
 
-// markBefore returns the point from which to decode the record ends that follow the given stream position. That is the
-// last of e.marks at or before the position. If there is none, it is the start of the range.
+// markBefore returns the point from which to decode the record ends that follow the given stream
+// position. That is the last of e.marks at or before the position. If there is none, it is the
+// start of the range.
 func (e Entry) markBefore(position uint64) endMark {
 	if i := sort.Search(len(e.marks), func(i int) bool { return e.marks[i].end > position }); i > 0 {
 		return e.marks[i-1]

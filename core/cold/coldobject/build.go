@@ -17,13 +17,15 @@ type Range struct {
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
-	// Copied is set instead of Ends if the bytes are copied from other cold objects. It holds the Entry of each source
-	// range, and Build takes the record ends from these. The source ranges must be adjacent and cover [From, To).
+	// Copied is set instead of Ends if the bytes are copied from other cold objects. It holds the
+	// Entry of each source range, and Build takes the record ends from these. The source ranges
+	// must be adjacent and cover [From, To).
 	Copied []Entry
 }
 
-// Fitting returns the longest prefix of ranges whose bytes and encoded record ends take at most limit bytes, but at least
-// one source range. The ranges must have Copied set, and one part each. The last one returned may be shortened in place.
+// Fitting returns the longest prefix of ranges whose bytes and encoded record ends take at most
+// limit bytes, but at least one source range. The ranges must have Copied set, and one part each.
+// The last one returned may be shortened in place.
 func Fitting(ranges []Range, limit int) []Range {
 	size := 0
 	for i := range ranges {
@@ -57,10 +59,10 @@ type Object struct {
 	footer footer
 }
 
-// Build creates an uncompressed object (format version 2) with the ranges in the given order. The bytes are not copied,
-// so the ranges' parts must not change while the object is in use. The error wraps ErrRange if a range is inconsistent
-// or overlaps another, and ErrLimit if the data or the index is too large.
-// The job, which may be nil, also paces the object's Compress.
+// Build creates an uncompressed object (format version 2) with the ranges in the given order. The
+// bytes are not copied, so the ranges' parts must not change while the object is in use. The error
+// wraps ErrRange if a range is inconsistent or overlaps another, and ErrLimit if the data or the
+// index is too large. The job, which may be nil, also paces the object's Compress.
 func Build(job *pacer.Job, id ID, ranges []Range) (*Object, error) {
 	pack := packer{id: id}
 	entries := make([]Entry, 0, len(ranges))

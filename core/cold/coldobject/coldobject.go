@@ -1,21 +1,22 @@
-// Package coldobject implements the file format of cold objects. An object holds ranges of many streams of one group,
-// one after the other, and ends with an index.
+// Package coldobject implements the file format of cold objects. An object holds ranges of many
+// streams of one group, one after the other, and ends with an index.
 //
-// The bytes of all ranges, one after the other, form the object's payload. A logical offset counts bytes from the start
-// of the uncompressed payload. The payload is divided into blocks of BlockSize. Each block has a small header with a
-// version and a checksum, so a ranged read can be verified without the index.
+// The bytes of all ranges, one after the other, form the object's payload. A logical offset counts
+// bytes from the start of the uncompressed payload. The payload is divided into blocks of
+// BlockSize. Each block has a small header with a version and a checksum, so a ranged read can be
+// verified without the index.
 //
-// In version 2, a block's place in the object is computed from its logical offset. In version 3, blocks are compressed
-// separately, and a table at the start of the object says where they are. The index has the location and the record
-// ends of each stream's range. A fixed-size footer has the index's checksum. docs/internals/formats/cold-object.md has
-// the byte layouts.
+// In version 2, a block's place in the object is computed from its logical offset. In version 3,
+// blocks are compressed separately, and a table at the start of the object says where they are. The
+// index has the location and the record ends of each stream's range. A fixed-size footer has the
+// index's checksum. docs/internals/formats/cold-object.md has the byte layouts.
 //
-// Invariants: an object never changes once it is written; every checksum covers the object's ID, so bytes of another
-// object fail verification; a read returns verified bytes or a *CorruptionError.
+// Invariants: an object never changes once it is written; every checksum covers the object's ID, so
+// bytes of another object fail verification; a read returns verified bytes or a *CorruptionError.
 // An object of a later version gives formats.ErrNewer instead.
 //
-// The package does not depend on an object store: it reads through the Source interface. It does not interpret records,
-// track references to objects, or decide when an object is written.
+// The package does not depend on an object store: it reads through the Source interface. It does
+// not interpret records, track references to objects, or decide when an object is written.
 package coldobject
 
 import (
@@ -44,8 +45,8 @@ const (
 	MaxRead = 8 << 20
 )
 
-// The versions of the format. An object records its version in its footer and in each block. This release writes and
-// reads both versions.
+// The versions of the format. An object records its version in its footer and in each block. This
+// release writes and reads both versions.
 const (
 	versionPlain = 2 // written by Build
 	versionZstd  = 3 // written by Compress; releases up to 0.2 cannot read it
@@ -57,10 +58,12 @@ type ID struct {
 	Object uint64
 }
 
-// Of converts an object number, as it appears in the given group's state or tables, to the object's ID.
+// Of converts an object number, as it appears in the given group's state or tables, to the object's
+// ID.
 //
-// Usually the object belongs to that group. But a group that was split from another also references that one's objects.
-// The number of such an object encodes the group that owns it, and ID.Group is then that owner.
+// Usually the object belongs to that group. But a group that was split from another also references
+// that one's objects. The number of such an object encodes the group that owns it, and ID.Group is
+// then that owner.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}
@@ -69,8 +72,9 @@ func Of(group uint32, object uint64) ID {
 // At returns the ID of the object that a location in a read plan refers to.
 func At(location stream.Cold) ID { return Of(location.Group, location.Object) }
 
-// In returns the number by which the given group refers to this object in its state. If the object belongs to another
-// group, the number also encodes that owner. The function Of converts such a number back to an ID.
+// In returns the number by which the given group refers to this object in its state. If the object
+// belongs to another group, the number also encodes that owner. The function Of converts such a
+// number back to an ID.
 func (id ID) In(group uint32) uint64 { return stream.ObjectIn(group, id.Group, id.Object) }
 
 const suffix = ".cold"
@@ -82,8 +86,8 @@ func appendPrefix(dst []byte, group uint32) []byte {
 	return append(appendNumber(append(dst, 'g'), uint64(group), 10, 5), '/')
 }
 
-// appendNumber appends n, padded with zeros to the given number of digits. It must be fast, because every read of a
-// cold object builds a key. The fmt package would be ten times slower.
+// appendNumber appends n, padded with zeros to the given number of digits. It must be fast, because
+// every read of a cold object builds a key. The fmt package would be ten times slower.
 func appendNumber(dst []byte, n uint64, base, digits int) []byte {
 	var buffer [20]byte
 	number := strconv.AppendUint(buffer[:0], n, base)
@@ -100,11 +104,12 @@ func (id ID) Key() string {
 }
 
 // PrivateKey returns the key to use if the object stores a group's metadata entries, for example
-// "private/g00001/000000000000002a.cold". Metadata entries include secret keys, so only nodes may read such objects.
-// The separate prefix lets an operator deny other readers access to them.
+// "private/g00001/000000000000002a.cold". Metadata entries include secret keys, so only nodes may
+// read such objects. The separate prefix lets an operator deny other readers access to them.
 func (id ID) PrivateKey() string { return PrivatePrefix + id.Key() }
 
-// PrivatePrefix is the key prefix of the cold objects that store a group's metadata entries. See PrivateKey.
+// PrivatePrefix is the key prefix of the cold objects that store a group's metadata entries. See
+// PrivateKey.
 const PrivatePrefix = "private/"
 
 // ParseAnyKey is like ParseKey, but also accepts the keys that PrivateKey returns.
@@ -154,7 +159,8 @@ func (e *CorruptionError) Error() string {
 // Unwrap returns the kind of damage.
 func (e *CorruptionError) Unwrap() error { return e.Err }
 
-// corrupt returns the error for a part of an object that cannot be decoded: a *CorruptionError, unless the part is intact and newer.
+// corrupt returns the error for a part of an object that cannot be decoded: a *CorruptionError,
+// unless the part is intact and newer.
 func corrupt(id ID, offset int64, err error) error {
 	if errors.Is(err, formats.ErrNewer) {
 		return fmt.Errorf("cold object %s: %w", id.Key(), err)

@@ -1,8 +1,8 @@
 package coldobject
 
-// Combine repairs content, a whole object, in place from other, a second copy of that object. It replaces each damaged
-// part (the footer, the index, the block table or a block) with the corresponding bytes of other, if those pass their
-// checksum.
+// Combine repairs content, a whole object, in place from other, a second copy of that object. It
+// replaces each damaged part (the footer, the index, the block table or a block) with the
+// corresponding bytes of other, if those pass their checksum.
 func Combine(id ID, content, other []byte) {
 	size := int64(len(content))
 	if len(other) != len(content) || size < footerSize {
@@ -43,7 +43,8 @@ func Combine(id ID, content, other []byte) {
 	}
 }
 
-// HasFooter reports whether content ends with the intact footer of the given object. A truncated copy does not.
+// HasFooter reports whether content ends with the intact footer of the given object. A truncated
+// copy does not.
 func HasFooter(id ID, content []byte) bool {
 	if len(content) < footerSize {
 		return false

@@ -6,9 +6,10 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Compress converts a built object to the compressed format, version 3. If that would save less than an eighth of the
-// size, it leaves the object unchanged. The values in o.Offsets stay valid, because they refer to the uncompressed
-// payload. Blocks that do not compress are not copied: they still point to the bytes that were passed to Build.
+// Compress converts a built object to the compressed format, version 3. If that would save less
+// than an eighth of the size, it leaves the object unchanged. The values in o.Offsets stay valid,
+// because they refer to the uncompressed payload. Blocks that do not compress are not copied: they
+// still point to the bytes that were passed to Build.
 func (o *Object) Compress() {
 	if o.footer.version != versionPlain {
 		return
@@ -34,8 +35,8 @@ func (o *Object) Compress() {
 	}
 }
 
-// saves reports whether the compressed size is at least an eighth smaller than the plain size. A smaller saving is not
-// worth the cost of decompressing on every read.
+// saves reports whether the compressed size is at least an eighth smaller than the plain size. A
+// smaller saving is not worth the cost of decompressing on every read.
 func saves(compressed, plain int) bool { return compressed <= plain-plain/8 }
 
 func sizeOf(parts [][]byte) (n int) {
@@ -45,8 +46,9 @@ func sizeOf(parts [][]byte) (n int) {
 	return n
 }
 
-// compressor compresses the blocks of one object. Each object gets a new compressor, so that an idle node keeps no
-// encoder in memory. That is cheap: creating a compressor takes less time than compressing one block.
+// compressor compresses the blocks of one object. Each object gets a new compressor, so that an
+// idle node keeps no encoder in memory. That is cheap: creating a compressor takes less time than
+// compressing one block.
 type compressor struct {
 	id      ID
 	encoder *zstd.Encoder // nil until a block looks compressible
@@ -78,13 +80,14 @@ func (c *compressor) block(number uint64, payload [][]byte) []byte {
 	return bytes.Clone(c.out)
 }
 
-// newEncoder returns a zstd encoder that starts no goroutines. It leaves out zstd's own checksum, because every block
-// and the object's index already have one.
+// newEncoder returns a zstd encoder that starts no goroutines. It leaves out zstd's own checksum,
+// because every block and the object's index already have one.
 func newEncoder() *zstd.Encoder {
 	encoder, err := zstd.NewWriter(nil,
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(false),
 		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true),
-		// Without this option, data without repetitions, such as the lengths in an index, is not compressed.
+		// Without this option, data without repetitions, such as the lengths in an index, is not
+		// compressed.
 		zstd.WithAllLitEntropyCompression(true))
 	if err != nil {
 		panic("coldobject: the encoder's options are constants: " + err.Error())
@@ -92,19 +95,20 @@ func newEncoder() *zstd.Encoder {
 	return encoder
 }
 
-// The sample that looksCompressible takes from a block: sampleRuns evenly spaced runs, each sampleRun bytes long.
-// Blocks shorter than the sample are not compressed.
+// The sample that looksCompressible takes from a block: sampleRuns evenly spaced runs, each
+// sampleRun bytes long. Blocks shorter than the sample are not compressed.
 const (
 	sampleRuns = 8
 	sampleRun  = 32
 	sampleSize = sampleRuns * sampleRun
 )
 
-// looksCompressible guesses from a sample whether a payload will compress. This skips encrypted or already compressed
-// content without copying it, and takes much less time than computing the block's checksum.
+// looksCompressible guesses from a sample whether a payload will compress. This skips encrypted or
+// already compressed content without copying it, and takes much less time than computing the
+// block's checksum.
 //
-// It counts the pairs of bytes that have the same value, anywhere in the sample. It returns true if there are far more
-// such pairs than random data would have.
+// It counts the pairs of bytes that have the same value, anywhere in the sample. It returns true if
+// there are far more such pairs than random data would have.
 func looksCompressible(payload [][]byte) bool {
 	size := sizeOf(payload)
 	if size < sampleSize {
@@ -122,7 +126,8 @@ func looksCompressible(payload [][]byte) bool {
 			seen[b]++
 		}
 	}
-	// ofRandom is the expected number of pairs in random data: 127, with a standard deviation of 11.
+	// ofRandom is the expected number of pairs in random data: 127, with a standard deviation
+	// of 11.
 	const ofRandom = sampleSize * (sampleSize - 1) / 2 / 256
 	return pairs > ofRandom*3/2
 }

@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// BenchmarkCompression builds and reads an object of 8 MiB. docs/reference/benchmarks.md has the results.
+// BenchmarkCompression builds and reads an object of 8 MiB. docs/reference/benchmarks.md has the
+// results.
 func BenchmarkCompression(b *testing.B) {
 	tokens := tokens(b)
 	for _, format := range tokenFormats() {
@@ -68,7 +69,8 @@ func benchmarkObject(b *testing.B, ranges []coldobject.Range) {
 	}
 }
 
-// reportCPU reports the process's CPU time, which includes garbage collection and excludes the waits on a busy machine.
+// reportCPU reports the process's CPU time, which includes garbage collection and excludes the
+// waits on a busy machine.
 func reportCPU(b *testing.B, before time.Duration) {
 	b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N), "cpu-ns/op")
 }

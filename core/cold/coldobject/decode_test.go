@@ -80,7 +80,8 @@ func TestOtherVersionsAreRefused(t *testing.T) {
 	}
 }
 
-// A later version begins with a block table too. Its checksum tells it from a damaged version field, wherever a read begins.
+// A later version begins with a block table too. Its checksum tells it from a damaged version
+// field, wherever a read begins.
 func TestANewerObjectIsNotDamaged(t *testing.T) {
 	id := ID{Group: 1, Object: 2}
 	object := append(make([]byte, headerSize), bytes.Repeat([]byte("unknown "), BlockSize)...)

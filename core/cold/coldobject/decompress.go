@@ -8,15 +8,15 @@ import (
 	"ursula/core/base/pacer"
 )
 
-// decoder decompresses blocks and indexes. It is not safe for concurrent use. It starts no goroutines, so it needs no
-// Close.
+// decoder decompresses blocks and indexes. It is not safe for concurrent use. It starts no
+// goroutines, so it needs no Close.
 type decoder struct {
 	zstd  *zstd.Decoder
 	block []byte // the last decompressed block
 }
 
-// decodeSlack is the number of spare bytes at the end of an output buffer. They let zstd copy whole machine words, even
-// if the last word reaches beyond the end of the output.
+// decodeSlack is the number of spare bytes at the end of an output buffer. They let zstd copy whole
+// machine words, even if the last word reaches beyond the end of the output.
 const decodeSlack = 32
 
 func newDecoder() *decoder {
@@ -29,8 +29,9 @@ func newDecoder() *decoder {
 	return &decoder{zstd: d}
 }
 
-// decode decompresses a zstd frame, and fails unless the result has exactly the given size. It reuses buf if that is
-// large enough. It stops as soon as the output would not fit in the buffer, so a corrupt frame cannot exhaust memory.
+// decode decompresses a zstd frame, and fails unless the result has exactly the given size. It
+// reuses buf if that is large enough. It stops as soon as the output would not fit in the buffer,
+// so a corrupt frame cannot exhaust memory.
 func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	if cap(buf) < size+decodeSlack {
 		buf = make([]byte, 0, size+decodeSlack)
@@ -46,8 +47,8 @@ func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	return content, nil
 }
 
-// open verifies and decompresses one stored block of a compressed (version 3) object. The input must be exactly that
-// block. The result has the given size, and is valid until the next call.
+// open verifies and decompresses one stored block of a compressed (version 3) object. The input
+// must be exactly that block. The result has the given size, and is valid until the next call.
 func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, error) {
 	version := uint16(versionZstd)
 	if versionOf(stored) == versionPlain {
@@ -66,12 +67,12 @@ func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, er
 	return d.block, err
 }
 
-// expand returns the bytes [offset, offset+length) of an object's uncompressed payload. It verifies and decompresses
-// the blocks that hold them.
+// expand returns the bytes [offset, offset+length) of an object's uncompressed payload. It verifies
+// and decompresses the blocks that hold them.
 //
-// It works in place. On entry, buf must start with those blocks as they are stored, and must be Space(offset, length)
-// bytes long. The blocks are expanded from last to first, so that the output never overwrites a block that is still
-// compressed.
+// It works in place. On entry, buf must start with those blocks as they are stored, and must be
+// Space(offset, length) bytes long. The blocks are expanded from last to first, so that the output
+// never overwrites a block that is still compressed.
 func (d *decoder) expand(job *pacer.Job, buf []byte, l layout, id ID, offset, length uint64) ([][]byte, error) {
 	first := offset / BlockSize
 	parts := make([][]byte, blocksOf(offset+length)-first)

@@ -9,7 +9,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// craftedObject returns the table and the only block of an object, with right checksums around any payload.
+// craftedObject returns the table and the only block of an object, with right checksums around any
+// payload.
 func craftedObject(payload []byte, version uint16, data uint64) memory {
 	block := append(make([]byte, headerSize), payload...)
 	sealBlock(block, ID{}, 0, version, len(payload), checksum(payload))

@@ -7,11 +7,12 @@ import (
 	"ursula/core/base/bitflip"
 )
 
-// CorrectFlip tries to repair a whole object in place by flipping one bit. If the object then passes Verify,
-// CorrectFlip returns the offset of the corrected byte in content. Otherwise it leaves the object unchanged.
+// CorrectFlip tries to repair a whole object in place by flipping one bit. If the object then
+// passes Verify, CorrectFlip returns the offset of the corrected byte in content. Otherwise it
+// leaves the object unchanged.
 //
-// The caller must tell the operator about a repair. Matching checksums are the only evidence that the repair is right,
-// because there is no second copy of the object to compare with.
+// The caller must tell the operator about a repair. Matching checksums are the only evidence that
+// the repair is right, because there is no second copy of the object to compare with.
 func CorrectFlip(ctx context.Context, id ID, content []byte) (offset int64, corrected bool) {
 	flip, found := findFlip(id, content)
 	if !found {
@@ -43,8 +44,9 @@ func findFlip(id ID, content []byte) (_ bitflip.Bit, found bool) {
 	}
 	block := uint64(0)
 	if f.version == versionZstd {
-		// A compressed object starts with its block table, which has the number 2^32-1. Checksums use only the low 32
-		// bits of a block number, so the block after the table counts as block 0.
+		// A compressed object starts with its block table, which has the number 2^32-1. Checksums
+		// use only the low 32 bits of a block number, so the block after the table counts as
+		// block 0.
 		block = tableBlock
 	}
 	for at := int64(0); at+headerSize < end; block++ {

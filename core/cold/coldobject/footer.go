@@ -27,7 +27,8 @@ type footer struct {
 	indexSum   uint32 // checksum of the stored index
 }
 
-// plainSize returns the size that the whole object would have in the uncompressed format, version 2.
+// plainSize returns the size that the whole object would have in the uncompressed format,
+// version 2.
 func (f footer) plainSize() int64 { return physicalSize(f.data) + int64(f.plainIndex) + footerSize }
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
@@ -95,14 +96,16 @@ func (f footer) check(id ID, size int64) error {
 	return nil
 }
 
-// PlainSize reads an object's footer, and returns the size that the object would have without compression. The size
-// argument is the object's stored size. The error is a *CorruptionError or an error from src.
+// PlainSize reads an object's footer, and returns the size that the object would have without
+// compression. The size argument is the object's stored size. The error is a *CorruptionError or an
+// error from src.
 func PlainSize(ctx context.Context, src Source, id ID, size int64) (int64, error) {
 	f, _, err := readFooter(ctx, src, id, size, footerSize)
 	return f.plainSize(), err
 }
 
-// readFooter reads up to n bytes at the end of an object, and returns the decoded footer and the bytes read.
+// readFooter reads up to n bytes at the end of an object, and returns the decoded footer and the
+// bytes read.
 func readFooter(ctx context.Context, src Source, id ID, size, n int64) (f footer, tail []byte, err error) {
 	if size < footerSize {
 		return f, nil, corrupt(id, 0, ErrTruncated)

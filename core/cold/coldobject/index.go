@@ -13,7 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Entry is an element of an object's index. It says where the object stores the bytes [From, To) of one stream.
+// Entry is an element of an object's index. It says where the object stores the bytes [From, To) of
+// one stream.
 type Entry struct {
 	Name   stream.Name
 	ID     uint64 // the stream's incarnation, which tells apart streams that have had the same name
@@ -25,31 +26,33 @@ type Entry struct {
 	marks []endMark // points in ends from which decoding can start, to skip the earlier record ends
 }
 
-// Index lists the stream ranges in one cold object. It is the decoded form of the index at the object's end, and is
-// unrelated to the stream index on a node's disk. It is immutable and may be used concurrently. Each Entry's record
-// ends are decoded only on demand, so an Index takes little more memory than its encoded form.
+// Index lists the stream ranges in one cold object. It is the decoded form of the index at the
+// object's end, and is unrelated to the stream index on a node's disk. It is immutable and may be
+// used concurrently. Each Entry's record ends are decoded only on demand, so an Index takes little
+// more memory than its encoded form.
 type Index struct {
 	entries []Entry // sorted by Entry.compare; they do not overlap
 	memory  int
 	footer  footer
 }
 
-// entryMemory is the approximate size of an Entry in memory, in bytes. It excludes the stream's name and the list of
-// record ends.
+// entryMemory is the approximate size of an Entry in memory, in bytes. It excludes the stream's
+// name and the list of record ends.
 const entryMemory = 120
 
-// Entries returns one Entry for each range in the object, ordered by stream name, incarnation and start position
-// (From). The caller must not change them.
+// Entries returns one Entry for each range in the object, ordered by stream name, incarnation and
+// start position (From). The caller must not change them.
 func (x *Index) Entries() []Entry { return x.entries }
 
 // Memory returns the approximate size of the index in memory, in bytes.
 func (x *Index) Memory() int { return x.memory }
 
-// Find returns the Entry of the named stream whose bytes include the byte at the given offset. This is not a stream
-// offset: it counts bytes from the start of the object's uncompressed payload.
+// Find returns the Entry of the named stream whose bytes include the byte at the given offset. This
+// is not a stream offset: it counts bytes from the start of the object's uncompressed payload.
 //
-// The name and the offset suffice to identify the entry. Find must not compare incarnations. A restore can give a
-// stream a new incarnation, while the objects that hold its bytes still record the old one.
+// The name and the offset suffice to identify the entry. Find must not compare incarnations. A
+// restore can give a stream a new incarnation, while the objects that hold its bytes still record
+// the old one.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {
@@ -63,8 +66,8 @@ func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// After returns a copy of the entry that omits the bytes before the given stream position. The result shares no memory
-// with the index.
+// After returns a copy of the entry that omits the bytes before the given stream position. The
+// result shares no memory with the index.
 func (e Entry) After(from uint64) Entry {
 	e.Name, e.ends = stream.Name(strings.Clone(string(e.Name))), bytes.Clone(e.ends)
 	if from > e.From {
@@ -128,9 +131,9 @@ func encodeIndex(entries []Entry) []byte {
 	return b
 }
 
-// decodeIndex decodes an index with the given number of ranges, for an object with the given payload size. The entries
-// share the memory of b. A corrupt number of ranges cannot cause a huge allocation, because it is first checked against
-// len(b).
+// decodeIndex decodes an index with the given number of ranges, for an object with the given
+// payload size. The entries share the memory of b. A corrupt number of ranges cannot cause a huge
+// allocation, because it is first checked against len(b).
 func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	if ranges > len(b)/minEntry {
 		return nil, fmt.Errorf("%w: %d ranges in %d bytes", ErrFormat, ranges, len(b))
@@ -155,11 +158,12 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	return x, nil
 }
 
-// minEntry is the minimum size of an encoded Entry in bytes. An Entry has a name of at least one byte, and six varints
-// of at least one byte each.
+// minEntry is the minimum size of an encoded Entry in bytes. An Entry has a name of at least one
+// byte, and six varints of at least one byte each.
 const minEntry = 7
 
-// decodeEntry decodes an entry, and reports whether it is valid in an object with the given payload size.
+// decodeEntry decodes an entry, and reports whether it is valid in an object with the given payload
+// size.
 func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 	name := d.Bytes()
 	e.ID, e.From = d.Uvarint(), d.Uvarint()
@@ -177,8 +181,8 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 // these bytes include the footer and the whole index, so no second read is needed.
 const TailSize = 64 << 10
 
-// ReadIndex reads and verifies an object's index, given the object's stored size. Any error is a *CorruptionError,
-// wraps formats.ErrNewer, or comes from src or objstore.Confirm.
+// ReadIndex reads and verifies an object's index, given the object's stored size. Any error is a
+// *CorruptionError, wraps formats.ErrNewer, or comes from src or objstore.Confirm.
 func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
 	index, err := readIndex(ctx, src, id, size)
 	if suspect(src, err) {
@@ -204,8 +208,8 @@ func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, erro
 	return x, nil
 }
 
-// openIndex verifies and decodes an object's stored index. The input is usually a small part of a larger read buffer.
-// The result does not point into that buffer, so the buffer can be freed.
+// openIndex verifies and decodes an object's stored index. The input is usually a small part of a
+// larger read buffer. The result does not point into that buffer, so the buffer can be freed.
 func openIndex(stored []byte, f footer) (x *Index, err error) {
 	if checksum(stored) != f.indexSum {
 		return nil, ErrChecksum

@@ -6,8 +6,8 @@ import (
 	"math"
 )
 
-// A compressed object (format version 3) begins with a block table, from which readers compute where each block is
-// stored. The table consists of:
+// A compressed object (format version 3) begins with a block table, from which readers compute
+// where each block is stored. The table consists of:
 //   - a header, in the same format as a block's header;
 //   - the total size of the object's uncompressed payload, in 4 bytes;
 //   - for each block, the stored length of its payload minus one, in 2 bytes.
@@ -19,8 +19,9 @@ const (
 	HeadSize = headerSize + tableFixed + 2*MaxData/BlockSize
 )
 
-// layout holds the positions of an object's blocks. It is immutable. The zero value describes an uncompressed (version
-// 2) object. There, a block's position follows from its number, because all blocks but the last have the same size.
+// layout holds the positions of an object's blocks. It is immutable. The zero value describes an
+// uncompressed (version 2) object. There, a block's position follows from its number, because all
+// blocks but the last have the same size.
 type layout struct {
 	data   uint64   // total uncompressed payload, in bytes
 	starts []uint32 // position of each block, then the end of the last
@@ -28,15 +29,16 @@ type layout struct {
 
 func (l layout) compressed() bool { return l.starts != nil }
 
-// layoutMemory is roughly how many bytes of memory a cached layout takes, not counting the elements of layout.starts.
+// layoutMemory is roughly how many bytes of memory a cached layout takes, not counting the elements
+// of layout.starts.
 const layoutMemory = 192
 
 // Memory implements lru.Sized.
 func (l layout) Memory() int { return layoutMemory + 4*len(l.starts) }
 
-// storedRange takes the range [offset, offset+length) of the uncompressed payload, and returns which bytes of the stored
-// object hold that range's blocks. For an uncompressed object it assumes that all blocks are full, so the result may
-// reach beyond the object's last block.
+// storedRange takes the range [offset, offset+length) of the uncompressed payload, and returns
+// which bytes of the stored object hold that range's blocks. For an uncompressed object it assumes
+// that all blocks are full, so the result may reach beyond the object's last block.
 func (l layout) storedRange(offset, length uint64) (from, size int64) {
 	if !l.compressed() {
 		return blockStart(offset / BlockSize), int64(Space(offset, length))
@@ -46,8 +48,8 @@ func (l layout) storedRange(offset, length uint64) (from, size int64) {
 	return int64(l.starts[first]), int64(l.starts[end] - l.starts[first])
 }
 
-// encodeTable returns the block table with which a compressed object begins. Its arguments include two kinds of sizes,
-// both in bytes:
+// encodeTable returns the block table with which a compressed object begins. Its arguments include
+// two kinds of sizes, both in bytes:
 //   - data is the size of the object's whole payload before compression.
 //   - lengths[i] is the size of block i's payload as it is stored.
 func encodeTable(id ID, data uint64, lengths []int) []byte {
@@ -60,12 +62,13 @@ func encodeTable(id ID, data uint64, lengths []int) []byte {
 	return b
 }
 
-// decodeLayout returns an object's layout, given the object's first bytes. The format version in the first header tells
-// whether the object is compressed.
+// decodeLayout returns an object's layout, given the object's first bytes. The format version in
+// the first header tells whether the object is compressed.
 //
-// For a compressed object (version 3), decodeLayout verifies and decodes the block table. Later versions begin with such
-// a block too, and give formats.ErrNewer. Any other object is taken to be uncompressed (version 2), and gets the zero
-// layout. It has no block table, so nothing is verified here; its blocks are verified when they are read.
+// For a compressed object (version 3), decodeLayout verifies and decodes the block table. Later
+// versions begin with such a block too, and give formats.ErrNewer. Any other object is taken to be
+// uncompressed (version 2), and gets the zero layout. It has no block table, so nothing is verified
+// here; its blocks are verified when they are read.
 func decodeLayout(head []byte, id ID) (layout, error) {
 	if len(head) < headerSize || versionOf(head) < versionZstd {
 		return layout{}, nil

@@ -21,7 +21,8 @@ func suspect(src Source, err error) bool {
 	return !inMemory && IsCorrupt(err)
 }
 
-// reread repeats a suspect read. The first read is not compared, so that intact reads compute no digest.
+// reread repeats a suspect read. The first read is not compared, so that intact reads compute no
+// digest.
 func reread[T any](ctx context.Context, src Source, id ID, read func(context.Context, Source) (T, error)) (result T, err error) {
 	err = objstore.Confirm(id.Key(), func() ([]byte, bool, error) {
 		responses := digested{src, sha256.New()}

@@ -6,14 +6,15 @@ import (
 	"fmt"
 )
 
-// Verify checks that content is the complete, intact object with the given id. The object's index and all its blocks
-// must match their checksums, and whatever is compressed must decompress without error.
+// Verify checks that content is the complete, intact object with the given id. The object's index
+// and all its blocks must match their checksums, and whatever is compressed must decompress without
+// error.
 func Verify(ctx context.Context, id ID, content []byte) error {
 	return VerifyStored(ctx, memory(content), id, int64(len(content)))
 }
 
-// VerifyStored is Verify for an object of the given size that is not in memory. It reads a few blocks at a time. Its
-// errors are those of Reader.Read.
+// VerifyStored is Verify for an object of the given size that is not in memory. It reads a few
+// blocks at a time. Its errors are those of Reader.Read.
 func VerifyStored(ctx context.Context, src Source, id ID, size int64) error {
 	index, err := ReadIndex(ctx, src, id, size)
 	if err != nil {
@@ -54,7 +55,8 @@ func verifyHead(ctx context.Context, src Source, f footer, size int64) (layout, 
 	return l, nil
 }
 
-// verifyStep is how many bytes of uncompressed payload Verify checks at a time. It limits the size of Verify's buffer.
+// verifyStep is how many bytes of uncompressed payload Verify checks at a time. It limits the size
+// of Verify's buffer.
 const verifyStep = 4 * BlockSize
 
 // memory is a Source that reads an object's stored bytes from a byte slice.

@@ -1,12 +1,14 @@
-// Package compaction decides which flushed ranges of a group's streams are copied into a new cold object.
+// Package compaction decides which flushed ranges of a group's streams are copied into a new cold
+// object.
 //
-// It merges small objects, and joins adjacent ranges of a stream. To avoid copying the same bytes often, it waits until
-// the new object or range would be much larger than the old ones, or would reach the target size. Each copy thus moves
-// a byte into a much larger object or range, so the byte is copied only a logarithmic number of times. For example,
-// take a stream that was flushed in a hundred parts: each of its bytes is uploaded at most three times.
+// It merges small objects, and joins adjacent ranges of a stream. To avoid copying the same bytes
+// often, it waits until the new object or range would be much larger than the old ones, or would
+// reach the target size. Each copy thus moves a byte into a much larger object or range, so the
+// byte is copied only a logarithmic number of times. For example, take a stream that was flushed in
+// a hundred parts: each of its bytes is uploaded at most three times.
 //
-// The package does not access the object store and keeps no state between plans, so any leader can continue where the
-// previous one stopped.
+// The package does not access the object store and keeps no state between plans, so any leader can
+// continue where the previous one stopped.
 package compaction
 
 import (
@@ -20,7 +22,8 @@ import (
 // Limits of one new object.
 const (
 	MaxBytes = 64 << 20 // stream bytes, if there is memory for them
-	// maxExtentBytes is the approximate size, in bytes, of the flush command that records the object's ranges.
+	// maxExtentBytes is the approximate size, in bytes, of the flush command that records the
+	// object's ranges.
 	maxExtentBytes = 1 << 20
 )
 
@@ -28,16 +31,17 @@ const (
 type View interface {
 	// EachObject visits the objects in which streams have ranges.
 	EachObject(visit func(object uint64, live stream.Live))
-	// EachFlushedTo calls visit, in name order, for every stream with ranges in the given objects. It may visit other
-	// streams too. It stops when visit returns false. visit must not retain its argument.
+	// EachFlushedTo calls visit, in name order, for every stream with ranges in the given objects.
+	// It may visit other streams too. It stops when visit returns false. visit must not retain its
+	// argument.
 	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
-	// EachFragmented is like EachFlushedTo, but visits the streams that have more than stream.FewRanges ranges. The
-	// order of the streams is unspecified.
+	// EachFragmented is like EachFlushedTo, but visits the streams that have more than
+	// stream.FewRanges ranges. The order of the streams is unspecified.
 	EachFragmented(visit func(*stream.Flushed) bool)
 }
 
-// Copy is one item of a compaction plan. It takes one or more adjacent flushed ranges of a stream (Extents), and writes
-// their bytes to the new object as a single range.
+// Copy is one item of a compaction plan. It takes one or more adjacent flushed ranges of a stream
+// (Extents), and writes their bytes to the new object as a single range.
 type Copy struct {
 	Name    stream.Name
 	ID      uint64
@@ -50,19 +54,21 @@ func (c *Copy) To() uint64 { return c.Extents[len(c.Extents)-1].To }
 
 // Marks identifies the objects that a plan must treat specially.
 type Marks struct {
-	// Stale holds the objects with deleted bytes, whose live ranges must be copied out regardless of size.
+	// Stale holds the objects with deleted bytes, whose live ranges must be copied out regardless
+	// of size.
 	Stale      map[uint64]bool
 	Unreadable map[uint64]bool // objects that are damaged or missing, and are skipped
 
-	// Size returns an object's uncompressed size. Plan uses it to find objects that consist mostly of unreferenced
-	// bytes, and copies the live ranges out of those even if they are not in Stale. If Size is nil, Plan does not look
-	// for such objects.
+	// Size returns an object's uncompressed size. Plan uses it to find objects that consist mostly
+	// of unreferenced bytes, and copies the live ranges out of those even if they are not in Stale.
+	// If Size is nil, Plan does not look for such objects.
 	Size func(object uint64) int64
 }
 
-// Plan decides which ranges the next compaction copies into a new object. It returns the copies sorted by stream name,
-// or none if nothing needs compaction. The argument now is in Unix milliseconds. The new object has at most
-// maxBytes stream bytes, unless the live bytes of a single old one are more.
+// Plan decides which ranges the next compaction copies into a new object. It returns the copies
+// sorted by stream name, or none if nothing needs compaction. The argument now is in Unix
+// milliseconds. The new object has at most maxBytes stream bytes, unless the live bytes of a single
+// old one are more.
 //
 // Plan takes the first of these kinds of work that it finds:
 //  1. Copy the live ranges out of stale objects, which hold deleted bytes.
@@ -83,19 +89,22 @@ func Plan(v View, now int64, marks Marks, maxBytes int) []Copy {
 	return planJoins(v, now, marks.Unreadable, maxBytes)
 }
 
-// plan collects the copies for one new object. It tracks two sizes, and is full when either reaches its limit:
+// plan collects the copies for one new object. It tracks two sizes, and is full when either reaches
+// its limit:
 //   - bytes counts the stream bytes to copy. Its limit is maxBytes.
-//   - extentBytes estimates the size of the flush command that will record the new locations. Its limit is maxExtentBytes.
+//   - extentBytes estimates the size of the flush command that will record the new locations. Its
+//     limit is maxExtentBytes.
 type plan struct {
 	copies             []Copy
 	bytes, extentBytes int
 	maxBytes           int
 }
 
-// add adds a Copy that joins the ranges s.Extents[first:last] into one. It returns false if the caller must stop adding,
-// which happens in two cases:
+// add adds a Copy that joins the ranges s.Extents[first:last] into one. It returns false if the
+// caller must stop adding, which happens in two cases:
 //   - The Copy was added, and the plan is now full.
-//   - The Copy was not added, because the plan would exceed maxBytes. An empty plan accepts a Copy of any size.
+//   - The Copy was not added, because the plan would exceed maxBytes. An empty plan accepts a Copy
+//     of any size.
 func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	from := start(s, first)
 	size := int(s.Extents[last-1].To - from)
@@ -108,7 +117,8 @@ func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	return p.bytes < p.maxBytes && p.extentBytes < maxExtentBytes
 }
 
-// extentSize estimates how many bytes a flush command needs to record the location of one range of the given stream.
+// extentSize estimates how many bytes a flush command needs to record the location of one range of
+// the given stream.
 func extentSize(s *stream.Flushed) int { return len(s.Name) + extentOverhead }
 
 const extentOverhead = 32
@@ -121,12 +131,13 @@ func start(s *stream.Flushed, i int) uint64 {
 	return s.Extents[i-1].To
 }
 
-// growth limits how often compaction copies the same bytes. Small objects or ranges are merged when the result is at
-// least this many times as large as each input. Each merge thus multiplies the size, so a byte is copied only a
-// logarithmic number of times.
+// growth limits how often compaction copies the same bytes. Small objects or ranges are merged when
+// the result is at least this many times as large as each input. Each merge thus multiplies the
+// size, so a byte is copied only a logarithmic number of times.
 const growth = 12
 
-// usage describes the live part of an object: the ranges that streams still reference. It has two sizes, in bytes:
+// usage describes the live part of an object: the ranges that streams still reference. It has two
+// sizes, in bytes:
 //   - bytes is the total length of those ranges.
 //   - extentBytes estimates how much space it takes to list those ranges in a flush command.
 type usage struct {
@@ -134,7 +145,8 @@ type usage struct {
 	bytes, extentBytes int
 }
 
-// full reports whether an object has so many live bytes or ranges that merging it with others is not worthwhile.
+// full reports whether an object has so many live bytes or ranges that merging it with others is
+// not worthwhile.
 func (w usage) full(maxBytes int) bool {
 	return w.bytes >= maxBytes/8 || w.extentBytes >= maxExtentBytes/2
 }
@@ -150,11 +162,13 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting chooses objects whose live bytes and ranges together fit into one new object. The candidates are the keys
-// of its second argument: Plan passes either the stale objects or the sparse ones. If any candidate has live bytes, at
-// least one is chosen, even if it is too large to fit.
+// chooseFitting chooses objects whose live bytes and ranges together fit into one new object. The
+// candidates are the keys of its second argument: Plan passes either the stale objects or the
+// sparse ones. If any candidate has live bytes, at least one is chosen, even if it is too large to
+// fit.
 //
-// With more ranges than fit, a plan would look for all of them, copy a few out of each object, and empty none.
+// With more ranges than fit, a plan would look for all of them, copy a few out of each object, and
+// empty none.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool, maxBytes int) map[uint64]bool {
 	chosen, bytes, extentBytes := map[uint64]bool{}, 0, 0
 	for object := range stale {
@@ -168,13 +182,14 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool, maxBytes int
 	return chosen
 }
 
-// sparse returns the objects that consist mostly of bytes that no stream references. An object is sparse if it has at
-// least 1 MiB, and less than a quarter of it is live (still referenced). Compacting such an object frees at least three
-// times as many bytes as it copies.
+// sparse returns the objects that consist mostly of bytes that no stream references. An object is
+// sparse if it has at least 1 MiB, and less than a quarter of it is live (still referenced).
+// Compacting such an object frees at least three times as many bytes as it copies.
 //
-// The bytes of the object's own index count as live too. If they did not, an object with a large index could look
-// sparse right after compaction, and be compacted again. The index's exact size is not known here, so usage.extentBytes, the
-// estimated size of a list of the live ranges, stands in for it.
+// The bytes of the object's own index count as live too. If they did not, an object with a large
+// index could look sparse right after compaction, and be compacted again. The index's exact size is
+// not known here, so usage.extentBytes, the estimated size of a list of the live ranges, stands in
+// for it.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -188,13 +203,14 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 	return found
 }
 
-// small chooses small objects to merge into one new object. To avoid copying the same bytes often, it chooses none
-// unless one of these holds:
+// small chooses small objects to merge into one new object. To avoid copying the same bytes often,
+// it chooses none unless one of these holds:
 //   - The chosen objects together fill the new object.
 //   - The new object is at least 12 times (the constant growth) as large as each chosen object.
 //
-// Once the latter holds, it adds no objects to those that have more ranges than fit. It cannot stop sooner: the objects may
-// have the same streams, whose ranges are then joined, and the result would be small and be copied again.
+// Once the latter holds, it adds no objects to those that have more ranges than fit. It cannot stop
+// sooner: the objects may have the same streams, whose ranges are then joined, and the result would
+// be small and be copied again.
 func small(objects map[uint64]usage, maxBytes int) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
@@ -243,12 +259,13 @@ func planEmptying(v View, objects map[uint64]bool, maxBytes int) []Copy {
 
 const (
 	oneRead = 8 << 20 // bytes that a reader gets with one request
-	// fewReads is how many ranges a long-unused stream (see idle) may keep, plus one per oneRead bytes.
+	// fewReads is how many ranges a long-unused stream (see idle) may keep, plus one per oneRead
+	// bytes.
 	fewReads = stream.FewRanges
 )
 
-// planJoins plans copies for streams that are stored in many small ranges. Each copy joins adjacent ranges into one, so
-// that reading the stream takes fewer requests.
+// planJoins plans copies for streams that are stored in many small ranges. Each copy joins adjacent
+// ranges into one, so that reading the stream takes fewer requests.
 func planJoins(v View, now int64, unreadable map[uint64]bool, maxBytes int) []Copy {
 	p := plan{maxBytes: maxBytes}
 	v.EachFragmented(func(s *stream.Flushed) bool {
@@ -263,9 +280,10 @@ func planJoins(v View, now int64, unreadable map[uint64]bool, maxBytes int) []Co
 	return p.copies
 }
 
-// idle reports whether a stream has been unused for so long that it is unlikely to be used again soon. Joining its
-// small ranges is then worthwhile. (This differs from the "idle stream" of other packages, which is any stream whose
-// bytes are all flushed.) The time since the stream's last use must exceed both:
+// idle reports whether a stream has been unused for so long that it is unlikely to be used again
+// soon. Joining its small ranges is then worthwhile. (This differs from the "idle stream" of other
+// packages, which is any stream whose bytes are all flushed.) The time since the stream's last use
+// must exceed both:
 //   - one hour;
 //   - a quarter of the time between the stream's creation and its last use.
 func idle(s *stream.Flushed, now int64) bool {
@@ -273,14 +291,15 @@ func idle(s *stream.Flushed, now int64) bool {
 	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
 }
 
-// run is a sequence of adjacent flushed ranges of one stream, which may be joined into one range. For a stream s, these
-// are s.Extents[first:last].
+// run is a sequence of adjacent flushed ranges of one stream, which may be joined into one range.
+// For a stream s, these are s.Extents[first:last].
 type run struct {
 	first, last int
 	bytes       uint64
 }
 
-// runs returns the sequences of adjacent ranges of a stream that are worth joining, each into one range.
+// runs returns the sequences of adjacent ranges of a stream that are worth joining, each into one
+// range.
 func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool, maxBytes uint64) []run {
 	all := make([]run, len(s.Extents))
 	total := uint64(0)
@@ -310,9 +329,9 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool, maxBytes uin
 	return more
 }
 
-// join merges adjacent small runs, and returns all runs, merged or not. A run is small if it has at most limit bytes.
-// To avoid copying the same bytes often, join merges a sequence of small runs only if together they have at least
-// growth*limit bytes.
+// join merges adjacent small runs, and returns all runs, merged or not. A run is small if it has at
+// most limit bytes. To avoid copying the same bytes often, join merges a sequence of small runs
+// only if together they have at least growth*limit bytes.
 func join(all []run, limit, maxBytes uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i
@@ -332,8 +351,8 @@ func join(all []run, limit, maxBytes uint64) (joined []run) {
 	return joined
 }
 
-// joinSmallest joins the two adjacent runs with the smallest combined size, and reports whether it did. It does nothing
-// if that size would be maxBytes or more.
+// joinSmallest joins the two adjacent runs with the smallest combined size, and reports whether it
+// did. It does nothing if that size would be maxBytes or more.
 func joinSmallest(all *[]run, maxBytes uint64) bool {
 	best, least := -1, maxBytes
 	for i := 1; i < len(*all); i++ {

@@ -23,7 +23,8 @@ type partID struct {
 // partNeeds is what the tables of a backup's part say.
 type partNeeds struct {
 	tables digest // a part can be replaced while the backup is written
-	// objects holds the part's StreamObjects. For another group's part, it holds only those that the inspected group has created.
+	// objects holds the part's StreamObjects. For another group's part, it holds only those that
+	// the inspected group has created.
 	objects numbers
 }
 
@@ -37,7 +38,8 @@ func (i *inspection) readBackups(ctx context.Context) error {
 		return err
 	}
 	maps.DeleteFunc(i.parts, func(p partID, _ partNeeds) bool { return !slices.Contains(parts[p.backup], p.group) })
-	// If some must wait, the newest go first. They may need the most candidates, and the newest one's age is a metric.
+	// If some must wait, the newest go first. They may need the most candidates, and the newest
+	// one's age is a metric.
 	for _, id := range slices.SortedFunc(maps.Keys(parts), func(a, b manifest.BackupID) int { return cmp.Compare(b.Request, a.Request) }) {
 		groups := parts[id]
 		if err := i.readBackup(ctx, id, groups); err != nil {
@@ -68,7 +70,8 @@ func (i *inspection) readBackups(ctx context.Context) error {
 	return nil
 }
 
-// checkComplete records whether all groups have written their parts of a backup, and lacked no object then.
+// checkComplete records whether all groups have written their parts of a backup, and lacked no
+// object then.
 func (i *inspection) checkComplete(ctx context.Context, p Parts) {
 	whole, known := i.request.Complete[p]
 	if !known && p.Count >= i.Identity.Groups {
@@ -82,7 +85,8 @@ func (i *inspection) checkComplete(ctx context.Context, p Parts) {
 	i.found.Complete[p] = whole
 }
 
-// listParts returns the groups that have a part in each backup, in order. The map is not nil, even after an error.
+// listParts returns the groups that have a part in each backup, in order. The map is not nil, even
+// after an error.
 func listParts(ctx context.Context, store objstore.Store) (map[manifest.BackupID][]uint32, error) {
 	parts := make(map[manifest.BackupID][]uint32)
 	for object, err := range store.List(ctx, manifest.BackupsPrefix) {
@@ -96,8 +100,9 @@ func listParts(ctx context.Context, store objstore.Store) (map[manifest.BackupID
 	return parts, nil
 }
 
-// lacksPart reports whether the group has certainly written a part that is not among those of the given groups. A group that
-// was split off later has the bound of an ancestor's part, or 1 from a restore.
+// lacksPart reports whether the group has certainly written a part that is not among those of the
+// given groups. A group that was split off later has the bound of an ancestor's part, or 1 from a
+// restore.
 func (i *inspection) lacksPart(ctx context.Context, id manifest.BackupID, groups []uint32) bool {
 	if i.predating[id] || i.request.Backups[id] == 1 || slices.Contains(groups, i.request.Group) {
 		return false
@@ -115,7 +120,8 @@ func (i *inspection) lacksPart(ctx context.Context, id manifest.BackupID, groups
 	return true
 }
 
-// readBackup collects the vetoes of a backup with parts of the given groups, and checks this group's part.
+// readBackup collects the vetoes of a backup with parts of the given groups, and checks this
+// group's part.
 func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, groups []uint32) error {
 	noted, bound := i.request.Backups[id], uint64(math.MaxUint64)
 	if noted != 0 {
@@ -173,7 +179,8 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 	return nil
 }
 
-// needsDamaged reports whether a root with the given sorted StreamObjects needs an object on the list of damage.
+// needsDamaged reports whether a root with the given sorted StreamObjects needs an object on the
+// list of damage.
 func (i *inspection) needsDamaged(root *manifest.Root, objects []uint64) bool {
 	return slices.ContainsFunc(i.request.Damaged, func(key string) bool {
 		id, _ := coldobject.ParseAnyKey(key)
@@ -182,8 +189,9 @@ func (i *inspection) needsDamaged(root *manifest.Root, objects []uint64) bool {
 	})
 }
 
-// mayNeed reports whether another group's part may need an undecided candidate. Most candidates are newer than most
-// backups. The part is skipped for those only if it has been read before, and agrees with the bound.
+// mayNeed reports whether another group's part may need an undecided candidate. Most candidates are
+// newer than most backups. The part is skipped for those only if it has been read before, and
+// agrees with the bound.
 func (i *inspection) mayNeed(p partID, bound uint64) bool {
 	known, ok := i.parts[p]
 	if !ok {
@@ -198,7 +206,8 @@ func (i *inspection) mayNeed(p partID, bound uint64) bool {
 	return false
 }
 
-// needsOf returns partNeeds.objects. It fails with errUnread once the inspection has used up its allowance.
+// needsOf returns partNeeds.objects. It fails with errUnread once the inspection has used up its
+// allowance.
 func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root) ([]uint64, error) {
 	tables := i.stackOf(root).digest()
 	if known, ok := i.parts[p]; ok && known.tables == tables {
@@ -214,7 +223,8 @@ func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root)
 	self, before := i.request.Group, i.reading
 	objects, err := i.needed(ctx, root, func(object uint64) bool { return p.group == self || coldobject.Of(p.group, object).Group == self })
 	if err != nil {
-		// A failure does not use the allowance, or a damaged part could keep the others unread forever.
+		// A failure does not use the allowance, or a damaged part could keep the others unread
+		// forever.
 		i.unreadable[p] = err
 		return nil, err
 	}
@@ -223,8 +233,8 @@ func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root)
 	return objects, nil
 }
 
-// withhold leaves the candidates that an unread backup may need to a later inspection. It relies on the bound only if
-// that is the one which the group has committed for a backup of its own making.
+// withhold leaves the candidates that an unread backup may need to a later inspection. It relies on
+// the bound only if that is the one which the group has committed for a backup of its own making.
 func (i *inspection) withhold(id manifest.BackupID, bound uint64) {
 	i.found.Unfinished = true
 	trusted := bound == i.request.Backups[id] && bound > 1 && !IsSaved(id)

@@ -13,12 +13,14 @@ import (
 	"ursula/core/objstore"
 )
 
-// ErrPurpose means that an explicit operation was asked for an object that it is not meant to delete. The object stays.
+// ErrPurpose means that an explicit operation was asked for an object that it is not meant to
+// delete. The object stays.
 var ErrPurpose = errors.New("refused to delete")
 
 func wrongPurpose(key, reason string) error { return fmt.Errorf("%w %s: %s", ErrPurpose, key, reason) }
 
-// BackupPart deletes a group's part of a backup, but none of its objects. A missing part is not an error.
+// BackupPart deletes a group's part of a backup, but none of its objects. A missing part is not an
+// error.
 func BackupPart(ctx context.Context, store objstore.Store, id manifest.BackupID, group uint32) error {
 	key := manifest.BackupKey(id, group)
 	if !manifest.IsBackupKey(key) {
@@ -27,8 +29,8 @@ func BackupPart(ctx context.Context, store objstore.Store, id manifest.BackupID,
 	return store.Delete(ctx, key)
 }
 
-// LocalCopy deletes a member's copy of a cold object that its group has forgotten. If the member's directory has a
-// manifest, dir must be the view that keeps what its roots and backups may need.
+// LocalCopy deletes a member's copy of a cold object that its group has forgotten. If the member's
+// directory has a manifest, dir must be the view that keeps what its roots and backups may need.
 func LocalCopy(ctx context.Context, dir objstore.Store, state interface{ Forgotten(key string) bool }, key string) error {
 	if _, ok := coldobject.ParseKey(key); !ok || !state.Forgotten(key) {
 		return wrongPurpose(key, "it is not a cold object that its group has forgotten")
@@ -36,8 +38,8 @@ func LocalCopy(ctx context.Context, dir objstore.Store, state interface{ Forgott
 	return dir.Delete(ctx, key)
 }
 
-// ContinuedRoot deletes a group's root from a directory whose manifest has ended, provided that the group's lineage
-// includes the root. A missing root is not an error.
+// ContinuedRoot deletes a group's root from a directory whose manifest has ended, provided that the
+// group's lineage includes the root. A missing root is not an error.
 func ContinuedRoot(ctx context.Context, dir objstore.Conditional, group uint32, lineage manifest.Lineage) error {
 	root, err := manifest.ReadRoot(ctx, dir, group)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -70,7 +72,8 @@ const (
 	RetiringKey = "retiring.json"
 )
 
-// Retired deletes an object of a retired cluster after it has been copied to the directory to, below RetiredPrefix.
+// Retired deletes an object of a retired cluster after it has been copied to the directory to,
+// below RetiredPrefix.
 func Retired(ctx context.Context, store objstore.Store, key, to string) error {
 	if !manifest.IsStoreKey(key) || !strings.HasPrefix(to, RetiredPrefix) {
 		return wrongPurpose(key, "it is not an object of a retired cluster")
@@ -108,7 +111,8 @@ const probePrefix = "probe/"
 
 func newProbe() string { return probePrefix + rand.Text() + ".probe" }
 
-// IsProbe reports whether a key belongs to a probe of CheckDistinct, which an interrupted call may leave behind.
+// IsProbe reports whether a key belongs to a probe of CheckDistinct, which an interrupted call may
+// leave behind.
 func IsProbe(key string) bool {
 	name, ok := strings.CutPrefix(key, probePrefix)
 	return ok && strings.TrimLeft(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ".probe" && len(name) >= 26+len(".probe")
@@ -122,8 +126,8 @@ func Probe(ctx context.Context, store objstore.Store, key string) error {
 	return store.Delete(ctx, key)
 }
 
-// CheckDistinct returns ErrSameStore if a probe that is put into one store appears in the other. A directory or an S3 bucket
-// can have several names.
+// CheckDistinct returns ErrSameStore if a probe that is put into one store appears in the other. A
+// directory or an S3 bucket can have several names.
 func CheckDistinct(ctx context.Context, one, other objstore.Store) error {
 	probe := newProbe()
 	if err := one.Put(ctx, probe); err != nil { // it may be full, or allow only reads
@@ -146,7 +150,8 @@ func CheckDistinct(ctx context.Context, one, other objstore.Store) error {
 	return err
 }
 
-// FormerStore is a store that an operator has asked to purge, and that is known not to be the current one.
+// FormerStore is a store that an operator has asked to purge, and that is known not to be the
+// current one.
 type FormerStore struct{ store objstore.Store }
 
 // BeginPurge returns ErrSameStore if former is the current store under another name.
@@ -157,7 +162,8 @@ func BeginPurge(ctx context.Context, former, current objstore.Store) (*FormerSto
 	return &FormerStore{former}, nil
 }
 
-// Purge deletes one of the store's own objects. Its prefix may also hold other stores and unrelated files.
+// Purge deletes one of the store's own objects. Its prefix may also hold other stores and unrelated
+// files.
 func (f *FormerStore) Purge(ctx context.Context, key string) error {
 	if !manifest.IsStoreKey(key) && !IsProbe(key) {
 		return wrongPurpose(key, "it is not an object of the former store")
@@ -165,11 +171,13 @@ func (f *FormerStore) Purge(ctx context.Context, key string) error {
 	return f.store.Delete(ctx, key)
 }
 
-// Tombstones remembers the deletions during a migration, so that one can be repeated if a copy has overtaken it. It holds
-// one key for each. The zero value is empty, and the methods may be called concurrently.
+// Tombstones remembers the deletions during a migration, so that one can be repeated if a copy has
+// overtaken it. It holds one key for each. The zero value is empty, and the methods may be called
+// concurrently.
 type Tombstones struct{ keys sync.Map }
 
-// Delete records a deletion. Like the Delete of a store, it may be called only to pass on a deletion.
+// Delete records a deletion. Like the Delete of a store, it may be called only to pass on a
+// deletion.
 func (t *Tombstones) Delete(key string) { t.keys.Store(key, nil) }
 
 // Has reports whether an object was deleted.

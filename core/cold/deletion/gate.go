@@ -1,17 +1,20 @@
 // Package deletion is the only code that deletes from an object store.
 //
-// A group's leader selects garbage by its own records, and deletes it through a Gate, which has a veto. In a store with a
-// manifest, the veto rests on an inspection of what the store really has (Inspector). All other deletions are explicit
-// operations, which are in explicit.go.
+// A group's leader selects garbage by its own records, and deletes it through a Gate, which has a
+// veto. In a store with a manifest, the veto rests on an inspection of what the store really has
+// (Inspector). All other deletions are explicit operations, which are in explicit.go.
 //
-// Invariants: a Gate deletes nothing that the state references, or that a root or a backup needed at the last inspection; an unreadable
-// root, or a part that is unreadable or not read yet, protects every object that it might need; a group whose state
-// needs a missing object deletes nothing (a hold).
+// Invariants: a Gate deletes nothing that the state references, or that a root or a backup needed
+// at the last inspection; an unreadable root, or a part that is unreadable or not read yet,
+// protects every object that it might need; a group whose state needs a missing object deletes
+// nothing (a hold).
 //
-// An absent backup part protects objects only if it is the group's own, and the state has its bound (manifest.BackupPart.To).
-// Any other absent part looks like one that is not written yet or already deleted, and protects nothing.
+// An absent backup part protects objects only if it is the group's own, and the state has its bound
+// (manifest.BackupPart.To). Any other absent part looks like one that is not written yet or already
+// deleted, and protects nothing.
 //
-// The package knows nothing of pins, grace periods or schedules. ../DESIGN.md has the reasons and the bounds.
+// The package knows nothing of pins, grace periods or schedules. ../DESIGN.md has the reasons and
+// the bounds.
 package deletion
 
 import (
@@ -36,7 +39,8 @@ type State interface {
 	ID() uint32
 	// Term is the term in which the replica leads, or 0.
 	Term() uint64
-	// Refers reports whether the state references an object, also on behalf of a group that was split from it.
+	// Refers reports whether the state references an object, also on behalf of a group that was
+	// split from it.
 	Refers(object uint64) bool
 }
 
@@ -50,12 +54,14 @@ type Gate struct {
 	accepted []string // sorted keys of the missing objects that cause no hold
 }
 
-// NewGate returns the gate of a group. With a manifest, Delete refuses everything until the first call of Update.
+// NewGate returns the gate of a group. With a manifest, Delete refuses everything until the first
+// call of Update.
 func NewGate(store objstore.Store, state State, hasManifest bool) *Gate {
 	return &Gate{store: store, state: state, hasManifest: hasManifest}
 }
 
-// Update replaces what the gate knows about the store. The zero Findings clear nothing, and drop all accepted losses.
+// Update replaces what the gate knows about the store. The zero Findings clear nothing, and drop
+// all accepted losses.
 func (g *Gate) Update(f Findings) {
 	g.last = f
 	// An object that has come back can be lost again.
@@ -87,8 +93,9 @@ func (g *Gate) Delete(ctx context.Context, key string) error {
 	return g.Discard(ctx, key)
 }
 
-// Discard is Delete for an object that the caller has just numbered and tried to upload, and has named in no proposal and
-// no root. It does not wait for an inspection, because the remains may fill the store.
+// Discard is Delete for an object that the caller has just numbered and tried to upload, and has
+// named in no proposal and no root. It does not wait for an inspection, because the remains may
+// fill the store.
 func (g *Gate) Discard(ctx context.Context, key string) error {
 	id, ok := coldobject.ParseAnyKey(key)
 	if !ok || id.Group != g.state.ID() || g.Hold() > 0 {

@@ -15,8 +15,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxReading is how long one inspection spends on the tables of backups, apart from finishing a part. An inspection that
-// has spent as long on any tables checks the store once more, since what it saw first is old by then.
+// maxReading is how long one inspection spends on the tables of backups, apart from finishing a
+// part. An inspection that has spent as long on any tables checks the store once more, since what
+// it saw first is old by then.
 const maxReading = time.Minute
 
 // Request is the leader's view of its group at the start of an inspection.
@@ -28,12 +29,14 @@ type Request struct {
 	Tables     []uint64 // the objects with the tables of the stored root
 	Damaged    []string // keys of the objects that exist, but are on the list of damage
 	Candidates []string // keys of the objects to delete, now or after their grace periods
-	// Backups maps each backup that the state knows to the highest object number that it may need, or to 0 while the group's
-	// part is being written or deleted.
+	// Backups maps each backup that the state knows to the highest object number that it may need,
+	// or to 0 while the group's part is being written or deleted.
 	Backups map[manifest.BackupID]uint64
-	// Complete caches Findings.Complete from earlier inspections of any group, to avoid reading all parts again.
+	// Complete caches Findings.Complete from earlier inspections of any group, to avoid reading all
+	// parts again.
 	Complete map[Parts]bool
-	// AcceptLoss gives up the objects that descendants lack now. They cause no veto in this inspection or later ones.
+	// AcceptLoss gives up the objects that descendants lack now. They cause no veto in this
+	// inspection or later ones.
 	AcceptLoss bool
 }
 
@@ -50,12 +53,14 @@ type Findings struct {
 	Vetoes  map[string]Veto              // by candidate key
 	Backups map[manifest.BackupID]Backup // except those that are being written or deleted
 
-	// Complete reports whether each backup has the parts of all groups; no entry if one cannot be read.
+	// Complete reports whether each backup has the parts of all groups; no entry if one cannot be
+	// read.
 	Complete  map[Parts]bool
 	TableLost bool  // the group's root has a missing or damaged table
 	Corrupt   error // the error of reading that table, if it was read
-	// Unfinished is true if the tables of some backups are left for the next inspection. Such a backup may have no entry
-	// in Backups, and the candidates that it may need are neither cleared nor vetoed.
+	// Unfinished is true if the tables of some backups are left for the next inspection. Such a
+	// backup may have no entry in Backups, and the candidates that it may need are neither cleared
+	// nor vetoed.
 	Unfinished bool
 
 	cleared map[string]bool // the candidates without a veto
@@ -65,8 +70,9 @@ type Findings struct {
 type Veto struct {
 	Group  uint32 // the group whose root or part needs the object, or cannot be read
 	Backup string // the name, or "" for a root
-	// Known is true if the leader should have known of this reference. It need not know of a backup that is in progress or
-	// not in its state, or of another group's root, which may predate a restore.
+	// Known is true if the leader should have known of this reference. It need not know of a backup
+	// that is in progress or not in its state, or of another group's root, which may predate a
+	// restore.
 	Known bool
 	// Missing is the key of an object that a descendant's root lacks, if that is the reason.
 	Missing string
@@ -78,8 +84,9 @@ type Backup struct {
 	Damaged bool   // the part, or something that it needs, is missing or damaged
 }
 
-// Inspector finds the objects of one group that the store's roots and backups need. It remembers what each part of a
-// backup needs, in about a byte for each object. The zero value is ready. It is not safe for concurrent use.
+// Inspector finds the objects of one group that the store's roots and backups need. It remembers
+// what each part of a backup needs, in about a byte for each object. The zero value is ready. It is
+// not safe for concurrent use.
 type Inspector struct {
 	Tables *TableCache // may be shared with other inspectors; if nil, Inspect creates one
 
@@ -90,7 +97,8 @@ type Inspector struct {
 	siblings  siblings
 }
 
-// verifiedRoot describes a descendant's root that lacked no object, except those whose loss is accepted.
+// verifiedRoot describes a descendant's root that lacked no object, except those whose loss is
+// accepted.
 type verifiedRoot struct {
 	full     int64    // manifest.Root.Full
 	accepted []string // keys
@@ -110,12 +118,13 @@ type inspection struct {
 	// unreadable records why the tables of parts could not be read, in this pass or the one before.
 	unreadable map[partID]error
 
-	// rootless means that a group that may descend from this one has no checkpoint, so its needs are unknown.
+	// rootless means that a group that may descend from this one has no checkpoint, so its needs
+	// are unknown.
 	rootless bool
 }
 
-// Inspect clears or vetoes each candidate, and looks for missing objects and damaged backups. It fails if the store
-// does, or if the group has a later leader.
+// Inspect clears or vetoes each candidate, and looks for missing objects and damaged backups. It
+// fails if the store does, or if the group has a later leader.
 func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findings, error) {
 	if in.Tables == nil {
 		in.Tables = NewTableCache(nil)
@@ -148,8 +157,8 @@ func (i *inspection) run(ctx context.Context) error {
 			i.undecided[key] = id
 		}
 	}
-	// The order matters. The root shows that no later leader has deleted the missing objects, and a root is saved as a backup
-	// before it is replaced.
+	// The order matters. The root shows that no later leader has deleted the missing objects, and a
+	// root is saved as a backup before it is replaced.
 	var err error
 	i.found.Missing, err = i.listing.missingOf(ctx, r.Group, r.Objects)
 	if err == nil {
@@ -169,7 +178,8 @@ func (i *inspection) run(ctx context.Context) error {
 	return err
 }
 
-// pruneAccepted forgets the accepted loss of each descendant's object that is back in the store, since it can be lost again.
+// pruneAccepted forgets the accepted loss of each descendant's object that is back in the store,
+// since it can be lost again.
 func (i *inspection) pruneAccepted(ctx context.Context) error {
 	for _, group := range slices.Sorted(maps.Keys(i.verified)) {
 		last := i.verified[group]
@@ -182,8 +192,9 @@ func (i *inspection) pruneAccepted(ctx context.Context) error {
 	return nil
 }
 
-// checkRoots calls readRoots, and drops from Missing the shared objects that no root needs. A descendant releases an
-// object only after its backups are deleted, and a damaged backup must not cause a hold.
+// checkRoots calls readRoots, and drops from Missing the shared objects that no root needs. A
+// descendant releases an object only after its backups are deleted, and a damaged backup must not
+// cause a hold.
 func (i *inspection) checkRoots(ctx context.Context) error {
 	shared := make(map[string]bool)
 	for _, object := range i.request.Shared {
@@ -268,9 +279,10 @@ func (i *inspection) readRoots(ctx context.Context) error {
 	return nil
 }
 
-// keepForDescendant vetoes what a descendant's root needs, or everything if that may be lost: in an older copy of the store, any
-// candidate may have the only bytes. Once the root has been intact, its own leader saves it before a loss, unless the root itself is
-// lost. The next checkpoint is then a full one, so the check is repeated only after those.
+// keepForDescendant vetoes what a descendant's root needs, or everything if that may be lost: in an
+// older copy of the store, any candidate may have the only bytes. Once the root has been intact,
+// its own leader saves it before a loss, unless the root itself is lost. The next checkpoint is
+// then a full one, so the check is repeated only after those.
 func (i *inspection) keepForDescendant(ctx context.Context, root *manifest.Root) error {
 	veto := Veto{Group: root.Group}
 	err := i.keepNeeds(ctx, root, veto)

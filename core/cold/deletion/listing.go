@@ -23,7 +23,8 @@ func probe(ctx context.Context, store objstore.Store, key string) error {
 	return err
 }
 
-// listing tells which cold objects exist, and lists each directory only once. It takes 8 bytes for each listed object.
+// listing tells which cold objects exist, and lists each directory only once. It takes 8 bytes for
+// each listed object.
 type listing struct {
 	store   objstore.Store
 	listed  map[listRequest]bool
@@ -113,9 +114,10 @@ func (l *listing) unlisted(ctx context.Context, keys []string) (left []string, e
 	return left, nil
 }
 
-// missing returns the sorted keys of the objects that cannot be read anywhere. It lists former stores only if the
-// current one lacks a key, because they may be permanently lost. Listings omit objects on peers and those being
-// migrated, so it confirms the result with reads, up to the first object that is really missing.
+// missing returns the sorted keys of the objects that cannot be read anywhere. It lists former
+// stores only if the current one lacks a key, because they may be permanently lost. Listings omit
+// objects on peers and those being migrated, so it confirms the result with reads, up to the first
+// object that is really missing.
 func (l *listing) missing(ctx context.Context, keys []string) ([]string, error) {
 	keys, err := l.unlisted(ctx, keys)
 	if err == nil {
@@ -134,7 +136,8 @@ func (l *listing) missing(ctx context.Context, keys []string) ([]string, error) 
 	return nil, err
 }
 
-// missingOf is like missing, for a group's object numbers and further keys. It makes keys only for unlisted objects.
+// missingOf is like missing, for a group's object numbers and further keys. It makes keys only for
+// unlisted objects.
 func (l *listing) missingOf(ctx context.Context, group uint32, objects []uint64, keys ...string) ([]string, error) {
 	for _, object := range objects {
 		id := coldobject.Of(group, object)
@@ -147,8 +150,9 @@ func (l *listing) missingOf(ctx context.Context, group uint32, objects []uint64,
 	return l.missing(ctx, keys)
 }
 
-// require fails with objstore.ErrNotFound if one of some tables' objects is missing. It lists no whole directory. The
-// objects of a large table have consecutive numbers, so one request can list up to 256 of them by their common prefix.
+// require fails with objstore.ErrNotFound if one of some tables' objects is missing. It lists no
+// whole directory. The objects of a large table have consecutive numbers, so one request can list
+// up to 256 of them by their common prefix.
 func (l *listing) require(ctx context.Context, keys []string) error {
 	keys = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(keys))), l.found)
 	prefixOf := func(key string) string { return key[:len(key)-len("00.cold")] }

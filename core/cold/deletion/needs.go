@@ -27,7 +27,8 @@ type Manifest struct {
 // knows reports whether a group exists even if it has no root.
 func (m *Manifest) knows(group uint32) bool { return int(group) < max(m.Groups, m.Identity.Groups) }
 
-// include raises Groups to cover the children, and returns them. A search then continues past an absent root with a lower number.
+// include raises Groups to cover the children, and returns them. A search then continues past an
+// absent root with a lower number.
 func (m *Manifest) include(children []stream.MovedSlots) []stream.MovedSlots {
 	for _, child := range children {
 		m.Groups = max(m.Groups, int(child.Group)+1)
@@ -35,8 +36,8 @@ func (m *Manifest) include(children []stream.MovedSlots) []stream.MovedSlots {
 	return children
 }
 
-// descendants maps a group's descendants to the slots that they received. A root lists a child only after the child's
-// first checkpoint, so a descendant without a checkpoint has lost its root.
+// descendants maps a group's descendants to the slots that they received. A root lists a child only
+// after the child's first checkpoint, so a descendant without a checkpoint has lost its root.
 type descendants map[uint32]*slot.Share
 
 func (h descendants) add(children []stream.MovedSlots) {
@@ -45,7 +46,8 @@ func (h descendants) add(children []stream.MovedSlots) {
 	}
 }
 
-// StreamObjects reads a root's tables, and returns the sorted numbers of the objects with its streams' bytes (see coldobject.Of).
+// StreamObjects reads a root's tables, and returns the sorted numbers of the objects with its
+// streams' bytes (see coldobject.Of).
 func StreamObjects(ctx context.Context, objects objstore.Store, root *manifest.Root) ([]uint64, error) {
 	if err := checkFormat(root); err != nil {
 		return nil, err
@@ -73,7 +75,8 @@ func (m Manifest) SharedWith(ctx context.Context, tables *TableCache, root *mani
 	return m.needed(ctx, tables, newListing(m.Objects), root, func(object uint64) bool { return coldobject.Of(root.Group, object).Group == owner })
 }
 
-// needed returns those of a root's StreamObjects that matter. Like that function, it fails if a table is missing.
+// needed returns those of a root's StreamObjects that matter. Like that function, it fails if a
+// table is missing.
 func (m *Manifest) needed(ctx context.Context, tables *TableCache, l *listing, root *manifest.Root, matters func(uint64) bool) (objects []uint64, err error) {
 	if err := checkFormat(root); err != nil {
 		return nil, err

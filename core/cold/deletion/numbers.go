@@ -10,7 +10,8 @@ import (
 	"ursula/core/cold/coldobject"
 )
 
-// numbers is an immutable set of object numbers. It stores the differences between them, which mostly take one byte.
+// numbers is an immutable set of object numbers. It stores the differences between them, which
+// mostly take one byte.
 type numbers struct {
 	differences []byte
 	highest     uint64

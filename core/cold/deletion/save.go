@@ -39,11 +39,12 @@ func IsAutomatic(id manifest.BackupID) bool {
 	return IsSaved(id) || replaced && epoch != "" && strings.Trim(epoch, "0123456789") == ""
 }
 
-// Endangered reports whether a root must be saved before it is replaced by a state that references the given sorted objects. That is so
-// if one of them is missing, and the root does not need it. Even a root that lacks other objects may be the only reference to some bytes.
+// Endangered reports whether a root must be saved before it is replaced by a state that references
+// the given sorted objects. That is so if one of them is missing, and the root does not need it.
+// Even a root that lacks other objects may be the only reference to some bytes.
 //
-// It checks only the objects that are newer than the start of the root's last table, because the root needs the older ones
-// too. A group flushes while it writes a large table.
+// It checks only the objects that are newer than the start of the root's last table, because the
+// root needs the older ones too. A group flushes while it writes a large table.
 func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects []uint64) (bool, error) {
 	if len(root.Tables) == 0 {
 		return false, nil // it has no streams
@@ -68,7 +69,8 @@ func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects [
 	if unlisted, err := l.unlisted(ctx, added); len(unlisted) == 0 {
 		return false, err
 	}
-	// Read the tables before checking again, so that an outage of the current store is an error and hides no loss.
+	// Read the tables before checking again, so that an outage of the current store is an error and
+	// hides no loss.
 	needed, tables, err := m.needs(ctx, l, root)
 	if err != nil {
 		return false, err
@@ -77,8 +79,8 @@ func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects [
 	if err != nil || c == intact {
 		return false, err
 	}
-	// A former store or a peer that does not answer may have the objects. Then the root is worth saving only if it may lead to
-	// bytes in the current store that the next one does not.
+	// A former store or a peer that does not answer may have the objects. Then the root is worth
+	// saving only if it may lead to bytes in the current store that the next one does not.
 	if c == unreachable && tables == intact {
 		dropped := without(needed, keysOf(root.Group, objects))
 		if unlisted, err := l.unlisted(ctx, dropped); err != nil || len(unlisted) == len(dropped) {
@@ -88,7 +90,8 @@ func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects [
 	return m.maySave(ctx, root)
 }
 
-// maySave applies maxSaved. A store that keeps losing new objects would otherwise get a backup with each checkpoint.
+// maySave applies maxSaved. A store that keeps losing new objects would otherwise get a backup with
+// each checkpoint.
 func (m Manifest) maySave(ctx context.Context, root *manifest.Root) (bool, error) {
 	ids, err := manifest.Backups(ctx, m.Documents, 1)
 	if saved := slices.DeleteFunc(ids, func(id manifest.BackupID) bool { return !IsSaved(id) }); len(saved) < maxSaved {
@@ -104,8 +107,9 @@ func without(keys, others []string) []string {
 	return slices.DeleteFunc(keys, func(key string) bool { return has(sorted, key) })
 }
 
-// EndangeredWithoutRoot is like Endangered, for a group with the given share and no checkpoint in the store. If a split's
-// child lacks an object, any orphan of an ancestor may have the bytes, and the child's hold does not protect those.
+// EndangeredWithoutRoot is like Endangered, for a group with the given share and no checkpoint in
+// the store. If a split's child lacks an object, any orphan of an ancestor may have the bytes, and
+// the child's hold does not protect those.
 func (m Manifest) EndangeredWithoutRoot(ctx context.Context, group uint32, share *slot.Share, objects []uint64) (bool, error) {
 	if int(group) < m.Identity.Groups || m.Identity.ShareOf(group, share).Empty() {
 		return false, nil
@@ -120,8 +124,9 @@ func (m Manifest) EndangeredWithoutRoot(ctx context.Context, group uint32, share
 	}), err
 }
 
-// EndangeredBySplit is like Endangered, but checks the roots of the groups that have since received some of root's
-// slots. Such a group may have had no earlier root to save. The children are those of the state that replaces the root.
+// EndangeredBySplit is like Endangered, but checks the roots of the groups that have since received
+// some of root's slots. Such a group may have had no earlier root to save. The children are those
+// of the state that replaces the root.
 func (m Manifest) EndangeredBySplit(ctx context.Context, root *manifest.Root, children []stream.MovedSlots) (bool, error) {
 	if len(root.Tables) == 0 {
 		return false, nil
@@ -179,7 +184,8 @@ type condition int
 
 const (
 	intact condition = iota
-	// unreachable means that only a former store or a peer may have an object, and does not answer. This must not stop checkpoints.
+	// unreachable means that only a former store or a peer may have an object, and does not answer.
+	// This must not stop checkpoints.
 	unreachable
 	broken // one is missing or damaged
 )
@@ -200,7 +206,8 @@ func conditionOf(ctx context.Context, l *listing, keys []string) (condition, err
 	return intact, nil
 }
 
-// needs returns the keys of a root's StreamObjects, and the condition of its tables. It fails if the current store does.
+// needs returns the keys of a root's StreamObjects, and the condition of its tables. It fails if
+// the current store does.
 func (m Manifest) needs(ctx context.Context, l *listing, root *manifest.Root) ([]string, condition, error) {
 	needed, err := StreamObjects(ctx, m.Objects, root)
 	switch {
@@ -215,7 +222,8 @@ func (m Manifest) needs(ctx context.Context, l *listing, root *manifest.Root) ([
 	return keysOf(root.Group, needed), intact, nil
 }
 
-// condition checks a root's tables and the objects that its streams need, except those with the given keys.
+// condition checks a root's tables and the objects that its streams need, except those with the
+// given keys.
 func (m Manifest) condition(ctx context.Context, root *manifest.Root, except []string) (condition, error) {
 	l := newListing(m.Objects)
 	needed, tables, err := m.needs(ctx, l, root)
@@ -239,12 +247,14 @@ func (m Manifest) probeAll(ctx context.Context, keys []string) error {
 	return errors.Join(all.Wait(), ctx.Err())
 }
 
-// SaveRoots saves a root as a backup, together with those of all other groups, without which it could not be restored.
-// If such a backup has the root already, SaveRoots completes that one. So it can be repeated, and groups share one backup.
-// A child's root without a checkpoint is saved like one that cannot be read.
+// SaveRoots saves a root as a backup, together with those of all other groups, without which it
+// could not be restored. If such a backup has the root already, SaveRoots completes that one. So it
+// can be repeated, and groups share one backup. A child's root without a checkpoint is saved like
+// one that cannot be read.
 func (m Manifest) SaveRoots(ctx context.Context, root *manifest.Root, now time.Time) (manifest.BackupID, error) {
 	m.include(complete.Children(root))
-	// Read the roots before the backups: if another leader has replaced an intact root, its backup is then found.
+	// Read the roots before the backups: if another leader has replaced an intact root, its backup
+	// is then found.
 	others, err := m.otherParts(ctx, root.Group)
 	if err == nil {
 		err = m.emptyBrokenDescendants(ctx, root, others)
@@ -278,13 +288,14 @@ func partOf(root *manifest.Root) *manifest.BackupPart {
 	return &manifest.BackupPart{Root: *root, To: boundOf(root.Group, max(root.Term, root.AsCheckpointed().Term))}
 }
 
-// boundOf returns an object number near the end of a term. It differs for each group, because a group with the same
-// bound as another group's part counts as split off after the backup.
+// boundOf returns an object number near the end of a term. It differs for each group, because a
+// group with the same bound as another group's part counts as split off after the backup.
 func boundOf(group uint32, term uint64) uint64 {
 	return (term+1)<<stream.ObjectTermShift - 1 - uint64(group)
 }
 
-// placeholder returns the part for a root that cannot be read. Its bound covers all objects that the group has in the store.
+// placeholder returns the part for a root that cannot be read. Its bound covers all objects that
+// the group has in the store.
 func (m Manifest) placeholder(ctx context.Context, group uint32) (*manifest.BackupPart, error) {
 	var term uint64
 	for object, err := range m.Objects.List(ctx, coldobject.Prefix(group)) {
@@ -302,8 +313,9 @@ func lostRoot(group uint32) manifest.BackupDamage {
 	return manifest.BackupDamage{Missing: 1, FirstMissing: manifest.RootKey(group)}
 }
 
-// assignLostSlots gives a child's part without a checkpoint the slots that its parent names, unless other parts have
-// all of them. Otherwise the backup would count as incomplete, and none of it could be restored.
+// assignLostSlots gives a child's part without a checkpoint the slots that its parent names, unless
+// other parts have all of them. Otherwise the backup would count as incomplete, and none of it
+// could be restored.
 func (m Manifest) assignLostSlots(parts []*manifest.BackupPart) {
 	named, saved := descendants{}, make(map[uint32]bool)
 	for _, part := range parts {
@@ -355,8 +367,8 @@ func (m Manifest) otherParts(ctx context.Context, except uint32) (parts []*manif
 	}
 }
 
-// emptyBrokenDescendants empties each part that lacks objects, if root or another part still covers its slots. Otherwise
-// a restore would prefer the broken part.
+// emptyBrokenDescendants empties each part that lacks objects, if root or another part still covers
+// its slots. Otherwise a restore would prefer the broken part.
 func (m Manifest) emptyBrokenDescendants(ctx context.Context, root *manifest.Root, parts []*manifest.BackupPart) error {
 	roots := []*manifest.Root{root}
 	for i, part := range parts {

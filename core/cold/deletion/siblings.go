@@ -9,26 +9,31 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// siblings are later groups that come from the same initial group as the inspected one, but do not descend from it.
-// Reading their roots in each inspection would take work that grows with the square of the groups.
+// siblings are later groups that come from the same initial group as the inspected one, but do not
+// descend from it. Reading their roots in each inspection would take work that grows with the
+// square of the groups.
 //
-// Shares alone do not prove that, because a restore from roots of different ages can leave a group with another half
-// than a split would. So a sibling's root must also have been whole, and have named none of the group's objects.
+// Shares alone do not prove that, because a restore from roots of different ages can leave a group
+// with another half than a split would. So a sibling's root must also have been whole, and have
+// named none of the group's objects.
 type siblings struct {
-	// full is the inspected group's manifest.Root.Full. After its next full checkpoint, all siblings are checked again.
+	// full is the inspected group's manifest.Root.Full. After its next full checkpoint, all
+	// siblings are checked again.
 	full   int64
 	groups map[uint32]bool
 }
 
-// refresh forgets the siblings if the inspected group has had a full checkpoint since they were found.
+// refresh forgets the siblings if the inspected group has had a full checkpoint since they were
+// found.
 func (s *siblings) refresh(own *manifest.Root) {
 	if s.groups == nil || s.full != own.Full {
 		*s = siblings{own.Full, make(map[uint32]bool)}
 	}
 }
 
-// mayDescend reports whether a later group's share overlaps the largest one that a group can have begun with. A split
-// leaves the parent's Part unchanged, so that is the share with the same Part and the fewest Parts.
+// mayDescend reports whether a later group's share overlaps the largest one that a group can have
+// begun with. A split leaves the parent's Part unchanged, so that is the share with the same Part
+// and the fewest Parts.
 func mayDescend(theirs, ours slot.Share) bool {
 	if ours.Empty() || theirs.Empty() {
 		return true

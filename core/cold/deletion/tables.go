@@ -22,22 +22,26 @@ const (
 	// tableCacheBytes suffices for about 120 full tables that name 100,000 objects each.
 	tableCacheBytes = 64 << 20
 
-	// maxGap is the number of unneeded blocks up to which reading them is cheaper than another request.
+	// maxGap is the number of unneeded blocks up to which reading them is cheaper than another
+	// request.
 	maxGap = 7
-	// jobTime is how long one paced job reads. A long reading is a series of jobs, because an old job runs at full speed.
+	// jobTime is how long one paced job reads. A long reading is a series of jobs, because an old
+	// job runs at full speed.
 	jobTime = pacer.MaxDelay / 2
-	// minRowsPerJob keeps a slow store from being asked mostly for the blocks that each new job reads again.
+	// minRowsPerJob keeps a slow store from being asked mostly for the blocks that each new job
+	// reads again.
 	minRowsPerJob = 1 << 16
 	// rowsPerYield is the number of rows that take well under a paced job's time slice.
 	rowsPerYield = 16
 )
 
-// TableCache finds the objects that a root's streams need, without decoding a table twice. The inspectors of a node
-// share it. Its methods may be called concurrently.
+// TableCache finds the objects that a root's streams need, without decoding a table twice. The
+// inspectors of a node share it. Its methods may be called concurrently.
 //
-// It counts the ranges in each object twice for a table: in the table's own rows, and in the older rows that those
-// hide. Neither count ever changes. Summed over a root's tables, their difference is the count of the merged rows.
-// Finding hidden rows takes reads of the older tables, so that is left until the answer depends on it.
+// It counts the ranges in each object twice for a table: in the table's own rows, and in the older
+// rows that those hide. Neither count ever changes. Summed over a root's tables, their difference
+// is the count of the merged rows. Finding hidden rows takes reads of the older tables, so that is
+// left until the answer depends on it.
 type TableCache struct {
 	pacer   *pacer.Pacer
 	counts  *lru.Cache[countKey, references]
@@ -49,7 +53,8 @@ type digest [sha256.Size]byte
 
 type countKey struct {
 	tables digest
-	// hidden means that the count is of the rows that the last table hides in the others; otherwise there is only one table.
+	// hidden means that the count is of the rows that the last table hides in the others; otherwise
+	// there is only one table.
 	hidden bool
 }
 
@@ -98,7 +103,8 @@ func (s stack) ownKey(table int) countKey { return countKey{tables: s.digests[ta
 
 func (s stack) hiddenKey(table int) countKey { return countKey{s.slice(0, table+1).digest(), true} }
 
-// needed returns those of a root's StreamObjects that matter. It does not check that the tables still exist.
+// needed returns those of a root's StreamObjects that matter. It does not check that the tables
+// still exist.
 func (c *TableCache) needed(ctx context.Context, s stack, matters func(object uint64) bool) (objects []uint64, err error) {
 	defer func() {
 		for i := 0; manifest.IsLost(err) && i < len(s.tables); i++ {
@@ -156,7 +162,8 @@ func (c *TableCache) own(ctx context.Context, s stack) (references, error) {
 	return r, nil
 }
 
-// hidden counts, for each table but the first, the rows that it hides and that no table before it did.
+// hidden counts, for each table but the first, the rows that it hides and that no table before it
+// did.
 func (c *TableCache) hidden(ctx context.Context, s stack) (counts []references, err error) {
 	if len(s.tables) < 2 {
 		return nil, nil
@@ -202,7 +209,8 @@ func (c *TableCache) hidden(ctx context.Context, s stack) (counts []references, 
 	return counts, nil
 }
 
-// narrow returns a stack's tables. From the given number of oldest ones, it omits blocks with no name of the others.
+// narrow returns a stack's tables. From the given number of oldest ones, it omits blocks with no
+// name of the others.
 func (c *TableCache) narrow(ctx context.Context, s stack, older int) ([]manifest.Table, error) {
 	if !slices.ContainsFunc(s.tables[:older], func(t manifest.Table) bool { return len(t.Blocks) > maxGap }) {
 		return s.tables, nil
@@ -224,8 +232,9 @@ func (c *TableCache) narrow(ctx context.Context, s stack, older int) ([]manifest
 	return append(narrowed, s.tables[older:]...), err
 }
 
-// scan visits each name in some tables of a stack once, in order. A table can take thousands of requests, of which
-// one may well fail. So it then goes on where it was, unless it has got no further since the last failure.
+// scan visits each name in some tables of a stack once, in order. A table can take thousands of
+// requests, of which one may well fail. So it then goes on where it was, unless it has got no
+// further since the last failure.
 func (c *TableCache) scan(ctx context.Context, s stack, tables []manifest.Table, visit func(string, []manifest.RowVersion) error) error {
 	var last string
 	var left int64

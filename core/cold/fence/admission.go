@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long Admit waits for the Admission to open. It equals the time that a command waits for its group to
-// elect a leader.
+// admitTimeout is how long Admit waits for the Admission to open. It equals the time that a command
+// waits for its group to elect a leader.
 const admitTimeout = 10 * time.Second
 
 // Admission decides whether a node may propose commands. It has three states:
@@ -40,8 +40,8 @@ func (g *Admission) shut(reason error) {
 	g.open()
 }
 
-// abandon shuts the Admission if it is still undecided, so that waiting commands fail. Guard.Run calls it before returning,
-// because nothing would open the Admission after that.
+// abandon shuts the Admission if it is still undecided, so that waiting commands fail. Guard.Run
+// calls it before returning, because nothing would open the Admission after that.
 func (g *Admission) abandon() {
 	g.decide.Do(func() {
 		g.reason.Store(new(group.ErrShutdown))
@@ -62,11 +62,11 @@ func (g *Admission) IsOpen() bool {
 	}
 }
 
-// Wait blocks until the Admission opens or shuts, or ctx is done. It returns nil if the Admission is open. If the Admission is
-// shut, it returns the reason why the node must not serve.
+// Wait blocks until the Admission opens or shuts, or ctx is done. It returns nil if the Admission
+// is open. If the Admission is shut, it returns the reason why the node must not serve.
 //
-// The Admission normally opens once the node has compared its state with the object store. It also opens if the node has to
-// serve without that check, for example because the store is unreachable.
+// The Admission normally opens once the node has compared its state with the object store. It also
+// opens if the node has to serve without that check, for example because the store is unreachable.
 func (g *Admission) Wait(ctx context.Context) error {
 	if g == nil {
 		return nil
@@ -82,8 +82,8 @@ func (g *Admission) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Admit returns nil if a command may be proposed. While the Admission is undecided, bookkeeping commands pass at once (see
-// isBookkeeping), and all others wait for up to admitTimeout.
+// Admit returns nil if a command may be proposed. While the Admission is undecided, bookkeeping
+// commands pass at once (see isBookkeeping), and all others wait for up to admitTimeout.
 func (g *Admission) Admit(ctx context.Context, c *stream.Command) error {
 	if g.IsOpen() || g.reason.Load() == nil && isBookkeeping(c) {
 		return nil
@@ -96,13 +96,15 @@ func (g *Admission) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command leaves everything that clients see unchanged. There are two kinds:
+// isBookkeeping reports whether a command leaves everything that clients see unchanged. There are
+// two kinds:
 //   - flushes, which only record where bytes are stored;
 //   - metadata commands that set only the cluster's identity, or keys that begin with "cluster/".
 //
-// Such commands must pass while the Admission is undecided, or the node could deadlock at startup. The Admission normally opens
-// only after the node has compared its state with the store and has taken over the writing of a group's checkpoints
-// (see manifest.Writer.Claim). Both steps may need to commit such commands.
+// Such commands must pass while the Admission is undecided, or the node could deadlock at startup.
+// The Admission normally opens only after the node has compared its state with the store and has
+// taken over the writing of a group's checkpoints (see manifest.Writer.Claim). Both steps may need
+// to commit such commands.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

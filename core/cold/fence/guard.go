@@ -1,10 +1,11 @@
-// Package fence keeps a node from serving or writing when its object store holds changes that the node lacks. That
-// happens after a disk rollback, after a restore, or while another node runs on a copy of the data directory.
+// Package fence keeps a node from serving or writing when its object store holds changes that the
+// node lacks. That happens after a disk rollback, after a restore, or while another node runs on a
+// copy of the data directory.
 //
-// When the node starts, a Guard claims the store with the cluster's Identity, and compares the checkpoints there with
-// the groups' leadership histories (manifest.Lineage). Meanwhile, the Guard's Admission makes writes wait. Afterwards the
-// Guard keeps checking that no restore has taken the store over. An unreachable store does not keep a node from
-// serving.
+// When the node starts, a Guard claims the store with the cluster's Identity, and compares the
+// checkpoints there with the groups' leadership histories (manifest.Lineage). Meanwhile, the
+// Guard's Admission makes writes wait. Afterwards the Guard keeps checking that no restore has
+// taken the store over. An unreachable store does not keep a node from serving.
 package fence
 
 import (
@@ -25,22 +26,23 @@ import (
 )
 
 const (
-	// answerTimeout is how long a starting node waits for the store's first response before it serves without the
-	// store.
+	// answerTimeout is how long a starting node waits for the store's first response before it
+	// serves without the store.
 	answerTimeout = 5 * time.Second
-	// compareTimeout limits how long commands wait while a starting node compares its state with a reachable store. If
-	// the comparison takes longer, the Admission opens without waiting for the result.
+	// compareTimeout limits how long commands wait while a starting node compares its state with a
+	// reachable store. If the comparison takes longer, the Admission opens without waiting for the
+	// result.
 	compareTimeout = 30 * time.Second
-	// identityEvery is the interval at which a node reads the store's identity, to learn whether a restore has taken
-	// the store over. If so, the node stops. identityTimeout bounds each read. Together they bound how long a node
-	// keeps running after a restore.
+	// identityEvery is the interval at which a node reads the store's identity, to learn whether a
+	// restore has taken the store over. If so, the node stops. identityTimeout bounds each read.
+	// Together they bound how long a node keeps running after a restore.
 	identityEvery   = 10 * time.Second
 	identityTimeout = 5 * time.Second
-	// identityRetry is the pause before the next read of the identity, if the last read timed out or found the store
-	// unavailable.
+	// identityRetry is the pause before the next read of the identity, if the last read timed out
+	// or found the store unavailable.
 	identityRetry = 2 * time.Second
-	// leaderRetry is the pause before the store is verified again, if the last attempt failed because group 0 had no
-	// leader.
+	// leaderRetry is the pause before the store is verified again, if the last attempt failed
+	// because group 0 had no leader.
 	leaderRetry = 250 * time.Millisecond
 )
 
@@ -51,7 +53,8 @@ type Groups interface {
 	Leads(group uint32) bool
 	// Led returns the groups that this node leads.
 	Led() []uint32
-	// Lineage returns a group's lineage, covering at least all commands that were committed before the call.
+	// Lineage returns a group's lineage, covering at least all commands that were committed before
+	// the call.
 	Lineage(ctx context.Context, group uint32) (manifest.Lineage, error)
 }
 
@@ -62,25 +65,27 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed tells the node whether the object store is known to be this cluster's own. A node that starts with a new
-	// store waits for the first call of Claimed. The Guard calls it in two cases while verifying the store:
-	//   - With own=false, if the first attempt fails and will be retried. The store's owner is then still unknown.
-	//   - With own=true, when an attempt has shown that the store belongs to this cluster and has no changes that the
-	//     node lacks. The node can then run its own checks of the store. If Claimed returns an error, the attempt
-	//     fails.
+	// Claimed tells the node whether the object store is known to be this cluster's own. A node
+	// that starts with a new store waits for the first call of Claimed. The Guard calls it in two
+	// cases while verifying the store:
+	//   - With own=false, if the first attempt fails and will be retried. The store's owner is then
+	//     still unknown.
+	//   - With own=true, when an attempt has shown that the store belongs to this cluster and has
+	//     no changes that the node lacks. The node can then run its own checks of the store. If
+	//     Claimed returns an error, the attempt fails.
 	Claimed func(ctx context.Context, own bool) error
-	// Verified is called once, after Claimed has returned nil for own=true. The store has then passed all checks, and
-	// the node may write checkpoints.
+	// Verified is called once, after Claimed has returned nil for own=true. The store has then
+	// passed all checks, and the node may write checkpoints.
 	Verified func(manifest.StoreIdentity)
-	// Refuse marks the data directory as outdated, so that the node refuses to start from it again. It returns the
-	// error to show to the operator.
+	// Refuse marks the data directory as outdated, so that the node refuses to start from it again.
+	// It returns the error to show to the operator.
 	Refuse func(reason error) error
 	// Stop stops the node. It is called at most once.
 	Stop func(reason error)
 }
 
-// Guard stops its node if the object store holds changes that the node lacks, or belongs to another cluster. Its
-// methods may be called concurrently.
+// Guard stops its node if the object store holds changes that the node lacks, or belongs to another
+// cluster. Its methods may be called concurrently.
 type Guard struct {
 	options   Options
 	admission *Admission
@@ -96,8 +101,8 @@ type Guard struct {
 	stopped  atomic.Bool
 }
 
-// NewGuard returns a Guard whose Admission is undecided. Commands wait until Run has decided whether to admit or reject
-// them.
+// NewGuard returns a Guard whose Admission is undecided. Commands wait until Run has decided
+// whether to admit or reject them.
 func NewGuard(o Options) *Guard {
 	return &Guard{
 		options: o, admission: newAdmission(), claims: make(chan struct{}, 1), claimed: make(chan struct{}),
@@ -105,17 +110,20 @@ func NewGuard(o Options) *Guard {
 	}
 }
 
-// Admission returns the Guard's Admission. The node must call Admission.Admit before it proposes any command.
+// Admission returns the Guard's Admission. The node must call Admission.Admit before it proposes
+// any command.
 func (g *Guard) Admission() *Admission { return g.admission }
 
-// Stopped reports whether Guard.Stop has been called. From then on, the node must not write to the object store.
+// Stopped reports whether Guard.Stop has been called. From then on, the node must not write to the
+// object store.
 func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
 // Run does the Guard's work until ctx is done:
 //  1. It waits for the store to answer, and verifies the store (see tryVerify).
-//  2. It calls the heartbeat argument on a new goroutine. That function keeps writing manifest.Heartbeat, the cluster's
-//     status document in the store.
-//  3. It polls the store's identity, and stops the node if another cluster has taken the store over.
+//  2. It calls the heartbeat argument on a new goroutine. That function keeps writing
+//     manifest.Heartbeat, the cluster's status document in the store.
+//  3. It polls the store's identity, and stops the node if another cluster has taken the store
+//     over.
 //  4. It looks for documents that would stop the next start (see Obstacles).
 func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.StoreIdentity)) {
 	defer g.admission.abandon()
@@ -139,8 +147,8 @@ func (g *Guard) open(ctx context.Context) {
 	}
 }
 
-// openUnlessAnswered tests with one read whether the store is reachable. If the read fails or times out, it lets
-// commands pass, so that the node can serve during a store outage.
+// openUnlessAnswered tests with one read whether the store is reachable. If the read fails or times
+// out, it lets commands pass, so that the node can serve during a store outage.
 func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	reading, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -149,12 +157,14 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	}
 }
 
-// openOnceClaimed opens the Admission, so that the node accepts writes. If this node leads group 0, it first waits until the
-// flusher has claimed that group's root (see manifest.Writer.Claim), but no longer than answerTimeout.
+// openOnceClaimed opens the Admission, so that the node accepts writes. If this node leads group 0,
+// it first waits until the flusher has claimed that group's root (see manifest.Writer.Claim), but
+// no longer than answerTimeout.
 //
-// The wait matters if two nodes start at the same moment from copies of one data directory. Both pass the check at
-// startup, because the store has no changes that either lacks. But only one of them can claim the root, and the loser
-// stops. Without the wait, the loser could first accept writes, which would then be lost.
+// The wait matters if two nodes start at the same moment from copies of one data directory. Both
+// pass the check at startup, because the store has no changes that either lacks. But only one of
+// them can claim the root, and the loser stops. Without the wait, the loser could first accept
+// writes, which would then be lost.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -192,15 +202,15 @@ func (g *Guard) verify(ctx context.Context) (id manifest.StoreIdentity, ok bool)
 	}
 }
 
-// tryVerify checks that the store belongs to this cluster and holds no changes that the groups lack. Only then may
-// anything be read from the store or written to it.
+// tryVerify checks that the store belongs to this cluster and holds no changes that the groups
+// lack. Only then may anything be read from the store or written to it.
 func (g *Guard) tryVerify(ctx context.Context) (manifest.StoreIdentity, error) {
 	o := &g.options
 	id, err := o.Identity.Ensure(ctx)
 	if err != nil {
-		// The identity is stored in group 0, which has no quorum, so the store cannot be verified now. If this node
-		// leads other groups, let commands pass, so that those groups can serve. If it leads none, it is
-		// merely waiting for its peers to start, and commands keep waiting.
+		// The identity is stored in group 0, which has no quorum, so the store cannot be verified
+		// now. If this node leads other groups, let commands pass, so that those groups can serve.
+		// If it leads none, it is merely waiting for its peers to start, and commands keep waiting.
 		if len(o.Groups.Led()) > 0 {
 			g.open(ctx)
 		}
@@ -221,8 +231,9 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.StoreIdentity, error) {
 	return id, err
 }
 
-// watch polls the store's identity, and stops the node if a restore or another cluster has taken the store over. Every
-// node must poll. A follower or an idle leader makes no other request to the store that would reveal the takeover.
+// watch polls the store's identity, and stops the node if a restore or another cluster has taken
+// the store over. Every node must poll. A follower or an idle leader makes no other request to the
+// store that would reveal the takeover.
 func (g *Guard) watch(ctx context.Context, id manifest.StoreIdentity) {
 	next := time.NewTimer(identityEvery)
 	defer next.Stop()
@@ -251,14 +262,15 @@ func (g *Guard) watch(ctx context.Context, id manifest.StoreIdentity) {
 	}
 }
 
-// GuardHeartbeat calls write, which writes the heartbeat. It keeps this node from overwriting the heartbeat of a
-// diverged copy of the cluster that uses the same store.
+// GuardHeartbeat calls write, which writes the heartbeat. It keeps this node from overwriting the
+// heartbeat of a diverged copy of the cluster that uses the same store.
 //
-// It detects such a copy by reading the root of group 0. If the root's writer had applied commands that this cluster
-// lacks, GuardHeartbeat stops the node. It reads the root at two points:
-//   - Before the write, unless this node has claimed that root in the given term, and so has checked it already.
-//   - After a write that failed with manifest.ErrFenced, to learn whether the other writer is such a copy, or just a
-//     later leader of this cluster.
+// It detects such a copy by reading the root of group 0. If the root's writer had applied commands
+// that this cluster lacks, GuardHeartbeat stops the node. It reads the root at two points:
+//   - Before the write, unless this node has claimed that root in the given term, and so has
+//     checked it already.
+//   - After a write that failed with manifest.ErrFenced, to learn whether the other writer is such
+//     a copy, or just a later leader of this cluster.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.StoreIdentity, term uint64, write func() error) (err error) {
 	h := history{g.options.Groups, g.options.Store, id}
 	if g.claimedTerm.Load() != term {
@@ -281,15 +293,17 @@ func mustStop(err error) bool {
 	return isSuperseded(err) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, objstore.ErrIncompatible)
 }
 
-// isSuperseded reports whether an error means that the node's data directory is outdated, for example after a disk
-// rollback or a restore. It returns false for errors that only mean that the wrong store is configured.
+// isSuperseded reports whether an error means that the node's data directory is outdated, for
+// example after a disk rollback or a restore. It returns false for errors that only mean that the
+// wrong store is configured.
 func isSuperseded(err error) bool {
 	return errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind)
 }
 
-// Stop stops the node. If the reason is an outdated data directory, Stop also marks the directory, so that the node
-// refuses to start from it again. Without the mark, the node would serve outdated data if it restarted during a store
-// outage, because it could not compare its state with the store then.
+// Stop stops the node. If the reason is an outdated data directory, Stop also marks the directory,
+// so that the node refuses to start from it again. Without the mark, the node would serve outdated
+// data if it restarted during a store outage, because it could not compare its state with the store
+// then.
 func (g *Guard) Stop(reason error) {
 	g.stopping.Lock()
 	defer g.stopping.Unlock()
@@ -304,9 +318,9 @@ func (g *Guard) Stop(reason error) {
 	g.options.Stop(reason)
 }
 
-// RootClaimed tells the Guard that this node has claimed a group's root in the given term. It ignores all groups but
-// group 0. The claim of that group's root ends the wait in openOnceClaimed, signals RootClaims, and lets GuardHeartbeat
-// skip its check before a write.
+// RootClaimed tells the Guard that this node has claimed a group's root in the given term. It
+// ignores all groups but group 0. The claim of that group's root ends the wait in openOnceClaimed,
+// signals RootClaims, and lets GuardHeartbeat skip its check before a write.
 func (g *Guard) RootClaimed(group uint32, term uint64) {
 	if group != 0 {
 		return

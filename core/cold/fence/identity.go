@@ -13,23 +13,25 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// IdentityKey is the metadata entry of group 0 that holds the identity of the cluster's object store.
+// IdentityKey is the metadata entry of group 0 that holds the identity of the cluster's object
+// store.
 const IdentityKey = "cold/identity"
 
 // Record is a single value that is replicated through Raft.
 type Record interface {
-	// Update reads the value linearizably and replaces it with the result of the callback. A nil result leaves it
-	// unchanged.
+	// Update reads the value linearizably and replaces it with the result of the callback. A nil
+	// result leaves it unchanged.
 	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
 }
 
-// IdentityLoader reads or creates the cluster's manifest.StoreIdentity, which is stored in the state of group 0. The cluster also
-// writes that value to its object store, to mark the store as its own.
+// IdentityLoader reads or creates the cluster's manifest.StoreIdentity, which is stored in the
+// state of group 0. The cluster also writes that value to its object store, to mark the store as
+// its own.
 //
-// Even a cluster that writes no checkpoints has an identity, because edge servers need it after a recovery. A cluster
-// that is recovered from an old cluster's data gets a new identity, whose Parent field is the old identity's Store
-// field. An edge that can no longer reach the old cluster thus recognizes the new one as its successor, and can switch
-// to it.
+// Even a cluster that writes no checkpoints has an identity, because edge servers need it after a
+// recovery. A cluster that is recovered from an old cluster's data gets a new identity, whose
+// Parent field is the old identity's Store field. An edge that can no longer reach the old cluster
+// thus recognizes the new one as its successor, and can switch to it.
 type IdentityLoader struct {
 	Record Record // the metadata entry under IdentityKey
 	Groups int    // the number of groups that the cluster began with

@@ -16,17 +16,20 @@ import (
 	"ursula/core/objstore"
 )
 
-// rootsEvery is the interval at which a node compares one of the groups that it leads with the store, as a start would.
+// rootsEvery is the interval at which a node compares one of the groups that it leads with the
+// store, as a start would.
 const rootsEvery = time.Minute
 
-// obstacles are the documents in the store that would stop the node's next start, or keep it from using the store then.
-// A document counts after two checks in a row, because a store may wrongly deny once that an object exists.
+// obstacles are the documents in the store that would stop the node's next start, or keep it from
+// using the store then. A document counts after two checks in a row, because a store may wrongly
+// deny once that an object exists.
 type obstacles struct {
 	mu       sync.Mutex
 	failures map[string]int // checks in a row, by key
 }
 
-// note records the outcome of a document's check. An error that says nothing about the document changes nothing.
+// note records the outcome of a document's check. An error that says nothing about the document
+// changes nothing.
 func (o *obstacles) note(log *slog.Logger, key string, err error) {
 	if err != nil && !isObstacle(err) {
 		return
@@ -58,7 +61,8 @@ func isObstacle(err error) bool {
 		errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
 }
 
-// Obstacles returns the keys of the documents in the store that would stop the node's next start, in order. It does not block.
+// Obstacles returns the keys of the documents in the store that would stop the node's next start,
+// in order. It does not block.
 func (g *Guard) Obstacles() []string {
 	o := &g.obstacles
 	o.mu.Lock()
@@ -66,7 +70,8 @@ func (g *Guard) Obstacles() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(o.failures)), func(key string) bool { return o.failures[key] < 2 })
 }
 
-// watchRoots checks the roots of the groups that this node leads in turn, and repeats the checks that have failed.
+// watchRoots checks the roots of the groups that this node leads in turn, and repeats the checks
+// that have failed.
 func (g *Guard) watchRoots(ctx context.Context, id manifest.StoreIdentity) {
 	h := history{g.options.Groups, g.options.Store, id}
 	for turn := 0; backoff.Sleep(ctx, rootsEvery) == nil; turn++ {
@@ -93,8 +98,8 @@ func (g *Guard) checkRoots(ctx context.Context, h history, groups []uint32) {
 	}
 }
 
-// checkForStart returns the error that a group's root would cause at a start, in checkAll or when the leader claims it. A
-// missing or damaged root stops no start, and package audit reports it.
+// checkForStart returns the error that a group's root would cause at a start, in checkAll or when
+// the leader claims it. A missing or damaged root stops no start, and package audit reports it.
 func (h history) checkForStart(ctx context.Context, group uint32, beat manifest.Heartbeat) error {
 	root, err := manifest.ReadRoot(ctx, h.roots, group)
 	switch {

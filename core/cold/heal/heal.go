@@ -1,10 +1,12 @@
-// Package heal finds damage in the cold objects on a node's own disk, and replaces damaged copies from other members.
+// Package heal finds damage in the cold objects on a node's own disk, and replaces damaged copies
+// from other members.
 //
-// A Store heals an object when a read has met damage in it. A Patrol reads all objects in turn, so that damage is found
-// while good copies still exist.
+// A Store heals an object when a read has met damage in it. A Patrol reads all objects in turn, so
+// that damage is found while good copies still exist.
 //
-// Invariants: only an object that has passed all its checksums is written, and only over an existing copy; at most one
-// object is fetched at a time; a request that heals a copy never makes a peer heal its own, so no two members wait for each other.
+// Invariants: only an object that has passed all its checksums is written, and only over an
+// existing copy; at most one object is fetched at a time; a request that heals a copy never makes a
+// peer heal its own, so no two members wait for each other.
 package heal
 
 import (
@@ -25,7 +27,8 @@ const (
 	retryAfter = 10 * time.Second
 	// attemptTimeout limits an attempt, including its wait for earlier ones.
 	attemptTimeout = 5 * time.Minute
-	// maxAttempts limits the attempts that wait, run or are remembered. Further reads that meet damage fail as unavailable.
+	// maxAttempts limits the attempts that wait, run or are remembered. Further reads that meet
+	// damage fail as unavailable.
 	maxAttempts = 1024
 )
 
@@ -56,8 +59,8 @@ const (
 	Lost                   // the copy is damaged, and all others together do not make a good one
 )
 
-// Store is a node's local store. A read with a context of objstore.Reread first checks the object, and heals it if it is
-// damaged. Its methods may be called concurrently.
+// Store is a node's local store. A read with a context of objstore.Reread first checks the object,
+// and heals it if it is damaged. Its methods may be called concurrently.
 type Store struct {
 	objstore.Store
 	options  Options
@@ -84,12 +87,14 @@ type attempt struct {
 // outcome says how an attempt ended.
 type outcome struct {
 	found Finding
-	// err is nil if reads can be answered: from a good copy, or from the best that the members have together.
+	// err is nil if reads can be answered: from a good copy, or from the best that the members have
+	// together.
 	err  error
 	held bool // reads use a copy that was put into Store.held, not the local one
 }
 
-// heldCopy is the latest copy that is better than the local one and was not stored: the disk refused it, or it still has damage.
+// heldCopy is the latest copy that is better than the local one and was not stored: the disk
+// refused it, or it still has damage.
 type heldCopy struct {
 	key     string
 	content []byte
@@ -121,8 +126,9 @@ func (s *Store) Close() {
 // Stats returns the current counters.
 func (s *Store) Stats() Stats { return stats.Snapshot(&s.count) }
 
-// Heal checks the local copy of a cold object, and replaces it if it is damaged or unreadable. The work goes on if ctx
-// ends. An error with Intact means that nothing is known; with Damaged, it says why the copy was not replaced.
+// Heal checks the local copy of a cold object, and replaces it if it is damaged or unreadable. The
+// work goes on if ctx ends. An error with Intact means that nothing is known; with Damaged, it says
+// why the copy was not replaced.
 func (s *Store) Heal(ctx context.Context, key string) (Finding, error) {
 	id, ok := coldobject.ParseAnyKey(key)
 	if !ok {
@@ -179,7 +185,8 @@ func (s *Store) run(a *attempt, id coldobject.ID, key string) {
 	}
 }
 
-// hold keeps a copy in memory for as long as its attempt is remembered, or until the next one replaces it.
+// hold keeps a copy in memory for as long as its attempt is remembered, or until the next one
+// replaces it.
 func (s *Store) hold(key string, content []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -27,9 +27,10 @@ type Pass struct {
 // Refill fetches the copies that the disk lacks, and calls found with the outcome for each.
 type Refill func(ctx context.Context, found func(key string, fetched bool)) error
 
-// CheckNow reads all objects once, without regard to the schedule, and returns at once with the progress. A caller polls
-// with the same run. A new run makes the pass begin again, so that it covers all damage from before the first call.
-// Only needed objects count as unhealed. The last step is refill, unless it is nil. The pass ends when the Healer is closed.
+// CheckNow reads all objects once, without regard to the schedule, and returns at once with the
+// progress. A caller polls with the same run. A new run makes the pass begin again, so that it
+// covers all damage from before the first call. Only needed objects count as unhealed. The last
+// step is refill, unless it is nil. The pass ends when the Healer is closed.
 func (p *Patrol) CheckNow(run string, needed func(key string) bool, refill Refill) Pass {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,7 +98,8 @@ func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool
 	update(func() { pass.Done, pass.Err = true, err })
 }
 
-// Restore is like Heal, but disregards earlier failures. It reports whether the disk is now known to have no bad copy.
+// Restore is like Heal, but disregards earlier failures. It reports whether the disk is now known
+// to have no bad copy.
 func (s *Store) Restore(ctx context.Context, key string) bool {
 	s.release(key)
 	found, err := s.Heal(ctx, key)

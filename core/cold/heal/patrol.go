@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	// passTime is the time from the beginning of a pass to its planned end, and to the next pass. An object may be read first
-	// in one pass and last in the next, so two passes and some days of downtime must fit into two weeks.
+	// passTime is the time from the beginning of a pass to its planned end, and to the next pass.
+	// An object may be read first in one pass and last in the next, so two passes and some days of
+	// downtime must fit into two weeks.
 	passTime = 6 * 24 * time.Hour
 	// A pass reads at the rate that ends it in time, but within these bounds, in bytes a second.
 	minRate, maxRate = 1 << 20, 32 << 20
@@ -30,7 +31,8 @@ const (
 	// planEvery is how often a pass adapts its rate to the objects that have come and gone.
 	planEvery = 24 * time.Hour
 
-	// patrolPause is the pause after a start and after a failure. It is also the time between two writes of the cursor.
+	// patrolPause is the pause after a start and after a failure. It is also the time between two
+	// writes of the cursor.
 	patrolPause = time.Minute
 	// maxTries is how often an unreadable object is tried before the pass leaves it out.
 	maxTries = 3
@@ -48,7 +50,8 @@ type PatrolOptions struct {
 	Log     *slog.Logger
 }
 
-// Patrol reads all cold objects of a directory in the order of their keys, again and again, and has damaged ones healed.
+// Patrol reads all cold objects of a directory in the order of their keys, again and again, and has
+// damaged ones healed.
 type Patrol struct {
 	options PatrolOptions
 	count   PatrolStats
@@ -64,12 +67,14 @@ type Patrol struct {
 	saved  time.Time
 }
 
-// cursor is how far the patrol has got. Losing it only begins a new pass, so it has neither a version nor a checksum.
+// cursor is how far the patrol has got. Losing it only begins a new pass, so it has neither a
+// version nor a checksum.
 type cursor struct {
 	Began time.Time `json:"began"`           // start of the latest pass
 	After string    `json:"after,omitempty"` // the last key that it has read
 	Done  bool      `json:"done,omitempty"`
-	// Covered is when the last complete pass began, or else the first pass. Every object has been read or written since.
+	// Covered is when the last complete pass began, or else the first pass. Every object has been
+	// read or written since.
 	Covered time.Time `json:"covered"`
 }
 

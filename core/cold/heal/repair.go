@@ -46,7 +46,8 @@ func (r *repair) run(ctx context.Context) outcome {
 		return outcome{err: fault}
 	case err != nil:
 		r.options.Log.Warn("the local copy of a cold object is damaged, and no good one is within reach", "key", r.key, "damage", fault, "err", err)
-		// Neither error is wrapped: readers would take the damage of one copy for that of the object.
+		// Neither error is wrapped: readers would take the damage of one copy for that of the
+		// object.
 		return outcome{found: Damaged, err: fmt.Errorf("%w: %w: %v; %v", objstore.ErrUnavailable, objstore.ErrNoCopyInReach, fault, err)}
 	}
 	r.options.Log.Error("a cold object is damaged, and no member has a good copy", "key", r.key, "damage", fault)
@@ -85,8 +86,9 @@ func (r *repair) replace(ctx context.Context, content []byte, fault error, unhea
 	return outcome{}
 }
 
-// gather combines the local copy with those of the peers, until the result is whole. Otherwise it reports whether the result is
-// better than the local copy, and returns an error if some copy could not be read.
+// gather combines the local copy with those of the peers, until the result is whole. Otherwise it
+// reports whether the result is better than the local copy, and returns an error if some copy could
+// not be read.
 func (r *repair) gather(ctx context.Context) (best []byte, whole, improved bool, err error) {
 	var peers []string
 	if r.options.Peers != nil {
@@ -114,8 +116,9 @@ func (r *repair) gather(ctx context.Context) (best []byte, whole, improved bool,
 	return best, false, improved && len(best) > 0, err
 }
 
-// combine returns the intact parts of two damaged copies, and may change both. If their sizes differ, the right one is
-// that of a copy with a footer at its end. Without one, the longer copy has more to give.
+// combine returns the intact parts of two damaged copies, and may change both. If their sizes
+// differ, the right one is that of a copy with a footer at its end. Without one, the longer copy
+// has more to give.
 func (r *repair) combine(a, b []byte) []byte {
 	if endsA, endsB := coldobject.HasFooter(r.id, a), coldobject.HasFooter(r.id, b); endsB && !endsA || endsA == endsB && len(b) > len(a) {
 		a, b = b, a
@@ -148,8 +151,8 @@ func (p peerCopy) Stat(ctx context.Context, key string) (objstore.Object, error)
 	return p.remote.Stat(ctx, p.peer, key)
 }
 
-// load reads a whole copy. It returns nil and no error if there is none. It must not use objstore.Reread, which would
-// make a peer heal its own copy, and so wait for this node.
+// load reads a whole copy. It returns nil and no error if there is none. It must not use
+// objstore.Reread, which would make a peer heal its own copy, and so wait for this node.
 func (r *repair) load(ctx context.Context, from holder) (content []byte, intact bool, err error) {
 	object, err := from.Stat(ctx, r.key)
 	if err == nil && object.Size > r.options.MaxObject {
@@ -177,7 +180,8 @@ func (r *repair) load(ctx context.Context, from holder) (content []byte, intact 
 	return nil, false, err
 }
 
-// tellPeers has the peers with damaged copies heal them, now that this node has a good one. Their patrols make up for a failure.
+// tellPeers has the peers with damaged copies heal them, now that this node has a good one. Their
+// patrols make up for a failure.
 func (r *repair) tellPeers(ctx context.Context) {
 	for _, peer := range r.damagedPeers {
 		_, _ = r.options.Remote.Stat(objstore.Reread(ctx), peer, r.key)

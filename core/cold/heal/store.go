@@ -36,12 +36,14 @@ func (s *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 	return s.Store.Put(ctx, key, parts...)
 }
 
-// Delete implements objstore.Store. It waits for a replacement that is being written, which would bring the object back.
+// Delete implements objstore.Store. It waits for a replacement that is being written, which would
+// bring the object back.
 func (s *Store) Delete(ctx context.Context, key string) error {
 	return s.change(ctx, key, func() error { return s.Store.Delete(ctx, key) })
 }
 
-// Served returns the store for a server that answers each request with one Stat and many calls of Get. Only Stat heals.
+// Served returns the store for a server that answers each request with one Stat and many calls of
+// Get. Only Stat heals.
 func (s *Store) Served() objstore.Store { return served{s} }
 
 type served struct{ *Store }

@@ -10,13 +10,14 @@ import (
 	"ursula/core/stream"
 )
 
-// Endings tracks the streams that have ended (been deleted or expired) since a group's latest checkpoint, so that
-// manifest.Heartbeat can list them for readers of the object store. A leader starts tracking at its first checkpoint.
-// It records a deletion before it answers the client.
+// Endings tracks the streams that have ended (been deleted or expired) since a group's latest
+// checkpoint, so that manifest.Heartbeat can list them for readers of the object store. A leader
+// starts tracking at its first checkpoint. It records a deletion before it answers the client.
 //
-// Endings also tracks live streams whose entry in the checkpoint would mislead readers. For example, after a trim the
-// entry still offers the trimmed bytes. After a client publishes a stream snapshot for a closed stream, the entry looks
-// final but lacks that snapshot. The zero value is ready to use.
+// Endings also tracks live streams whose entry in the checkpoint would mislead readers. For
+// example, after a trim the entry still offers the trimmed bytes. After a client publishes a stream
+// snapshot for a closed stream, the entry looks final but lacks that snapshot. The zero value is
+// ready to use.
 type Endings struct {
 	mu iolock.Mutex // status may read the index under it
 	// root describes the stored checkpoint. Its term is 0 if unknown, and newest is its e.known.
@@ -26,30 +27,32 @@ type Endings struct {
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
 	incomplete bool    // e.list lacks some streams that ended since the root's checkpoint
 
-	// The remaining fields describe the last cut, that is, the frozen state from which the newest checkpoint is
-	// written. That checkpoint may still be in progress, whereas e.root describes one that is already in the object
-	// store.
+	// The remaining fields describe the last cut, that is, the frozen state from which the newest
+	// checkpoint is written. That checkpoint may still be in progress, whereas e.root describes one
+	// that is already in the object store.
 	beforeCut int // number of leading elements of e.list that ended before the cut
-	// newest is the highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking.
+	// newest is the highest incarnation in the cut; newer streams are not tracked, so 0 disables
+	// tracking.
 	newest uint64
 	// known is e.newest, or 0 if the cut has pending forks, which become visible only later.
 	known              uint64
 	incompleteSinceCut bool // e.list lacks some streams that ended since the cut
 }
 
-// ended identifies a deleted or expired stream by its name and incarnation (a number that is higher for newer streams).
-// If the changed field is set, the stream still exists, but its checkpoint entry is outdated.
+// ended identifies a deleted or expired stream by its name and incarnation (a number that is higher
+// for newer streams). If the changed field is set, the stream still exists, but its checkpoint
+// entry is outdated.
 type ended struct {
 	name    stream.Name
 	id      uint64
 	changed bool
 }
 
-// Applied adds the streams that a log entry has deleted or expired to the list for the heartbeat. Call it with the
-// events that result from applying that entry.
+// Applied adds the streams that a log entry has deleted or expired to the list for the heartbeat.
+// Call it with the events that result from applying that entry.
 //
-// The groups argument is the number of groups in the cluster. It limits the list's size, because all groups share one
-// heartbeat (see add).
+// The groups argument is the number of groups in the cluster. It limits the list's size, because
+// all groups share one heartbeat (see add).
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,9 +63,9 @@ func (e *Endings) Applied(events []stream.Event, groups int) {
 	}
 }
 
-// Changed records that a live stream's entry in the last checkpoint is now outdated, for example after a trim. The
-// heartbeat then tells readers of the object store to ask a node about the stream. Call Changed before answering the
-// client that made the change.
+// Changed records that a live stream's entry in the last checkpoint is now outdated, for example
+// after a trim. The heartbeat then tells readers of the object store to ask a node about the
+// stream. Call Changed before answering the client that made the change.
 func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -71,11 +74,12 @@ func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	}
 }
 
-// add appends a deleted, expired or changed stream to e.list. It ignores a stream that was created after the state was
-// last frozen for a checkpoint, because readers cannot find that stream in any checkpoint.
+// add appends a deleted, expired or changed stream to e.list. It ignores a stream that was created
+// after the state was last frozen for a checkpoint, because readers cannot find that stream in any
+// checkpoint.
 //
-// The lists of all groups share half of manifest.MaxHeartbeat, in equal parts. If e.list outgrows its part, add
-// discards the list and marks it incomplete. The caller holds e.mu.
+// The lists of all groups share half of manifest.MaxHeartbeat, in equal parts. If e.list outgrows
+// its part, add discards the list and marks it incomplete. The caller holds e.mu.
 func (e *Endings) add(s ended, groups int) {
 	if s.id > e.newest {
 		return
@@ -88,25 +92,28 @@ func (e *Endings) add(s ended, groups int) {
 	e.list = append(e.list, s)
 }
 
-// endedBytes returns an upper bound on the bytes that one manifest.Ended with this name adds to a heartbeat. JSON
-// escaping can turn each byte of the name into six.
+// endedBytes returns an upper bound on the bytes that one manifest.Ended with this name adds to a
+// heartbeat. JSON escaping can turn each byte of the name into six.
 func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 
-// BeginCut remembers the current length of e.list. Call it just before the state is frozen for a checkpoint.
+// BeginCut remembers the current length of e.list. Call it just before the state is frozen for a
+// checkpoint.
 //
-// That checkpoint will reflect everything in the list so far, so the Published method can drop those elements. Elements
-// that are added later must stay, because the checkpoint may still show their streams as live.
+// That checkpoint will reflect everything in the list so far, so the Published method can drop
+// those elements. Elements that are added later must stay, because the checkpoint may still show
+// their streams as live.
 func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut limits tracking to the streams that existed when the state was frozen. Call it after BeginCut, once the cut is
-// taken.
+// EndCut limits tracking to the streams that existed when the state was frozen. Call it after
+// BeginCut, once the cut is taken.
 //
-// A stream that is created later has a higher incarnation than any in the cut, and is in no checkpoint yet. Readers of
-// the object store cannot find it, so the heartbeat need not report its deletion or expiry.
+// A stream that is created later has a higher incarnation than any in the cut, and is in no
+// checkpoint yet. Readers of the object store cannot find it, so the heartbeat need not report its
+// deletion or expiry.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -116,9 +123,9 @@ func (e *Endings) EndCut(cut *stream.Cut) {
 	}
 }
 
-// Published records that the checkpoint which began with the last BeginCut is now in the object store. It drops the
-// streams that were in e.list at that call. The checkpoint shows their deletion or change, so the heartbeat no longer
-// has to.
+// Published records that the checkpoint which began with the last BeginCut is now in the object
+// store. It drops the streams that were in e.list at that call. The checkpoint shows their deletion
+// or change, so the heartbeat no longer has to.
 func (e *Endings) Published(term, applied uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -130,8 +137,8 @@ func (e *Endings) Published(term, applied uint64) {
 	}
 }
 
-// Reset forgets all recorded streams, and records no more until the next checkpoint begins. Call it when the node no
-// longer leads the group, or when the replica's state was replaced.
+// Reset forgets all recorded streams, and records no more until the next checkpoint begins. Call it
+// when the node no longer leads the group, or when the replica's state was replaced.
 func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -140,17 +147,17 @@ func (e *Endings) Reset() {
 	e.incompleteSinceCut = true
 }
 
-// overflowed reports whether e.list lacks some of the streams that have ended since the last checkpoint. That happens,
-// for example, when add discards a list that is too large. The group then has no new status for the heartbeat until it
-// writes another checkpoint.
+// overflowed reports whether e.list lacks some of the streams that have ended since the last
+// checkpoint. That happens, for example, when add discards a list that is too large. The group then
+// has no new status for the heartbeat until it writes another checkpoint.
 func (e *Endings) overflowed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.root.term != 0 && e.incomplete
 }
 
-// status returns the group's status for the heartbeat. It looks up the streams of e.list in m, the group's current
-// state. It returns a zero status, which means "unknown", in these cases:
+// status returns the group's status for the heartbeat. It looks up the streams of e.list in m, the
+// group's current state. It returns a zero status, which means "unknown", in these cases:
 //   - The leader of the given term has not written a checkpoint yet.
 //   - e.list is incomplete.
 //   - A lookup in m has failed.
@@ -172,7 +179,8 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 	for name, id := range newest {
 		info, err := m.Stat(name, now)
 		if err == nil && info.CurrentIncarnation() <= id || errors.Is(err, stream.ErrMoved) {
-			// The stream is live again (its expiry was undone), or a split has moved it and its new group reports it.
+			// The stream is live again (its expiry was undone), or a split has moved it and its new
+			// group reports it.
 			continue
 		}
 		s.Ended = append(s.Ended, manifest.Ended{

@@ -1,9 +1,10 @@
 // Package heartbeat keeps the object store's heartbeat current.
 //
-// Some readers use only the object store, without asking a node. A checkpoint may be minutes old, so these readers need
-// to know what has changed since. The heartbeat (manifest.Heartbeat) tells them, for each group:
-//   - which root (a checkpoint's description, see manifest.Root) is current, according to a leader that has just
-//     confirmed that it still leads;
+// Some readers use only the object store, without asking a node. A checkpoint may be minutes old,
+// so these readers need to know what has changed since. The heartbeat (manifest.Heartbeat) tells
+// them, for each group:
+//   - which root (a checkpoint's description, see manifest.Root) is current, according to a leader
+//     that has just confirmed that it still leads;
 //   - which streams were deleted or have expired since that root's checkpoint.
 //
 // The leader of group 0 collects this from all leaders, and writes the heartbeat.
@@ -25,11 +26,13 @@ import (
 )
 
 const (
-	// confirmTimeout is how long the heartbeat's writer waits for the groups' leaders to report their statuses.
+	// confirmTimeout is how long the heartbeat's writer waits for the groups' leaders to report
+	// their statuses.
 	confirmTimeout = 2 * time.Second
 )
 
-// Statuses maps group numbers to the status that each group's leader has reported. It need not have all groups.
+// Statuses maps group numbers to the status that each group's leader has reported. It need not have
+// all groups.
 type Statuses = map[uint32]manifest.GroupStatus
 
 // Group is a replica that this node leads, or led a moment ago.
@@ -37,9 +40,11 @@ type Group interface {
 	ID() uint32
 	// Term returns the term in which this node leads, or 0.
 	Term() uint64
-	// Confirm returns nil if this node leads and has applied all writes acknowledged before the call.
+	// Confirm returns nil if this node leads and has applied all writes acknowledged before the
+	// call.
 	Confirm(ctx context.Context) error
-	// View calls the given function with the replica's state and the leader's current time, in Unix milliseconds.
+	// View calls the given function with the replica's state and the leader's current time, in Unix
+	// milliseconds.
 	View(read func(m *stream.Machine, now int64))
 	Lineage() manifest.Lineage
 	Endings() *Endings
@@ -49,18 +54,20 @@ type Group interface {
 	RequestCheckpoint()
 }
 
-// Fence keeps a node from overwriting a heartbeat that a duplicate of its cluster has written. Such a duplicate arises,
-// for example, if nodes are started from copied data directories and use the same object store.
+// Fence keeps a node from overwriting a heartbeat that a duplicate of its cluster has written. Such
+// a duplicate arises, for example, if nodes are started from copied data directories and use the
+// same object store.
 type Fence interface {
-	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0 (see
-	// manifest.Writer.Claim).
+	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0
+	// (see manifest.Writer.Claim).
 	RootClaims() <-chan struct{}
-	// GuardHeartbeat calls write, unless it finds that a duplicate of the cluster has written to the store.
+	// GuardHeartbeat calls write, unless it finds that a duplicate of the cluster has written to
+	// the store.
 	GuardHeartbeat(ctx context.Context, id manifest.StoreIdentity, term uint64, write func() error) error
 }
 
-// Reporter reports the status of this node's groups. It also writes the heartbeat while this node leads group 0. The
-// Statuses method needs only the Led field; the other fields are for Run.
+// Reporter reports the status of this node's groups. It also writes the heartbeat while this node
+// leads group 0. The Statuses method needs only the Led field; the other fields are for Run.
 type Reporter struct {
 	Led            func() []Group // the groups that this node leads
 	Term           func() uint64  // the term in which this node leads group 0, or 0
@@ -69,8 +76,8 @@ type Reporter struct {
 	// Buckets returns the value for manifest.Heartbeat.Buckets, or nil if it is not known.
 	Buckets func() map[string]uint8
 
-	// Peers returns the ids of the other members, and Ask calls the Statuses method on one of them. Both are nil on a
-	// standalone node.
+	// Peers returns the ids of the other members, and Ask calls the Statuses method on one of them.
+	// Both are nil on a standalone node.
 	Peers func() []string
 	Ask   func(ctx context.Context, member string) (Statuses, error)
 
@@ -91,22 +98,25 @@ func (r *Reporter) Failing() bool { return r.failing.Load() }
 
 const statusesCall = rpc.JSON[rpc.None, Statuses](rpc.Statuses)
 
-// Asker returns a function for Reporter.Ask. The function requests a member's statuses with an RPC through c.
+// Asker returns a function for Reporter.Ask. The function requests a member's statuses with an RPC
+// through c.
 func Asker(c rpc.Caller) func(context.Context, string) (Statuses, error) {
 	return func(ctx context.Context, member string) (Statuses, error) {
 		return statusesCall.Ask(ctx, c, member, rpc.None{})
 	}
 }
 
-// Serve registers the RPC handler through which other members request this node's statuses. Asker is the client side.
+// Serve registers the RPC handler through which other members request this node's statuses. Asker
+// is the client side.
 func (r *Reporter) Serve(mux rpc.Mux) {
 	statusesCall.Handle(mux, func(ctx context.Context, _ string, _ rpc.None) (Statuses, error) { return r.Statuses(ctx), nil })
 }
 
-// Run writes the heartbeat at regular intervals while this node leads group 0. It returns when ctx is done.
+// Run writes the heartbeat at regular intervals while this node leads group 0. It returns when ctx
+// is done.
 //
-// Run also writes a heartbeat as soon as this node, as a new leader, has claimed the root of group 0. Otherwise a
-// leadership that is shorter than the interval might produce no heartbeat.
+// Run also writes a heartbeat as soon as this node, as a new leader, has claimed the root of
+// group 0. Otherwise a leadership that is shorter than the interval might produce no heartbeat.
 func (r *Reporter) Run(ctx context.Context, id manifest.StoreIdentity) {
 	w := manifest.NewHeartbeatWriter(r.Store, id)
 	next := time.NewTicker(r.Every)
@@ -146,9 +156,9 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	return w.Write(ctx, term, groups, asked)
 }
 
-// collect asks all leaders for the status of their groups. The result is indexed by group number. If a group's leader
-// did not answer, the group's status is zero, or the slice is too short to include it. The result may include groups
-// that this node does not know yet.
+// collect asks all leaders for the status of their groups. The result is indexed by group number.
+// If a group's leader did not answer, the group's status is zero, or the slice is too short to
+// include it. The result may include groups that this node does not know yet.
 func (r *Reporter) collect(ctx context.Context) (all []manifest.GroupStatus) {
 	var mu sync.Mutex
 	take := func(answer Statuses) {
@@ -195,8 +205,9 @@ func (r *Reporter) Statuses(ctx context.Context) Statuses {
 	return statuses
 }
 
-// confirm checks that this node still leads a group, and then returns the group's status for the heartbeat. It returns
-// a zero status if that check fails, or if the status is unknown (see Endings.status).
+// confirm checks that this node still leads a group, and then returns the group's status for the
+// heartbeat. It returns a zero status if that check fails, or if the status is unknown (see
+// Endings.status).
 func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	term := g.Term()
 	if err := g.Confirm(ctx); err != nil {

@@ -18,11 +18,13 @@ import (
 // BackupsPrefix is the prefix of the object keys under which the parts of backups are stored.
 const BackupsPrefix = "backups/"
 
-// BackupID identifies a backup by its name and by the request that created it. A name can be reused, but a request's id
-// is unique. So a delayed write or deletion for an earlier backup cannot affect a new backup with the same name.
+// BackupID identifies a backup by its name and by the request that created it. A name can be
+// reused, but a request's id is unique. So a delayed write or deletion for an earlier backup cannot
+// affect a new backup with the same name.
 type BackupID struct {
 	Name string `json:"name"`
-	// Request is the unique id of the request. It begins with a timestamp, such as 20261222T160512Z.
+	// Request is the unique id of the request. It begins with a timestamp, such as
+	// 20261222T160512Z.
 	Request string `json:"request"`
 }
 
@@ -42,8 +44,8 @@ type BackupPart struct {
 	BackupDamage
 }
 
-// BackupDamage describes the objects that a backup part needs but that were missing or damaged when the part was
-// written.
+// BackupDamage describes the objects that a backup part needs but that were missing or damaged when
+// the part was written.
 type BackupDamage struct {
 	Missing      int    `json:"missing,omitempty"`       // number of objects
 	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
@@ -81,12 +83,13 @@ func CreateBackup(ctx context.Context, b objstore.Conditional, id BackupID, part
 	return err
 }
 
-// AdvanceBackup is like WriteBackup, but fails with objstore.ErrConflict if a later leader has already written the
-// group's part. A part's To field is the highest object number that the part may need, and object numbers only grow. So
-// if the stored part has a higher To than the given one, it is from a later leader.
+// AdvanceBackup is like WriteBackup, but fails with objstore.ErrConflict if a later leader has
+// already written the group's part. A part's To field is the highest object number that the part
+// may need, and object numbers only grow. So if the stored part has a higher To than the given one,
+// it is from a later leader.
 //
-// Replacing that part would be unsafe. The given part has an older root, and objects that only the older root needs may
-// already be deleted.
+// Replacing that part would be unsafe. The given part has an older root, and objects that only the
+// older root needs may already be deleted.
 func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, part *BackupPart) error {
 	data, err := seal(part)
 	if err != nil {
@@ -111,8 +114,8 @@ func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, par
 // maxBackupPart bounds an encoded part, in bytes.
 const maxBackupPart = MaxRoot + 1<<10
 
-// ReadBackup returns a group's part of a backup. The error wraps objstore.ErrNotFound if there is none, and ErrDamaged
-// if it fails validation.
+// ReadBackup returns a group's part of a backup. The error wraps objstore.ErrNotFound if there is
+// none, and ErrDamaged if it fails validation.
 func ReadBackup(ctx context.Context, b objstore.Conditional, id BackupID, group uint32) (*BackupPart, error) {
 	key := id.key(group)
 	part := new(BackupPart)
@@ -175,7 +178,8 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 // partsAtOnce bounds the concurrent requests of ReadBackupParts.
 const partsAtOnce = 8
 
-// Backups lists the backups for which at least minParts groups have written their part, sorted by name and time.
+// Backups lists the backups for which at least minParts groups have written their part, sorted by
+// name and time.
 //
 // It only counts the parts, so a listed backup may be incomplete: see package complete.
 func Backups(ctx context.Context, b objstore.Store, minParts int) (found []BackupID, err error) {

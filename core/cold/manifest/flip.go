@@ -13,9 +13,10 @@ import (
 // maxFrame is the maximum length of the JSON envelope that precedes a document's content.
 const maxFrame = len(`{"version":1,"checksum":4294967295,"content":`)
 
-// CorrectFlip tries to repair a damaged document in place by flipping one bit, and reports whether it succeeded. It
-// succeeds if the result is valid JSON and matches its checksum. Otherwise the document stays unchanged. CorrectFlip
-// does not try to repair a document with an unknown version, because a later release may have written it.
+// CorrectFlip tries to repair a damaged document in place by flipping one bit, and reports whether
+// it succeeded. It succeeds if the result is valid JSON and matches its checksum. Otherwise the
+// document stays unchanged. CorrectFlip does not try to repair a document with an unknown version,
+// because a later release may have written it.
 func CorrectFlip(data []byte) (corrected bool) {
 	check := func() error { return open("", data, new(json.RawMessage)) }
 	if len(data) <= maxFrame || !errors.Is(check(), ErrDamaged) {
@@ -38,8 +39,8 @@ func CorrectFlip(data []byte) (corrected bool) {
 	return false
 }
 
-// contentFlip uses a document's checksum to locate a flipped bit in its "content" field. It does not parse that field,
-// which may no longer be valid JSON.
+// contentFlip uses a document's checksum to locate a flipped bit in its "content" field. It does
+// not parse that field, which may no longer be valid JSON.
 func contentFlip(data []byte) (_ bitflip.Bit, found bool) {
 	frame := regexp.MustCompile(`^\{"version":\d,"checksum":(\d+),"content":`).FindSubmatch(data[:maxFrame])
 	if frame == nil {

@@ -34,8 +34,8 @@ func FuzzRoot(f *testing.F) {
 	})
 }
 
-// FuzzHeartbeat decodes arbitrary content in a valid frame. What is accepted can be written, and stays the
-// same from then on.
+// FuzzHeartbeat decodes arbitrary content in a valid frame. What is accepted can be written, and
+// stays the same from then on.
 func FuzzHeartbeat(f *testing.F) {
 	f.Add([]byte(`{"store":"S","epoch":1,"term":2,"groups":[{"term":3,"applied":4,"age":50,"ended":[{"name":"v1/a","id":7}]},{}]}`))
 	f.Add([]byte(`{"groups":[{"ended":[]}]}`))

@@ -15,19 +15,20 @@ import (
 // HeartbeatKey is the key of the Heartbeat in a store.
 const HeartbeatKey = "heartbeat.json"
 
-// HeartbeatEvery is the usual time between two heartbeats. Writers and readers must agree on it. Readers use it to
-// decide when to fetch a new heartbeat, and a restore uses it to decide that the cluster has stopped.
+// HeartbeatEvery is the usual time between two heartbeats. Writers and readers must agree on it.
+// Readers use it to decide when to fetch a new heartbeat, and a restore uses it to decide that the
+// cluster has stopped.
 const HeartbeatEvery = 10 * time.Second
 
-// HeartbeatTimeout bounds one write of the heartbeat. No age includes the time that the write takes, so a status may
-// be this much older than it appears.
+// HeartbeatTimeout bounds one write of the heartbeat. No age includes the time that the write
+// takes, so a status may be this much older than it appears.
 const HeartbeatTimeout = 5 * time.Second
 
 // MaxHeartbeat bounds an encoded heartbeat, in bytes.
 const MaxHeartbeat = 4 << 20
 
-// Heartbeat holds the latest status that each group's leader has confirmed. The leader of group 0 rewrites it every few
-// seconds.
+// Heartbeat holds the latest status that each group's leader has confirmed. The leader of group 0
+// rewrites it every few seconds.
 type Heartbeat struct {
 	Store string `json:"store"`
 	Epoch uint64 `json:"epoch"`
@@ -36,11 +37,12 @@ type Heartbeat struct {
 	Nonce  string        `json:"nonce"`
 	Groups []GroupStatus `json:"groups"` // indexed by group number
 
-	// FeatureVersion is the cluster's feature version; 0 if release 0.3 or earlier wrote the heartbeat.
+	// FeatureVersion is the cluster's feature version; 0 if release 0.3 or earlier wrote the
+	// heartbeat.
 	FeatureVersion uint64 `json:"level,omitempty"`
 
-	// Buckets has the settings that change what reads return (namespace.Reading), for every bucket by name. It is absent
-	// below feature version 4.
+	// Buckets has the settings that change what reads return (namespace.Reading), for every bucket
+	// by name. It is absent below feature version 4.
 	Buckets map[string]uint8 `json:"buckets,omitempty"`
 }
 
@@ -48,7 +50,8 @@ type Heartbeat struct {
 type GroupStatus struct {
 	Term    uint64 `json:"term"`    // current root's term; 0 if the status is unknown
 	Applied uint64 `json:"applied"` // log index of the current root
-	// Age is the time in milliseconds from the leader's report to the write's start. It may be too high.
+	// Age is the time in milliseconds from the leader's report to the write's start. It may be too
+	// high.
 	Age int64 `json:"age"`
 	// New means that the group may have streams that the root's checkpoint lacks.
 	New bool `json:"new,omitempty"`
@@ -57,45 +60,51 @@ type GroupStatus struct {
 
 	Share *slot.Share `json:"share,omitempty"` // the group's slots; see StoreIdentity.ShareOf
 
-	// Confirmed is the log index up to which the leader had applied commands when it reported this status. A starting
-	// node uses it to detect a disk rollback: if the group's current log ends before this index, commands were
-	// lost. The root alone cannot reveal the loss of commands that are newer than the last checkpoint.
+	// Confirmed is the log index up to which the leader had applied commands when it reported this
+	// status. A starting node uses it to detect a disk rollback: if the group's current log ends
+	// before this index, commands were lost. The root alone cannot reveal the loss of commands that
+	// are newer than the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
-	// Saved means that the root had all changes up to Confirmed, because the later entries of the log
-	// were bookkeeping. Releases up to 0.7 never set it.
+	// Saved means that the root had all changes up to Confirmed, because the later entries of the
+	// log were bookkeeping. Releases up to 0.7 never set it.
 	Saved bool `json:"saved,omitempty"`
 }
 
-// Ended tells readers not to rely on a stream's entry in a checkpoint. Usually the reason is that the stream has ended,
-// that is, it was deleted or has expired. The other reason is that a live stream's entry is outdated; see the Again
-// field.
+// Ended tells readers not to rely on a stream's entry in a checkpoint. Usually the reason is that
+// the stream has ended, that is, it was deleted or has expired. The other reason is that a live
+// stream's entry is outdated; see the Again field.
 //
-// If the stream has ended (see Deleted), ID is the newest incarnation of the name that has ended. A recreated stream
-// always gets a higher incarnation. So if a reader finds the name in a checkpoint with an incarnation of at most ID,
-// that stream has ended. This holds for any checkpoint of the same StoreIdentity.Epoch, whether it is older or newer than
-// the heartbeat.
+// If the stream has ended (see Deleted), ID is the newest incarnation of the name that has ended. A
+// recreated stream always gets a higher incarnation. So if a reader finds the name in a checkpoint
+// with an incarnation of at most ID, that stream has ended. This holds for any checkpoint of the
+// same StoreIdentity.Epoch, whether it is older or newer than the heartbeat.
 //
 // If only the entry is outdated, ID is the incarnation of the live stream.
 type Ended struct {
 	Name string `json:"name"`
 	ID   uint64 `json:"id"` // an incarnation; see above
-	// Kept means that the stream is soft-deleted: forks still read the stream, so its name cannot be reused.
+	// Kept means that the stream is soft-deleted: forks still read the stream, so its name cannot
+	// be reused.
 	Kept bool `json:"kept,omitempty"`
-	// Again means that the name has a new stream, or the root's entry is outdated; readers must ask a node.
+	// Again means that the name has a new stream, or the root's entry is outdated; readers must ask
+	// a node.
 	Again bool `json:"again,omitempty"`
 
 	// Replaced distinguishes the two cases in which the Again field is true:
-	//   - If Replaced is true, the incarnation was deleted or has expired, and a new stream has the same name.
-	//   - If Replaced is false, the stream still exists, and only its entry in the checkpoint is outdated.
+	//   - If Replaced is true, the incarnation was deleted or has expired, and a new stream has the
+	//     same name.
+	//   - If Replaced is false, the stream still exists, and only its entry in the checkpoint is
+	//     outdated.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// Deleted reports whether the incarnation is known to be deleted or expired. It returns false for a live stream that is
-// listed only because its entry in the checkpoint is outdated, for example after a trim or a new stream snapshot.
+// Deleted reports whether the incarnation is known to be deleted or expired. It returns false for a
+// live stream that is listed only because its entry in the checkpoint is outdated, for example
+// after a trim or a new stream snapshot.
 func (e Ended) Deleted() bool { return !e.Again || e.Replaced }
 
-// ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps objstore.ErrNotFound if
-// there is none, and ErrDamaged if it fails validation.
+// ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps
+// objstore.ErrNotFound if there is none, and ErrDamaged if it fails validation.
 func ReadHeartbeat(ctx context.Context, b objstore.Conditional) (*Heartbeat, time.Duration, error) {
 	h, _, age, err := readHeartbeat(ctx, b)
 	return h, age, err
@@ -125,7 +134,8 @@ func (h *Heartbeat) encode() ([]byte, error) {
 	return data, nil
 }
 
-// HeartbeatWriter rewrites a store's heartbeat while its node leads group 0. It is not safe for concurrent use.
+// HeartbeatWriter rewrites a store's heartbeat while its node leads group 0. It is not safe for
+// concurrent use.
 type HeartbeatWriter struct {
 	FeatureVersion uint64           // the feature version to put in the next heartbeat
 	Buckets        map[string]uint8 // buckets of the next heartbeat; nil repeats the previous ones
@@ -144,15 +154,16 @@ func NewHeartbeatWriter(b objstore.Conditional, store StoreIdentity) *HeartbeatW
 	return &HeartbeatWriter{objects: b, store: store}
 }
 
-// Write replaces the heartbeat. The caller must lead group 0 in the given term. The groups argument has each group's
-// status, indexed by group number. If a group's status is zero or missing, Write repeats the group's previous status
-// with a higher Age.
+// Write replaces the heartbeat. The caller must lead group 0 in the given term. The groups argument
+// has each group's status, indexed by group number. If a group's status is zero or missing, Write
+// repeats the group's previous status with a higher Age.
 //
-// askedAt is the time at which the caller began to ask the leaders for these statuses. Write measures each Age from that
-// time, so every status must have been confirmed at or after it. Otherwise its Age would be too low.
+// askedAt is the time at which the caller began to ask the leaders for these statuses. Write
+// measures each Age from that time, so every status must have been confirmed at or after it.
+// Otherwise its Age would be too low.
 //
-// The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store,
-// Write can be retried.
+// The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error
+// of the object store, Write can be retried.
 func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, askedAt time.Time) error {
 	if w.term != term || w.version == "" {
 		w.term = term
@@ -179,10 +190,11 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	return next.run()
 }
 
-// complete returns the statuses for the next heartbeat, and sets their Age fields. A group keeps its status from the
-// previous heartbeat in two cases:
+// complete returns the statuses for the next heartbeat, and sets their Age fields. A group keeps
+// its status from the previous heartbeat in two cases:
 //   - The groups argument has no status for it.
-//   - The group has split, and the heartbeat does not list the child yet (see StoreIdentity.replaces).
+//   - The group has split, and the heartbeat does not list the child yet (see
+//     StoreIdentity.replaces).
 func (w *HeartbeatWriter) complete(groups []GroupStatus, askedAt, now time.Time) []GroupStatus {
 	all := make([]GroupStatus, max(len(groups), len(w.stored.Groups)))
 	copy(all, groups)
@@ -209,8 +221,8 @@ func (w *HeartbeatWriter) put(ctx context.Context, h Heartbeat, now time.Time, d
 	return err
 }
 
-// reload reads the stored heartbeat, and returns an error if this writer may not replace it. A damaged heartbeat may be
-// replaced.
+// reload reads the stored heartbeat, and returns an error if this writer may not replace it. A
+// damaged heartbeat may be replaced.
 func (w *HeartbeatWriter) reload(ctx context.Context) error {
 	w.stored, w.version = Heartbeat{}, ""
 	asked := time.Now()

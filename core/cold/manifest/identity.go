@@ -16,34 +16,36 @@ const (
 	maxIdentityBytes = 16 << 10
 )
 
-// StoreIdentity identifies the cluster that owns an object store. It does not change during normal operation. A restore
-// writes a new StoreIdentity, usually with the next epoch.
+// StoreIdentity identifies the cluster that owns an object store. It does not change during normal
+// operation. A restore writes a new StoreIdentity, usually with the next epoch.
 type StoreIdentity struct {
 	Store  string `json:"store"` // random ID of the store
 	Epoch  uint64 `json:"epoch"` // 1 for a new store
 	Groups int    `json:"groups"`
 	Slots  int    `json:"slots"`
 
-	// Incarnation is a lower bound for the incarnation numbers of streams that are created in this store epoch. A
-	// restore sets it above the numbers that the old cluster has used, so that new streams do not reuse them. It is 0
-	// in a store that was never restored.
+	// Incarnation is a lower bound for the incarnation numbers of streams that are created in this
+	// store epoch. A restore sets it above the numbers that the old cluster has used, so that new
+	// streams do not reuse them. It is 0 in a store that was never restored.
 	Incarnation uint64 `json:"incarnation,omitempty"`
-	// Parent is set if this store's streams were restored or recovered from another store. It is the ID (the Store
-	// field) of that other store.
+	// Parent is set if this store's streams were restored or recovered from another store. It is
+	// the ID (the Store field) of that other store.
 	Parent string `json:"parent,omitempty"`
-	// Compress permits compression: with --cold-compress auto, nodes compress the objects in this store only if it is
-	// true. It is false only if release 0.2 created the identity. Such a store may still have readers that run 0.2,
-	// which cannot read compressed objects.
+	// Compress permits compression: with --cold-compress auto, nodes compress the objects in this
+	// store only if it is true. It is false only if release 0.2 created the identity. Such a store
+	// may still have readers that run 0.2, which cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
-	// Copy is true for a store that only holds backups copied from another store. A cluster may be restored from such a
-	// store, but must not otherwise use it. Even the cluster that wrote the backups must not: its groups may no longer
-	// know the copied objects, and would then delete them as orphans.
+	// Copy is true for a store that only holds backups copied from another store. A cluster may be
+	// restored from such a store, but must not otherwise use it. Even the cluster that wrote the
+	// backups must not: its groups may no longer know the copied objects, and would then delete
+	// them as orphans.
 	Copy bool `json:"copy,omitempty"`
 }
 
-// Claim writes the cluster's identity to an object store that has none. If the store has an identity, Claim checks that
-// it matches. The error wraps ErrForeign if the store belongs to another cluster, and ErrFenced if a restore has taken
-// the store over. After any other error, Claim can be retried.
+// Claim writes the cluster's identity to an object store that has none. If the store has an
+// identity, Claim checks that it matches. The error wraps ErrForeign if the store belongs to
+// another cluster, and ErrFenced if a restore has taken the store over. After any other error,
+// Claim can be retried.
 func Claim(ctx context.Context, b objstore.Conditional, want StoreIdentity) error {
 	data, err := seal(want)
 	if err != nil {
@@ -57,8 +59,8 @@ func Claim(ctx context.Context, b objstore.Conditional, want StoreIdentity) erro
 	return present.Admits(want)
 }
 
-// ReadIdentity returns the identity of an object store. The error wraps objstore.ErrNotFound if no cluster has claimed
-// it.
+// ReadIdentity returns the identity of an object store. The error wraps objstore.ErrNotFound if no
+// cluster has claimed it.
 func ReadIdentity(ctx context.Context, b objstore.Conditional) (StoreIdentity, error) {
 	id, _, err := readIdentity(ctx, b)
 	return id, err
@@ -69,16 +71,19 @@ func readIdentity(ctx context.Context, b objstore.Conditional) (id StoreIdentity
 	return id, version, err
 }
 
-// ForeignAdvice is for the operator of a node that finds another cluster's identity in its object store.
+// ForeignAdvice is for the operator of a node that finds another cluster's identity in its object
+// store.
 const ForeignAdvice = `if that cluster's disks are lost, bring its streams back with "ursula ctl restore" into an unused data directory ` +
 	"(docs/operate/recovery.md); otherwise choose another bucket or prefix for --cold"
 
-// Supersedes reports whether a store with this identity has passed from the cluster with the identity own to another one.
+// Supersedes reports whether a store with this identity has passed from the cluster with the
+// identity own to another one.
 func (id StoreIdentity) Supersedes(own StoreIdentity) bool {
 	return id.Store != own.Store || id.Epoch > own.Epoch
 }
 
-// Admits returns nil if a cluster with the identity want may use a store with this identity. Its errors are those of Claim.
+// Admits returns nil if a cluster with the identity want may use a store with this identity. Its
+// errors are those of Claim.
 func (id StoreIdentity) Admits(want StoreIdentity) error {
 	switch {
 	case id.Copy && !want.Copy:
@@ -104,9 +109,10 @@ func fencedByRestore(key string, has, want uint64) error {
 		"or recovered from the object store", ErrFenced, key, has, want)
 }
 
-// CheckOwner checks that an object store still belongs to the cluster that claimed it with the given identity. The
-// error wraps ErrFenced if the store now has a higher epoch, because a new cluster was restored or recovered from it.
-// It wraps ErrForeign if the store now has another cluster's identity.
+// CheckOwner checks that an object store still belongs to the cluster that claimed it with the
+// given identity. The error wraps ErrFenced if the store now has a higher epoch, because a new
+// cluster was restored or recovered from it. It wraps ErrForeign if the store now has another
+// cluster's identity.
 func CheckOwner(ctx context.Context, b objstore.Conditional, own StoreIdentity) error {
 	present, err := ReadIdentity(ctx, b)
 	if err != nil || !present.Supersedes(own) {
@@ -115,12 +121,12 @@ func CheckOwner(ctx context.Context, b objstore.Conditional, own StoreIdentity) 
 	return present.Admits(own)
 }
 
-// ReplaceIdentity makes a restored cluster the owner of a store, by replacing the old identity with the next one. The next
-// identity usually has the next epoch. The error wraps objstore.ErrConflict if the store does not have the old identity
-// any more.
+// ReplaceIdentity makes a restored cluster the owner of a store, by replacing the old identity with
+// the next one. The next identity usually has the next epoch. The error wraps objstore.ErrConflict
+// if the store does not have the old identity any more.
 //
-// ReplaceIdentity does not fence the old cluster's leaders: each of them can still write its group's root. To fence them, the
-// caller must then claim every root (see Writer.Claim).
+// ReplaceIdentity does not fence the old cluster's leaders: each of them can still write its
+// group's root. To fence them, the caller must then claim every root (see Writer.Claim).
 func ReplaceIdentity(ctx context.Context, b objstore.Conditional, old, next StoreIdentity) error {
 	present, version, err := readIdentity(ctx, b)
 	if err != nil {
@@ -137,15 +143,16 @@ func ReplaceIdentity(ctx context.Context, b objstore.Conditional, old, next Stor
 	return err
 }
 
-// The functions below find the group that owns a slot (a hash partition of stream names). Several groups may list the
-// same slot, because a parent's root or status may predate a split. The slot then belongs to the group with the highest
-// number, because a split always gives the child a higher number than all existing groups.
+// The functions below find the group that owns a slot (a hash partition of stream names). Several
+// groups may list the same slot, because a parent's root or status may predate a split. The slot
+// then belongs to the group with the highest number, because a split always gives the child a
+// higher number than all existing groups.
 
-// ShareOf returns the slots that a group owns. As the second argument, pass the Share field of the group's root or of
-// its status in the heartbeat.
+// ShareOf returns the slots that a group owns. As the second argument, pass the Share field of the
+// group's root or of its status in the heartbeat.
 //
-// That field is nil if the group has no checkpoint yet, or if the writer ran a release that does not support splits.
-// The result then depends on the group:
+// That field is nil if the group has no checkpoint yet, or if the writer ran a release that does
+// not support splits. The result then depends on the group:
 //   - A group that the cluster began with has its initial slots.
 //   - A group that a split has created has no slots.
 func (id *StoreIdentity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
@@ -158,9 +165,9 @@ func (id *StoreIdentity) ShareOf(group uint32, recorded *slot.Share) slot.Share 
 	return slot.Share{}
 }
 
-// Owner returns the group that owns a slot according to the heartbeat. It considers only the groups for which the
-// heartbeat has a status. If a split's parent and child both list the slot, the child owns it. ok is false if no group
-// lists the slot.
+// Owner returns the group that owns a slot according to the heartbeat. It considers only the groups
+// for which the heartbeat has a status. If a split's parent and child both list the slot, the child
+// owns it. ok is false if no group lists the slot.
 func (h *Heartbeat) Owner(id *StoreIdentity, slot uint32) (group uint32, ok bool) {
 	for i, g := range slices.Backward(h.Groups) {
 		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {
@@ -175,13 +182,15 @@ func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether a group's new status (next) may replace its previous status (before) in the heartbeat.
+// replaces reports whether a group's new status (next) may replace its previous status (before) in
+// the heartbeat.
 //
-// It returns false if the group has lost slots in a split, and the heartbeat does not list the child that has them yet.
-// With the new status, no group in the heartbeat would have those slots, and readers could not find their streams.
+// It returns false if the group has lost slots in a split, and the heartbeat does not list the
+// child that has them yet. With the new status, no group in the heartbeat would have those slots,
+// and readers could not find their streams.
 //
-// To find the child, replaces searches its last argument, which holds the statuses of all higher-numbered groups. A
-// child always has a higher number than its parent.
+// To find the child, replaces searches its last argument, which holds the statuses of all
+// higher-numbered groups. A child always has a higher number than its parent.
 func (id *StoreIdentity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

@@ -94,7 +94,8 @@ func TestRootsWithoutLineage(t *testing.T) {
 	}
 }
 
-// The root in a store that is unreachable, or no longer in use, is recognized after any number of elections.
+// The root in a store that is unreachable, or no longer in use, is recognized after any number of
+// elections.
 func TestPinnedSpansOutliveTheLimit(t *testing.T) {
 	l := lead(nil, "former store", 5).Pin(1, "")
 	former, replaced := rootOf(l), ""

@@ -1,20 +1,21 @@
-// Package manifest reads and writes a cluster's metadata in the object store: the store's owner, and the location of
-// each group's stream entries. Restores use it, and so do readers that access the store without a node.
-// docs/internals/formats/manifest.md has the formats.
+// Package manifest reads and writes a cluster's metadata in the object store: the store's owner,
+// and the location of each group's stream entries. Restores use it, and so do readers that access
+// the store without a node. docs/internals/formats/manifest.md has the formats.
 //
-// StoreIdentity says which cluster owns the store. Each group has a root, which describes a checkpoint: the group's
-// state at one log index. The root references tables, which are stored in cold objects. The first table has the entry
-// of every stream. Each later table has the changes since the one before, with tombstones for deleted streams. A
-// stream's newest entry wins.
+// StoreIdentity says which cluster owns the store. Each group has a root, which describes a
+// checkpoint: the group's state at one log index. The root references tables, which are stored in
+// cold objects. The first table has the entry of every stream. Each later table has the changes
+// since the one before, with tombstones for deleted streams. A stream's newest entry wins.
 //
 // Invariants:
 //   - A root is never replaced by one of a lower epoch (which a restore raises) or Raft term.
-//   - Within an epoch, a root is never replaced by one with an earlier checkpoint or a diverged Lineage.
+//   - Within an epoch, a root is never replaced by one with an earlier checkpoint or a diverged
+//     Lineage.
 //   - A fenced Writer never writes again.
 //   - All data that the package returns has passed its checksum.
 //
-// The package does not interpret stream entries or a group's state. It does not decide when a checkpoint is due, or
-// which objects may be deleted.
+// The package does not interpret stream entries or a group's state. It does not decide when a
+// checkpoint is due, or which objects may be deleted.
 package manifest
 
 import (
@@ -34,11 +35,12 @@ import (
 var (
 	// ErrForeign says that an object store belongs to another cluster.
 	ErrForeign = errors.New("the S3 bucket or directory belongs to another store")
-	// ErrFenced means that this node may no longer write a document of the manifest. A leader of a later term has
-	// written it, or a restored cluster has taken over the store.
+	// ErrFenced means that this node may no longer write a document of the manifest. A leader of a
+	// later term has written it, or a restored cluster has taken over the store.
 	ErrFenced = errors.New("a later leader has taken over the manifest")
-	// ErrBehind means that a root or the heartbeat reflects commands that this node has not applied. Either the node's
-	// state is older than the state recorded in the object store, or the two have diverged.
+	// ErrBehind means that a root or the heartbeat reflects commands that this node has not
+	// applied. Either the node's state is older than the state recorded in the object store, or the
+	// two have diverged.
 	ErrBehind = errors.New("the object store is ahead of this node")
 	// ErrDamaged says that a document or table does not hold what was written.
 	ErrDamaged = errors.New("the manifest is damaged")
@@ -48,7 +50,8 @@ var (
 	ErrBackupExists = errors.New("there is a backup of this name")
 	// ErrBackupName says that a backup name is invalid.
 	ErrBackupName = errors.New("a backup's name has up to 64 letters, digits, - and _")
-	// ErrNone means that an operation needs a manifest, but the configured kind of object store has none.
+	// ErrNone means that an operation needs a manifest, but the configured kind of object store has
+	// none.
 	ErrNone = errors.New("the store of cold objects has no manifest: it needs --cold s3://BUCKET/PREFIX, or dir:PATH on a standalone node")
 	// ErrNoEntry says that a group's tables have no stream of this name.
 	ErrNoEntry = errors.New("no such stream in the manifest")
@@ -56,17 +59,17 @@ var (
 	ErrMoved = errors.New("another group has the slot")
 )
 
-// IsStoreKey reports whether a key has the exact form of a store's identity, heartbeat, root, cold object or
-// backup part. Code that deletes or moves a whole store must use it, because the same prefix may also hold
-// other stores and unrelated files.
+// IsStoreKey reports whether a key has the exact form of a store's identity, heartbeat, root, cold
+// object or backup part. Code that deletes or moves a whole store must use it, because the same
+// prefix may also hold other stores and unrelated files.
 func IsStoreKey(key string) bool {
 	_, root := ParseRootKey(key)
 	_, cold := coldobject.ParseAnyKey(key)
 	return root || cold || key == IdentityKey || key == HeartbeatKey || IsBackupKey(key)
 }
 
-// FirstKeys returns the keys of the documents that a cluster writes when it begins to use a store: the identity, the
-// heartbeat, and the roots of the initial groups.
+// FirstKeys returns the keys of the documents that a cluster writes when it begins to use a store:
+// the identity, the heartbeat, and the roots of the initial groups.
 func (id StoreIdentity) FirstKeys() []string {
 	keys := []string{IdentityKey, HeartbeatKey}
 	for group := range uint32(id.Groups) {
@@ -81,8 +84,8 @@ func IsBackupKey(key string) bool {
 	return ok
 }
 
-// ParseBackupKey parses the object key of a backup part, and returns which backup and which group the part belongs to.
-// ok is false for any other key.
+// ParseBackupKey parses the object key of a backup part, and returns which backup and which group
+// the part belongs to. ok is false for any other key.
 func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 	names := strings.Split(key, "/")
 	if len(names) != 4 {
@@ -96,11 +99,12 @@ func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 // ErrOverlap means that the keys of two stores cannot be told apart.
 var ErrOverlap = errors.New("one store is in the directory private/ of another, so their objects cannot be told apart")
 
-// CheckOverlap returns ErrOverlap if a second store was created in this store's subdirectory private/.
+// CheckOverlap returns ErrOverlap if a second store was created in this store's subdirectory
+// private/.
 //
-// This store keeps its metadata entries in objects such as private/g00001/000000000000002a.cold. A second store in
-// private/ would give its ordinary cold objects keys of exactly that form. IsStoreKey could not tell which store such a
-// key belongs to.
+// This store keeps its metadata entries in objects such as private/g00001/000000000000002a.cold. A
+// second store in private/ would give its ordinary cold objects keys of exactly that form.
+// IsStoreKey could not tell which store such a key belongs to.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {
@@ -111,17 +115,20 @@ func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	return nil
 }
 
-// Versions of the manifest's format. A table records no version: it has that of the root that references it.
+// Versions of the manifest's format. A table records no version: it has that of the root that
+// references it.
 const (
 	Version = 1
-	// VersionOfSplits is the version of documents that record a group's slots. The higher version makes releases that
-	// do not support splits reject these documents. Those releases would not find the streams that a split has moved.
+	// VersionOfSplits is the version of documents that record a group's slots. The higher version
+	// makes releases that do not support splits reject these documents. Those releases would not
+	// find the streams that a split has moved.
 	VersionOfSplits = 2
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// document is the JSON envelope of all manifest documents. The checksum covers the raw bytes of Content.
+// document is the JSON envelope of all manifest documents. The checksum covers the raw bytes of
+// Content.
 type document struct {
 	Version  int             `json:"version"`
 	Checksum uint32          `json:"checksum"`
@@ -140,7 +147,8 @@ func seal(content any) ([]byte, error) {
 	return json.Marshal(document{Version: version, Checksum: crc32.Checksum(encoded, castagnoli), Content: encoded})
 }
 
-// open verifies and decodes the document stored under key. Errors wrap ErrDamaged or formats.ErrNewer.
+// open verifies and decodes the document stored under key. Errors wrap ErrDamaged or
+// formats.ErrNewer.
 func open(key string, data []byte, content any) error {
 	var d document
 	err := json.Unmarshal(data, &d) // it sets the version even if other fields have other types
@@ -162,8 +170,8 @@ func open(key string, data []byte, content any) error {
 	return nil
 }
 
-// load decodes the document that fetch returns. It reports damage or a newer version, which no checksum covers, only
-// after objstore.Confirm has confirmed it.
+// load decodes the document that fetch returns. It reports damage or a newer version, which no
+// checksum covers, only after objstore.Confirm has confirmed it.
 func load(key string, content any, fetch func() ([]byte, error)) error {
 	return objstore.Confirm(key, func() ([]byte, bool, error) {
 		data, err := fetch()
@@ -175,7 +183,8 @@ func load(key string, content any, fetch func() ([]byte, error)) error {
 	})
 }
 
-// readDocument loads a document of at most limit bytes. It also returns the version of a damaged one.
+// readDocument loads a document of at most limit bytes. It also returns the version of a damaged
+// one.
 func readDocument(ctx context.Context, b objstore.Conditional, key string, limit int64, content any) (version objstore.Version, err error) {
 	err = load(key, content, func() (data []byte, err error) {
 		data, version, err = b.Read(ctx, key, limit)
@@ -184,13 +193,15 @@ func readDocument(ctx context.Context, b objstore.Conditional, key string, limit
 	return version, err
 }
 
-// maxConflicts limits the attempts of a conditional write. Few attempts are needed, because a former leader can cause
-// at most one conflict. At its next write, that leader learns that it is fenced, and stops writing.
+// maxConflicts limits the attempts of a conditional write. Few attempts are needed, because a
+// former leader can cause at most one conflict. At its next write, that leader learns that it is
+// fenced, and stops writing.
 const maxConflicts = 8
 
 // replacement is a conditional write of a document, with retries.
 type replacement struct {
-	// nonce is a random value stored in the document. It identifies this write if the response is lost.
+	// nonce is a random value stored in the document. It identifies this write if the response is
+	// lost.
 	nonce  string
 	encode func() ([]byte, error) // encodes the document for each attempt
 	put    func(data []byte) error
@@ -198,7 +209,8 @@ type replacement struct {
 	reload func() (nonce string, err error)
 }
 
-// run writes the document, and retries after conflicts. After an error, the write may or may not have taken effect.
+// run writes the document, and retries after conflicts. After an error, the write may or may not
+// have taken effect.
 func (r *replacement) run() error {
 	var putErr error
 	for range maxConflicts {
@@ -231,8 +243,8 @@ func putNext(ctx context.Context, b objstore.Conditional, key string, present ob
 	return b.Replace(ctx, key, present, data)
 }
 
-// mayReplace returns an error unless the leader of the given term may replace a stored document. storedID, storedEpoch
-// and storedTerm are the store ID, epoch and term recorded in that document.
+// mayReplace returns an error unless the leader of the given term may replace a stored document.
+// storedID, storedEpoch and storedTerm are the store ID, epoch and term recorded in that document.
 func (id *StoreIdentity) mayReplace(key string, term uint64, storedID string, storedEpoch, storedTerm uint64) error {
 	switch {
 	case storedID != id.Store:

@@ -9,7 +9,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// The heartbeat names an owner for each slot while a group splits, and it is the old one until the new one has a root.
+// The heartbeat names an owner for each slot while a group splits, and it is the old one until the
+// new one has a root.
 func TestEachSlotHasAnOwnerWhileGroupsSplit(t *testing.T) {
 	b := openStore(t)
 	id := manifest.StoreIdentity{Store: "s", Epoch: 1, Groups: 2}

@@ -12,8 +12,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Reader looks up streams in the object store's manifest, without asking a node. All methods may be called
-// concurrently.
+// Reader looks up streams in the object store's manifest, without asking a node. All methods may be
+// called concurrently.
 type Reader struct {
 	roots   objstore.Conditional
 	objects objstore.Store
@@ -24,21 +24,24 @@ type Reader struct {
 	cache map[uint32]*cachedRoot
 }
 
-// cachedRoot is a Reader's cache of one group's root. Its root field is nil until the first fetch has succeeded.
+// cachedRoot is a Reader's cache of one group's root. Its root field is nil until the first fetch
+// has succeeded.
 type cachedRoot struct {
 	root    atomic.Pointer[Root]
 	loading chan struct{} // semaphore, held while the root is fetched
 }
 
-// NewReader returns a Reader for the object store that has the given identity. It reads the groups' roots through the
-// roots argument, which must not be a cache, and their tables through the objects argument, which may be one.
+// NewReader returns a Reader for the object store that has the given identity. It reads the groups'
+// roots through the roots argument, which must not be a cache, and their tables through the objects
+// argument, which may be one.
 func NewReader(roots objstore.Conditional, objects objstore.Store, store StoreIdentity) *Reader {
 	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, cache: make(map[uint32]*cachedRoot)}
 }
 
-// Root returns a group's root, from the cache if possible. To replace a cached root that turned out to be outdated,
-// pass it as staleRoot; otherwise pass nil. Concurrent callers share one fetch. The caller must not modify the root.
-// Root and Lookup fetch nothing with a context of objstore.CachedOnly.
+// Root returns a group's root, from the cache if possible. To replace a cached root that turned out
+// to be outdated, pass it as staleRoot; otherwise pass nil. Concurrent callers share one fetch. The
+// caller must not modify the root. Root and Lookup fetch nothing with a context of
+// objstore.CachedOnly.
 func (r *Reader) Root(ctx context.Context, group uint32, staleRoot *Root) (*Root, error) {
 	k := r.of(group)
 	if root := k.root.Load(); root != staleRoot {
@@ -73,11 +76,13 @@ func (r *Reader) of(group uint32) *cachedRoot {
 	return r.cache[group]
 }
 
-// Lookup returns the newest entry of a stream in a group, and the root that it used. The error wraps ErrNoEntry if the
-// root has no such stream. It wraps ErrMoved if the group did not own the stream's slot at the checkpoint.
+// Lookup returns the newest entry of a stream in a group, and the root that it used. The error
+// wraps ErrNoEntry if the root has no such stream. It wraps ErrMoved if the group did not own the
+// stream's slot at the checkpoint.
 //
-// If an object that holds a table is missing, the cached root may be outdated, so Lookup retries once with a fresh
-// root. If an object is still missing, Lookup fails with objstore.ErrUnavailable, and never with ErrNoEntry.
+// If an object that holds a table is missing, the cached root may be outdated, so Lookup retries
+// once with a fresh root. If an object is still missing, Lookup fails with objstore.ErrUnavailable,
+// and never with ErrNoEntry.
 func (r *Reader) Lookup(ctx context.Context, group, slot uint32, name string) (entry []byte, root *Root, err error) {
 	if root, err = r.Root(ctx, group, nil); err != nil {
 		return nil, nil, err
@@ -92,7 +97,8 @@ func (r *Reader) Lookup(ctx context.Context, group, slot uint32, name string) (e
 	return entry, root, unavailable(err)
 }
 
-// find searches all tables concurrently. An error in one table is ignored if a newer table has the name.
+// find searches all tables concurrently. An error in one table is ignored if a newer table has the
+// name.
 func (r *Reader) find(ctx context.Context, root *Root, slot uint32, name string) ([]byte, error) {
 	if !r.store.ShareOf(root.Group, root.Share).Has(slot) {
 		return nil, fmt.Errorf("%w: %s is not in group %d", ErrMoved, name, root.Group)
@@ -118,8 +124,8 @@ func (r *Reader) find(ctx context.Context, root *Root, slot uint32, name string)
 	return nil, noEntry(name)
 }
 
-// lookupResult is the result of a lookup in one table. If the name was found but the entry is nil, the table has a tombstone
-// for it.
+// lookupResult is the result of a lookup in one table. If the name was found but the entry is nil,
+// the table has a tombstone for it.
 type lookupResult struct {
 	entry []byte
 	found bool
@@ -138,8 +144,8 @@ func (r *Reader) findInBlock(ctx context.Context, group uint32, at Block, name s
 
 func noEntry(name string) error { return fmt.Errorf("%w: %s", ErrNoEntry, name) }
 
-// unavailable converts objstore.ErrNotFound to ErrUnavailable, so that callers do not mistake a missing root or object
-// for a missing stream.
+// unavailable converts objstore.ErrNotFound to ErrUnavailable, so that callers do not mistake a
+// missing root or object for a missing stream.
 func unavailable(err error) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("%w: %v", objstore.ErrUnavailable, err)
@@ -147,12 +153,13 @@ func unavailable(err error) error {
 	return err
 }
 
-// readAhead is how many bytes of a table the function Each fetches with one request, unless a single block is larger.
+// readAhead is how many bytes of a table the function Each fetches with one request, unless a
+// single block is larger.
 const readAhead = 1 << 20
 
-// Each calls fn with the newest entry of each stream in a root, in name order. fn may retain the entry, but doing so
-// keeps a buffer of up to 1 MiB alive. The iteration itself buffers about 1 MiB per table. It stops at the first error
-// from the object store or from fn.
+// Each calls fn with the newest entry of each stream in a root, in name order. fn may retain the
+// entry, but doing so keeps a buffer of up to 1 MiB alive. The iteration itself buffers about 1 MiB
+// per table. It stops at the first error from the object store or from fn.
 func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
 	for row, err := range Rows(ctx, objects, root.Group, root.Tables) {
 		if err == nil && row.Entry != nil {
@@ -171,8 +178,8 @@ type Row struct {
 	Entry []byte
 }
 
-// Rows merges the given tables of a group, which must be ordered oldest first. It yields the newest Row of each stream,
-// in name order. An error ends the sequence.
+// Rows merges the given tables of a group, which must be ordered oldest first. It yields the newest
+// Row of each stream, in name order. An error ends the sequence.
 func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Table) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		var err error
@@ -192,8 +199,9 @@ func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Ta
 	}
 }
 
-// first returns the cursor (table iterator) that is at the smallest stream name. If several are at that name, it
-// returns the one for the newest table. It returns nil if all cursors have reached their end.
+// first returns the cursor (table iterator) that is at the smallest stream name. If several are at
+// that name, it returns the one for the newest table. It returns nil if all cursors have reached
+// their end.
 func first(cursors []*cursor) (found *cursor) {
 	for _, c := range cursors {
 		if !c.done && (found == nil || c.name <= found.name) {
@@ -203,7 +211,8 @@ func first(cursors []*cursor) (found *cursor) {
 	return found
 }
 
-// pass moves the cursors past the given stream name: each cursor that is at this name goes to its next entry.
+// pass moves the cursors past the given stream name: each cursor that is at this name goes to its
+// next entry.
 func pass(ctx context.Context, cursors []*cursor, name string) error {
 	for _, c := range cursors {
 		if !c.done && c.name == name {

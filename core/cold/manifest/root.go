@@ -39,18 +39,19 @@ type Root struct {
 	// Share holds the group's slots at the checkpoint; see StoreIdentity.ShareOf.
 	Share *slot.Share `json:"share,omitempty"`
 
-	// Lineage is the group's lineage at the time when the root was written. It may therefore extend to a later log
-	// index than the checkpoint (Applied). A Writer fills it in. Older releases that do not know this field ignore it,
-	// and drop it when they claim the root.
+	// Lineage is the group's lineage at the time when the root was written. It may therefore extend
+	// to a later log index than the checkpoint (Applied). A Writer fills it in. Older releases that
+	// do not know this field ignore it, and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
-	// Stopped is true if a leader wrote this root during a clean shutdown, and knew of no newer leader. The group's
-	// next leader clears the field when it claims the root. If it is true in all roots, a restore knows that the
-	// cluster has stopped, and need not watch the Heartbeat document to find out.
+	// Stopped is true if a leader wrote this root during a clean shutdown, and knew of no newer
+	// leader. The group's next leader clears the field when it claims the root. If it is true in
+	// all roots, a restore knows that the cluster has stopped, and need not watch the Heartbeat
+	// document to find out.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier is set from the time that a restore claims the root until the group writes its next checkpoint. During
-	// that time the root's tables still hold the old cluster's checkpoint, but the claim has overwritten Epoch, Term,
-	// Applied and Lineage. Earlier keeps their old values, so that the checkpoint can still be compared with the old
-	// cluster's data directories.
+	// Earlier is set from the time that a restore claims the root until the group writes its next
+	// checkpoint. During that time the root's tables still hold the old cluster's checkpoint, but
+	// the claim has overwritten Epoch, Term, Applied and Lineage. Earlier keeps their old values,
+	// so that the checkpoint can still be compared with the old cluster's data directories.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
@@ -62,8 +63,9 @@ type Checkpoint struct {
 	Lineage Lineage `json:"lineage,omitempty"`
 }
 
-// AsCheckpointed returns the root with the epoch, term, log index and lineage that it had when its checkpoint was
-// written. These differ from the root's own fields only after a restore has claimed the root (see Root.Earlier).
+// AsCheckpointed returns the root with the epoch, term, log index and lineage that it had when its
+// checkpoint was written. These differ from the root's own fields only after a restore has claimed
+// the root (see Root.Earlier).
 func (r *Root) AsCheckpointed() *Root {
 	if r.Earlier == nil {
 		return r
@@ -82,8 +84,8 @@ func ParseRootKey(key string) (group uint32, ok bool) {
 	return uint32(number), err == nil && RootKey(uint32(number)) == key
 }
 
-// ReadRoot returns a group's current root. The error wraps objstore.ErrNotFound if there is none, and ErrDamaged if it
-// fails validation.
+// ReadRoot returns a group's current root. The error wraps objstore.ErrNotFound if there is none,
+// and ErrDamaged if it fails validation.
 func ReadRoot(ctx context.Context, b objstore.Conditional, group uint32) (*Root, error) {
 	r, _, err := readRoot(ctx, b, group)
 	return r, err
@@ -143,34 +145,35 @@ type Writer struct {
 	replaced string
 }
 
-// NewWriter returns a Writer for a group's root, in the object store that has the given identity. Call Writer.Claim
-// before the first Write.
+// NewWriter returns a Writer for a group's root, in the object store that has the given identity.
+// Call Writer.Claim before the first Write.
 func NewWriter(b objstore.Conditional, store StoreIdentity, group uint32) *Writer {
 	return &Writer{objects: b, store: store, group: group, stopped: errors.New("the root was not claimed")}
 }
 
-// WithLineage sets the function that returns the group's current lineage. Call it before Claim. It has two effects:
+// WithLineage sets the function that returns the group's current lineage. Call it before Claim. It
+// has two effects:
 //   - The writer records the lineage in each root.
-//   - The writer fails with ErrBehind instead of replacing a root, if the leader that wrote that root had applied log
-//     entries which the current lineage lacks, as after a disk rollback.
+//   - The writer fails with ErrBehind instead of replacing a root, if the leader that wrote that
+//     root had applied log entries which the current lineage lacks, as after a disk rollback.
 func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
 }
 
-// Replaced identifies the leader that wrote the previous root, which Claim has overwritten. It returns the ID of that
-// leader's span in the lineage, or "" if the previous root had no lineage.
+// Replaced identifies the leader that wrote the previous root, which Claim has overwritten. It
+// returns the ID of that leader's span in the lineage, or "" if the previous root had no lineage.
 //
-// Pass the ID to Lineage.Pin as its replacedID argument. That span was pinned only so that the previous root could be
-// checked against it (see Span.Pinned), so Pin now unpins it.
+// Pass the ID to Lineage.Pin as its replacedID argument. That span was pinned only so that the
+// previous root could be checked against it (see Span.Pinned), so Pin now unpins it.
 func (w *Writer) Replaced() string { return w.replaced }
 
-// Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.
-// It returns the new root. If there is no root, Claim creates one without tables, so that a former leader cannot create
-// one afterwards.
+// Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise
+// the same content. It returns the new root. If there is no root, Claim creates one without tables,
+// so that a former leader cannot create one afterwards.
 //
-// Errors that wrap ErrFenced, ErrForeign or ErrBehind are permanent. After an error of the object store, Claim can be
-// retried.
+// Errors that wrap ErrFenced, ErrForeign or ErrBehind are permanent. After an error of the object
+// store, Claim can be retried.
 func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	w.term = term
 	w.stopped = w.reload(ctx)
@@ -186,12 +189,13 @@ func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	return w.stored, w.stopped
 }
 
-// Write replaces the root. ErrFenced, ErrForeign and ErrBehind mean that this writer may not replace it. After any
-// other error the outcome is unknown: the new root may already be stored, or may appear at any time until the next
-// successful Write. In that case the caller must keep the objects of both the old and the new root.
+// Write replaces the root. ErrFenced, ErrForeign and ErrBehind mean that this writer may not
+// replace it. After any other error the outcome is unknown: the new root may already be stored, or
+// may appear at any time until the next successful Write. In that case the caller must keep the
+// objects of both the old and the new root.
 //
-// Write also fails if the store has gone back to an earlier checkpoint, which the caller may have to save, or to none.
-// A new Writer can claim that root.
+// Write also fails if the store has gone back to an earlier checkpoint, which the caller may have
+// to save, or to none. A new Writer can claim that root.
 func (w *Writer) Write(ctx context.Context, r Root) error {
 	if w.stopped != nil {
 		return w.stopped
@@ -203,11 +207,12 @@ func (w *Writer) Write(ctx context.Context, r Root) error {
 	return err
 }
 
-// Check reads the root, and returns nil if this writer may still replace it. Its errors are those of Claim.
+// Check reads the root, and returns nil if this writer may still replace it. Its errors are those
+// of Claim.
 func (w *Writer) Check(ctx context.Context) error { return w.reload(ctx) }
 
-// replace writes a new root with a conditional write, and retries after conflicts. It calls the content function before
-// each attempt, to get the root to write.
+// replace writes a new root with a conditional write, and retries after conflicts. It calls the
+// content function before each attempt, to get the root to write.
 func (w *Writer) replace(ctx context.Context, content func() Root) error {
 	var r Root
 	next := replacement{

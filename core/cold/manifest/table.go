@@ -12,7 +12,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Table locates one table of a checkpoint: stream entries that are sorted by name and stored in blocks.
+// Table locates one table of a checkpoint: stream entries that are sorted by name and stored in
+// blocks.
 type Table struct {
 	Blocks []Block // sorted by First
 }
@@ -31,7 +32,8 @@ func (b Block) precedes(other Block) bool {
 	return b.Object == other.Object && b.Offset+uint64(b.Length) == other.Offset
 }
 
-// Place records where a table from TableWriter.Finish is stored: in the given object, starting at the given offset.
+// Place records where a table from TableWriter.Finish is stored: in the given object, starting at
+// the given offset.
 func (t *Table) Place(object, offset uint64) {
 	for i := range t.Blocks {
 		t.Blocks[i].Object = object
@@ -56,8 +58,9 @@ func (t *Table) find(name string) (Block, bool) {
 	return t.Blocks[i], true
 }
 
-// These types are the JSON form of a Table. A root can have thousands of blocks, and most directly follow one another
-// in the same object. To save space, such blocks form a run, which stores the object number and offset only once.
+// These types are the JSON form of a Table. A root can have thousands of blocks, and most directly
+// follow one another in the same object. To save space, such blocks form a run, which stores the
+// object number and offset only once.
 type (
 	tableJSON struct {
 		Runs []run `json:"runs"`
@@ -118,13 +121,13 @@ func (t *Table) check() error {
 	return nil
 }
 
-// BlockSize is the size at which a table's block is full, so that the next entry starts a new block. A block can be
-// smaller than this only if it is the last one, or if the next entry exceeds largeEntry. The later blocks of a very
-// large table are larger (see TableWriter.scale).
+// BlockSize is the size at which a table's block is full, so that the next entry starts a new
+// block. A block can be smaller than this only if it is the last one, or if the next entry exceeds
+// largeEntry. The later blocks of a very large table are larger (see TableWriter.scale).
 const BlockSize = 64 << 10
 
-// largeEntry is the size above which an entry has a block to itself, so that lookups of neighbouring entries do not
-// fetch the large one.
+// largeEntry is the size above which an entry has a block to itself, so that lookups of
+// neighbouring entries do not fetch the large one.
 const largeEntry = 4 * BlockSize
 
 // TableWriter packs entries into the blocks of a table. The zero value is ready.
@@ -137,8 +140,9 @@ type TableWriter struct {
 	listed int // approximate bytes that all blocks so far take in the root
 }
 
-// Add appends a copy of a stream's entry; a nil entry is a tombstone. Names must be valid UTF-8 and in strictly
-// increasing byte order. Add panics otherwise, because lookups in an unsorted table would miss streams.
+// Add appends a copy of a stream's entry; a nil entry is a tombstone. Names must be valid UTF-8 and
+// in strictly increasing byte order. Add panics otherwise, because lookups in an unsorted table
+// would miss streams.
 func (w *TableWriter) Add(name string, entry []byte) {
 	if name <= w.last || !utf8.ValidString(name) {
 		panic(fmt.Sprintf("manifest: name %q after %q in a table", name, w.last))
@@ -159,8 +163,9 @@ func (w *TableWriter) Add(name string, entry []byte) {
 	w.open = len(*block) < BlockSize*w.scale()
 }
 
-// The root holds each block's separator, which is long if names share a long prefix. To keep the root far below MaxRoot,
-// a block goes on until it has blockPerByte bytes for each byte by which the next separator exceeds shortSeparator.
+// The root holds each block's separator, which is long if names share a long prefix. To keep the
+// root far below MaxRoot, a block goes on until it has blockPerByte bytes for each byte by which
+// the next separator exceeds shortSeparator.
 const (
 	shortSeparator = 128
 	blockPerByte   = 512
@@ -182,24 +187,26 @@ func encodedLength(s string) int {
 const (
 	// blockOverhead is about what a block takes in the root besides its separator.
 	blockOverhead = 8
-	// The blocks of a table double in size whenever it has taken another listedStep bytes of the root, at most
-	// maxDoublings times.
+	// The blocks of a table double in size whenever it has taken another listedStep bytes of the
+	// root, at most maxDoublings times.
 	listedStep   = 1 << 20
 	maxDoublings = 4
 )
 
-// scale returns the factor for the sizes of further blocks. A table of 8 GiB thus takes at most a third of MaxRoot,
-// whatever its names are, so that the root also has room for as many changes. With short separators, the factor is 1 for
-// the first 2 GiB.
+// scale returns the factor for the sizes of further blocks. A table of 8 GiB thus takes at most a
+// third of MaxRoot, whatever its names are, so that the root also has room for as many changes.
+// With short separators, the factor is 1 for the first 2 GiB.
 func (w *TableWriter) scale() int { return 1 << min(w.listed/listedStep, maxDoublings) }
 
 // Size returns the total size, in bytes, of the blocks that Finish would return now.
 func (w *TableWriter) Size() uint64 { return w.size }
 
-// Finish returns the blocks that were written since the last call, and their total size. The result t lists those
-// blocks, with offsets relative to the first one. If no entries were added, there are no blocks.
+// Finish returns the blocks that were written since the last call, and their total size. The result
+// t lists those blocks, with offsets relative to the first one. If no entries were added, there are
+// no blocks.
 //
-// A large table can be written in parts: the caller may add more entries afterwards, and call Finish again.
+// A large table can be written in parts: the caller may add more entries afterwards, and call
+// Finish again.
 func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
 	blocks, size, t = w.blocks, w.size, w.table
 	*w = TableWriter{last: w.last, listed: w.listed}
@@ -217,8 +224,8 @@ func separator(prevName, name string) string {
 	return name[:n]
 }
 
-// appendEntry appends a stream's name and entry to b, each preceded by its length as a uvarint. The entry's length is
-// stored plus one, so that 0 can mark a tombstone (a nil entry).
+// appendEntry appends a stream's name and entry to b, each preceded by its length as a uvarint. The
+// entry's length is stored plus one, so that 0 can mark a tombstone (a nil entry).
 func appendEntry(b []byte, name string, entry []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(name)))
 	b = append(b, name...)
@@ -246,8 +253,8 @@ func readBlock(ctx context.Context, b objstore.Store, r *coldobject.Reader, grou
 	return data, nil
 }
 
-// entries iterates over the stream entries in one or more blocks of a table. It verifies no checksum, because the bytes
-// were already verified when they were read from the cold object.
+// entries iterates over the stream entries in one or more blocks of a table. It verifies no
+// checksum, because the bytes were already verified when they were read from the cold object.
 type entries struct {
 	rest  []byte
 	name  string // initially empty, which sorts before all names
@@ -274,9 +281,9 @@ func (e *entries) next() bool {
 	return e.err == nil
 }
 
-// take decodes the next byte string in e.rest, and advances past it. The string is preceded by a varint, whose value is
-// the string's length plus bias. For a name, bias is 0. For a stream entry it is 1, because the varint 0 marks a
-// tombstone there.
+// take decodes the next byte string in e.rest, and advances past it. The string is preceded by a
+// varint, whose value is the string's length plus bias. For a name, bias is 0. For a stream entry
+// it is 1, because the varint 0 marks a tombstone there.
 func (e *entries) take(bias uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
 	if n <= 0 || length < bias || length-bias > uint64(len(e.rest)-n) {
@@ -293,7 +300,8 @@ func (e *entries) fail() {
 	e.rest, e.err = nil, fmt.Errorf("%w: a block of a table after %q", ErrDamaged, e.name)
 }
 
-// find returns the entry of a name, which is nil for a tombstone. found is false if the name is absent.
+// find returns the entry of a name, which is nil for a tombstone. found is false if the name is
+// absent.
 func (e *entries) find(name string) (entry []byte, found bool) {
 	for e.next() && e.name <= name {
 		if e.name == name {

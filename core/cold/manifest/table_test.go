@@ -135,7 +135,8 @@ func TestALargeEntryHasABlockToItself(t *testing.T) {
 	}
 }
 
-// With a separator of 6 KiB for every 64 KiB, a table of 200 MiB would exceed MaxRoot, and the group's checkpoints would stop.
+// With a separator of 6 KiB for every 64 KiB, a table of 200 MiB would exceed MaxRoot, and the
+// group's checkpoints would stop.
 func TestLongCommonPrefixesKeepTheRootSmall(t *testing.T) {
 	b := openStore(t)
 	prefix, entry := "v1/"+strings.Repeat("&", 1000), strings.Repeat("x", 16<<10)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Writing 8 GiB would take too long. The test measures how many bytes of the root a few blocks take at each scale, and
-// adds up the steps.
+// Writing 8 GiB would take too long. The test measures how many bytes of the root a few blocks take
+// at each scale, and adds up the steps.
 func TestTheRootListsALargeGroupWithAnyNames(t *testing.T) {
 	entry := make([]byte, 2<<10)
 	for _, shared := range []int{10, shortSeparator - 10, 2 * shortSeparator, 3 * shortSeparator} {

@@ -10,8 +10,8 @@ import (
 	"ursula/core/objstore/objstoretest"
 )
 
-// overNoise calls try with stores that damage more and more responses. It must return want, unless every attempt of a
-// read was damaged.
+// overNoise calls try with stores that damage more and more responses. It must return want, unless
+// every attempt of a read was damaged.
 func overNoise(t *testing.T, b objstore.Conditional, want error, try func(objstore.Conditional) error) {
 	t.Helper()
 	for _, flips := range []int{0, 1, 3, 100} {

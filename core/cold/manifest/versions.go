@@ -14,8 +14,9 @@ type RowVersion struct {
 	Entry []byte // nil for a tombstone
 }
 
-// EachVersion is like Rows, but also reports the rows that newer tables hide. It calls fn with all rows of each name
-// that sorts after the given one, oldest first, until fn returns false. The slice is valid only during that call.
+// EachVersion is like Rows, but also reports the rows that newer tables hide. It calls fn with all
+// rows of each name that sorts after the given one, oldest first, until fn returns false. The slice
+// is valid only during that call.
 func EachVersion(ctx context.Context, objects objstore.Store, group uint32, tables []Table, after string, fn func(string, []RowVersion) bool) error {
 	cursors, reader := make([]*cursor, len(tables)), coldobject.NewReader()
 	for i, t := range tables {

@@ -1,9 +1,11 @@
 package repair
 
-// Check asks the members that keep objects on their own disks to check their copies, and to heal the bad ones.
+// Check asks the members that keep objects on their own disks to check their copies, and to heal
+// the bad ones.
 type Check struct {
-	// Run names a check that reads all copies in the background. The first request begins it, and later ones report on
-	// it. Without a name, the members compare only the sizes of their copies, and answer within seconds.
+	// Run names a check that reads all copies in the background. The first request begins it, and
+	// later ones report on it. Without a name, the members compare only the sizes of their copies,
+	// and answer within seconds.
 	Run string `json:"run,omitempty"`
 }
 
@@ -20,8 +22,10 @@ type Checked struct {
 	Read   int `json:"read"` // objects
 	Of     int `json:"of"`
 	Healed int `json:"healed"`
-	// Unhealed has the keys of copies that are still bad. It may leave some out if there are over MaxSuspects.
+	// Unhealed has the keys of copies that are still bad. It may leave some out if there are over
+	// MaxSuspects.
 	Unhealed []string `json:"unhealed,omitempty"`
-	// Missing has the first keys of the absent copies that a comparison of sizes did not fetch. A full check has them in Unhealed.
+	// Missing has the first keys of the absent copies that a comparison of sizes did not fetch. A
+	// full check has them in Unhealed.
 	Missing []string `json:"missing,omitempty"`
 }

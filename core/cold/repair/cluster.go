@@ -10,15 +10,16 @@ import (
 	"ursula/core/stream"
 )
 
-// Cluster is the servers' side of a repair. Package leader implements it for the groups that one node leads, and the
-// client of the admin API for a whole cluster.
+// Cluster is the servers' side of a repair. Package leader implements it for the groups that one
+// node leads, and the client of the admin API for a whole cluster.
 //
-// Methods may be called concurrently, and every call may be repeated, also after an unknown outcome. An error that wraps
-// none of this package's errors is temporary, such as an election. Describe, the listings and the reads change nothing.
+// Methods may be called concurrently, and every call may be repeated, also after an unknown
+// outcome. An error that wraps none of this package's errors is temporary, such as an election.
+// Describe, the listings and the reads change nothing.
 //
 // A repair calls Describe and Reclaim, and then for each group:
-//  1. Objects, and Put for each that has a whole copy. This is repeated while it puts something, because a backup's part
-//     names its tables, and those name further objects.
+//  1. Objects, and Put for each that has a whole copy. This is repeated while it puts something,
+//     because a backup's part names its tables, and those name further objects.
 //  2. Salvage for each object that is still damaged, and that streams need.
 //  3. Ranges, and Replace for the bytes that it finds.
 //
@@ -28,29 +29,34 @@ type Cluster interface {
 	Describe(ctx context.Context) (Description, error)
 	// Check returns the progress of each member that keeps objects on its own disk.
 	Check(ctx context.Context, c Check) ([]Checked, error)
-	// Reclaim writes the cluster's identity to a store that has lost it, and otherwise does nothing. It refuses a store
-	// that has an identity, a root or a heartbeat of another cluster.
+	// Reclaim writes the cluster's identity to a store that has lost it, and otherwise does
+	// nothing. It refuses a store that has an identity, a root or a heartbeat of another cluster.
 	Reclaim(ctx context.Context) error
 	// Objects returns a page of the objects that a group needs, and that are missing or damaged.
 	Objects(ctx context.Context, q Query) (ObjectPage, error)
 	// Ranges returns a page of the stream bytes that are in those objects.
 	Ranges(ctx context.Context, q Query) (RangePage, error)
-	// Read reads a part of a stored object, without verifying it. The error wraps objstore.ErrNotFound if there is none.
+	// Read reads a part of a stored object, without verifying it. The error wraps
+	// objstore.ErrNotFound if there is none.
 	Read(ctx context.Context, r Read) (Part, error)
 	// List returns a page of the cold objects and backups' parts in a store.
 	List(ctx context.Context, l Listing) (ListingPage, error)
 	// ReadStream is a search.ReadFunc.
 	ReadStream(ctx context.Context, s *search.Stream, from, to uint64) ([]byte, error)
-	// Put stores a whole object under its key, or a backup's part. It refuses one that fails verification, or does not fit
-	// what the group knows of it. The caller must have proof that the copy is from the cluster's own history.
+	// Put stores a whole object under its key, or a backup's part. It refuses one that fails
+	// verification, or does not fit what the group knows of it. The caller must have proof that the
+	// copy is from the cluster's own history.
 	Put(ctx context.Context, group uint32, key string, content []byte) (Outcome, error)
-	// Salvage moves the bytes that are still readable in a damaged object to new objects, and returns their number.
+	// Salvage moves the bytes that are still readable in a damaged object to new objects, and
+	// returns their number.
 	Salvage(ctx context.Context, group uint32, key string) (int64, error)
-	// Replace stores stream bytes in a new object, and returns an outcome for each replacement. Their Size adds up to at
-	// most MaxReplace, and they do not overlap. The caller must have proof that the bytes are those of the stream.
+	// Replace stores stream bytes in a new object, and returns an outcome for each replacement.
+	// Their Size adds up to at most MaxReplace, and they do not overlap. The caller must have proof
+	// that the bytes are those of the stream.
 	Replace(ctx context.Context, group uint32, with []Replacement) ([]Outcome, error)
-	// Finish has each group write a checkpoint, with all tables anew if its root needs something that is lost. It
-	// returns once the store has these and a heartbeat, and the nodes have checked their holds and their damage again.
+	// Finish has each group write a checkpoint, with all tables anew if its root needs something
+	// that is lost. It returns once the store has these and a heartbeat, and the nodes have checked
+	// their holds and their damage again.
 	Finish(ctx context.Context) error
 }
 
@@ -76,15 +82,18 @@ const MaxSuspects = 500
 type Description struct {
 	Groups   int                    `json:"groups"`
 	Identity manifest.StoreIdentity `json:"identity"`
-	// Cluster and Disks are the IDs in the node.json of the members that answer. A standalone node has no Cluster.
+	// Cluster and Disks are the IDs in the node.json of the members that answer. A standalone node
+	// has no Cluster.
 	Cluster string   `json:"cluster,omitempty"`
 	Disks   []string `json:"disks,omitempty"`
-	// Store is the current store of the node that answers. It has no URL if it is in the data directory.
+	// Store is the current store of the node that answers. It has no URL if it is in the data
+	// directory.
 	Store objstore.Location `json:"store"`
 	// Manifest is true if that store has checkpoints, and Unclaimed if it then lacks the identity.
 	Manifest  bool `json:"manifest,omitempty"`
 	Unclaimed bool `json:"unclaimed,omitempty"`
-	// Copies are the other places in which nodes may have objects: their own disks, and their former stores.
+	// Copies are the other places in which nodes may have objects: their own disks, and their
+	// former stores.
 	Copies []Copy `json:"copies,omitempty"`
 	// Unreachable has the members that did not answer, so that their copies are not listed.
 	Unreachable []string `json:"unreachable,omitempty"`
@@ -101,8 +110,9 @@ type Copy struct {
 type Query struct {
 	Group uint32 `json:"group"`
 	After string `json:"after,omitempty"` // Next of the previous page
-	// Suspects are keys of objects that the caller has found damaged. The leader checks those that the group needs, like
-	// those on the list of damage. Pass the same ones for each page. A private object's prefix is optional.
+	// Suspects are keys of objects that the caller has found damaged. The leader checks those that
+	// the group needs, like those on the list of damage. Pass the same ones for each page. A
+	// private object's prefix is optional.
 	Suspects []string `json:"suspects,omitempty"`
 }
 
@@ -113,11 +123,13 @@ type ObjectPage struct {
 	Origin  *search.Origin `json:"origin"`         // origin of the group's state
 	// RootLost is true if the group's root is missing. Finish writes a new one.
 	RootLost bool `json:"root_lost,omitempty"`
-	// Needed has those of the query's suspects that the group needs, whether or not they are intact.
+	// Needed has those of the query's suspects that the group needs, whether or not they are
+	// intact.
 	Needed []string `json:"needed,omitempty"`
 }
 
-// Object is a cold object, an object with metadata entries, or a backup's part. After a split, several groups may list it.
+// Object is a cold object, an object with metadata entries, or a backup's part. After a split,
+// several groups may list it.
 type Object struct {
 	Key     string `json:"key"`
 	Size    int64  `json:"size,omitempty"`    // size as written; 0 if the state does not know it
@@ -127,7 +139,8 @@ type Object struct {
 
 	// The remaining fields say what needs the object.
 	Bytes int64 `json:"bytes,omitempty"` // bytes of the group's streams
-	// Root means that the object has tables or metadata entries of the root, which Finish can rewrite.
+	// Root means that the object has tables or metadata entries of the root, which Finish can
+	// rewrite.
 	Root    bool     `json:"root,omitempty"`
 	Backups []string `json:"backups,omitempty"` // names
 }
@@ -149,7 +162,8 @@ func (p *RangePage) Wants() []search.Want {
 	return wants
 }
 
-// Range is the bytes [From, To) of a stream that a missing or damaged object has. It need not begin or end with a record.
+// Range is the bytes [From, To) of a stream that a missing or damaged object has. It need not begin
+// or end with a record.
 type Range struct {
 	search.Want
 	Key         string `json:"key"`                   // the object's key
@@ -162,7 +176,8 @@ type Range struct {
 
 // Read names a part of an object.
 type Read struct {
-	// Copy is from Description.Copies. If it is nil, the object is read as the leader of Group reads it for clients.
+	// Copy is from Description.Copies. If it is nil, the object is read as the leader of Group
+	// reads it for clients.
 	Copy   *Copy  `json:"copy,omitempty"`
 	Group  uint32 `json:"group,omitempty"`
 	Key    string `json:"key"`
@@ -203,7 +218,8 @@ func (r StreamRead) Stream() *search.Stream {
 	return &search.Stream{Group: r.Group, Name: r.Name, ID: r.ID}
 }
 
-// Replacement has bytes of a stream, beginning at From. They may be any part of a Range, or of adjacent ones.
+// Replacement has bytes of a stream, beginning at From. They may be any part of a Range, or of
+// adjacent ones.
 type Replacement struct {
 	Name string `json:"name"`
 	ID   uint64 `json:"id"`
@@ -222,12 +238,13 @@ type Outcome string
 // The outcomes.
 const (
 	Stored Outcome = "stored"
-	// Unneeded means that the group does not lack it, or not any more: it is intact, or was deleted, trimmed or moved.
-	// After a split, another group may lack it.
+	// Unneeded means that the group does not lack it, or not any more: it is intact, or was
+	// deleted, trimmed or moved. After a split, another group may lack it.
 	Unneeded Outcome = "unneeded"
-	// Unplaced is for a part from the middle of a JSON stream's range, whose record numbers are unknown. It can be stored
-	// after the bytes before or after it.
+	// Unplaced is for a part from the middle of a JSON stream's range, whose record numbers are
+	// unknown. It can be stored after the bytes before or after it.
 	Unplaced Outcome = "unplaced"
-	// Mismatch means that a replacement contradicts the state, for example in its number of records.
+	// Mismatch means that a replacement contradicts the state, for example in its number of
+	// records.
 	Mismatch Outcome = "mismatch"
 )

@@ -15,7 +15,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// group is the work on one group in one round. It keeps the keys of the objects that the group lacks.
+// group is the work on one group in one round. It keeps the keys of the objects that the group
+// lacks.
 type group struct {
 	*run
 	id uint32
@@ -77,7 +78,8 @@ func reportLeft(ctx context.Context, g *group) error {
 
 func (g *group) rootName() string { return fmt.Sprint("the checkpoint of group ", g.id) }
 
-// reportUnlessRenewable predicts the fate of an object without a copy. Only a backup cannot do without it.
+// reportUnlessRenewable predicts the fate of an object without a copy. Only a backup cannot do
+// without it.
 func (g *group) reportUnlessRenewable(o Object) {
 	if len(o.Backups) > 0 {
 		g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups, Unreachable: o.Unreachable})

@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// patience is how long after its first failure a call is still repeated. That outlasts an election or a restart.
+	// patience is how long after its first failure a call is still repeated. That outlasts an
+	// election or a restart.
 	patience = time.Minute
-	// attemptTimeout ends the wait for a node that answers probes, but is stuck. Checkpoints of large groups take minutes.
+	// attemptTimeout ends the wait for a node that answers probes, but is stuck. Checkpoints of
+	// large groups take minutes.
 	attemptTimeout = 30 * time.Minute
 )
 

@@ -16,7 +16,8 @@ const (
 	// rangesAtOnce is the number of ranges after which no further page joins a search. Each search
 	// may read all indexes of a place.
 	rangesAtOnce = 20_000
-	// partBytes limits a replacement, so that it fits into a request even if each byte ends a record.
+	// partBytes limits a replacement, so that it fits into a request even if each byte ends a
+	// record.
 	partBytes = 512 << 10
 )
 
@@ -160,7 +161,8 @@ func (b *rebuilder) predict(ctx context.Context, in *Range, found []search.Found
 	return b.predictGap(ctx, in, at, in.To)
 }
 
-// predictGap reports bytes without a copy. In a damaged object, the blocks that can be read would be salvaged.
+// predictGap reports bytes without a copy. In a damaged object, the blocks that can be read would
+// be salvaged.
 func (b *rebuilder) predictGap(ctx context.Context, in *Range, from, to uint64) error {
 	for from < to {
 		end, err := to, objstore.ErrNotFound

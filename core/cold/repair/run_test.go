@@ -67,7 +67,8 @@ func (c *cluster) lose(i int) {
 	c.objects[id.Key()] = &lost{Range: repair.Range{Want: want, Key: id.Key(), FromOffset: "first", ToOffset: "last"}, data: data, content: bytes.Join(built.Parts, nil)}
 }
 
-// copies returns a store with the lost objects. If block is not negative, that block of each is damaged.
+// copies returns a store with the lost objects. If block is not negative, that block of each is
+// damaged.
 func (c *cluster) copies(block int) *dirstore.Store {
 	store, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "/cold"})
 	for key, o := range c.objects {
@@ -296,7 +297,8 @@ func TestCopiesNeedProof(t *testing.T) {
 	})
 }
 
-// After a rollback, release 0.6 used keys again. The stream has no digest that would refute the other history's bytes.
+// After a rollback, release 0.6 used keys again. The stream has no digest that would refute the
+// other history's bytes.
 func TestNoRangeIsTakenFromAnotherObjectOfTheSameKey(t *testing.T) {
 	for _, sameSize := range []bool{false, true} {
 		inBubble(t, 1, func(t *testing.T, c *cluster) {

@@ -20,7 +20,8 @@ import (
 type Source struct {
 	Name   string
 	Stores []objstore.Store // never written to
-	// Versions says that the objects are from different times. There is a store for each version of a key.
+	// Versions says that the objects are from different times. There is a store for each version of
+	// a key.
 	Versions    bool
 	Own         bool              // see search.Place
 	SameCluster bool              // see search.Place
@@ -50,7 +51,8 @@ type sources struct {
 type source struct {
 	Source
 	progress *Progress
-	// namesakes holds the storedKey of each copy that contradicts what the cluster knows of its key.
+	// namesakes holds the storedKey of each copy that contradicts what the cluster knows of its
+	// key.
 	namesakes sync.Map
 	empty     bool
 	unproven  atomic.Bool // see search.Place
@@ -212,7 +214,8 @@ type watched struct {
 	number int // index in source.Stores
 }
 
-// noteNamesake keeps the search from taking parts of a copy by its key, after the whole copy has been turned down.
+// noteNamesake keeps the search from taking parts of a copy by its key, after the whole copy has
+// been turned down.
 func noteNamesake(place search.Place, key string) {
 	if w, ok := place.Store.(watched); ok {
 		w.source.namesakes.Store(storedKey{w.number, key}, true)

@@ -10,11 +10,12 @@ import (
 	"ursula/core/objstore"
 )
 
-// ReusableKey reports whether another history may have used the key of an object, as after a rollback up to release 0.6.
+// ReusableKey reports whether another history may have used the key of an object, as after a
+// rollback up to release 0.6.
 func ReusableKey(id coldobject.ID) bool { return !hasRandomNumber(id) }
 
-// contested reports whether a place that mixes times has a reusable key, and a rival has other contents under it.
-// Neither the state nor a checkpoint then says which of them it means.
+// contested reports whether a place that mixes times has a reusable key, and a rival has other
+// contents under it. Neither the state nor a checkpoint then says which of them it means.
 func (s *survey) contested(ctx context.Context, id coldobject.ID, key string) (bool, error) {
 	if len(s.rivals) == 0 || !ReusableKey(id) {
 		return false, nil
@@ -30,7 +31,8 @@ func (s *survey) contested(ctx context.Context, id coldobject.ID, key string) (b
 	})
 }
 
-// differ reports whether two copies differ in a part that is intact in both, or cannot be compared for lack of any index.
+// differ reports whether two copies differ in a part that is intact in both, or cannot be compared
+// for lack of any index.
 func differ(ctx context.Context, id coldobject.ID, a, b objstore.Source) (bool, error) {
 	var indexes [][]coldobject.Entry
 	for _, source := range []objstore.Source{a, b} {

@@ -27,11 +27,13 @@ type attempt struct {
 	state   stream.DigestCheck
 	last    *step
 	changes int // number of switches to bytes other than those of the previous object
-	// presumed means that the attempt begins in a state of the stream, and has only bytes that have another proof.
+	// presumed means that the attempt begins in a state of the stream, and has only bytes that have
+	// another proof.
 	presumed bool
 }
 
-// step is an element of an attempt's list, newest first: bytes that it has hashed, or a witness whose digest it had.
+// step is an element of an attempt's list, newest first: bytes that it has hashed, or a witness
+// whose digest it had.
 type step struct {
 	interval
 	in      []*stored // all that have these bytes
@@ -55,7 +57,8 @@ type hashing struct {
 	marks    []*witness // witnesses with a comparable digest, sorted by tail
 }
 
-// checkDigest returns what the digest proves of some ranges of a stream. presumed are the claims of the other proofs.
+// checkDigest returns what the digest proves of some ranges of a stream. presumed are the claims of
+// the other proofs.
 func (q *query) checkDigest(ctx context.Context, t *target, ranges []*stored, presumed []claim) (*verdict, error) {
 	v := new(verdict)
 	if !t.hasDigest || !slices.ContainsFunc(ranges, func(s *stored) bool { return t.wanted.overlaps(s.interval()) }) {
@@ -102,8 +105,9 @@ func (q *query) checkDigest(ctx context.Context, t *target, ranges []*stored, pr
 	return v, nil
 }
 
-// starts returns the positions from which to hash, the cheaper one first. From the tail of a witness with wanted bytes, only
-// the later ones are needed. Otherwise the hash must begin before all wanted bytes, in a state that the stream has had.
+// starts returns the positions from which to hash, the cheaper one first. From the tail of a
+// witness with wanted bytes, only the later ones are needed. Otherwise the hash must begin before
+// all wanted bytes, in a state that the stream has had.
 func (h *hashing) starts() []uint64 {
 	first := h.t.digest.From()
 	for _, w := range h.marks {
@@ -128,7 +132,8 @@ func (h *hashing) covers(claims []claim) bool {
 	return len(missing) == 0
 }
 
-// continuedBy reports whether the stream's digest leads to that of a later witness, with the bytes that this has in between.
+// continuedBy reports whether the stream's digest leads to that of a later witness, with the bytes
+// that this has in between.
 func (h *hashing) continuedBy(ctx context.Context, w *witness, byObject map[coldobject.ID][]*stored) (bool, error) {
 	state, at := h.t.digest, h.t.Tail
 	for _, x := range w.extents {
@@ -146,8 +151,8 @@ func (h *hashing) continuedBy(ctx context.Context, w *witness, byObject map[cold
 	return at == w.tail && state.Equal(w.digest.Check(h.t.JSON)), nil
 }
 
-// run hashes from a position to the tail, and returns the attempts that get there. Bytes that nothing has end all attempts;
-// the digest of a later witness begins a new one.
+// run hashes from a position to the tail, and returns the attempts that get there. Bytes that
+// nothing has end all attempts; the digest of a later witness begins a new one.
 func (h *hashing) run(ctx context.Context, at uint64) (attempts []attempt, _ error) {
 	t, marks, waiting := h.t, h.marks, h.ranges
 	if at == t.digest.From() {
@@ -194,8 +199,8 @@ func (h *hashing) pass(attempts []attempt, w *witness) []attempt {
 	return attempts
 }
 
-// choices shortens next to positions that are read in one piece, and returns their contents. Where the state has the bytes,
-// there is no other choice.
+// choices shortens next to positions that are read in one piece, and returns their contents. Where
+// the state has the bytes, there is no other choice.
 func (h *hashing) choices(ctx context.Context, next *interval, open, waiting []*stored) (choices []choice, _ error) {
 	wanted := h.t.wanted.after(next.from)
 	isWanted := len(wanted) > 0 && wanted[0].has(next.from)
@@ -237,7 +242,8 @@ func (h *hashing) choices(ctx context.Context, next *interval, open, waiting []*
 	return choices, nil
 }
 
-// extend continues each attempt with each choice. Of too many, it keeps those that change their source least.
+// extend continues each attempt with each choice. Of too many, it keeps those that change their
+// source least.
 func (h *hashing) extend(attempts []attempt, at interval, choices []choice) (next []attempt) {
 	for _, a := range attempts {
 		for _, c := range choices {

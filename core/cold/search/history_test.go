@@ -27,7 +27,8 @@ const (
 
 const name = stream.Name("v1/s")
 
-// history is a group with its own store. Two that get the same calls use the same incarnations, times and keys.
+// history is a group with its own store. Two that get the same calls use the same incarnations,
+// times and keys.
 type history struct {
 	t       *testing.T
 	m       *stream.Machine
@@ -99,7 +100,8 @@ func (h *history) info(n stream.Name) *stream.Info {
 	return &info
 }
 
-// add appends records to a stream, which it creates if necessary. It is a JSON stream if they end with a newline.
+// add appends records to a stream, which it creates if necessary. It is a JSON stream if they end
+// with a newline.
 func (h *history) add(n stream.Name, records ...string) *history {
 	for _, r := range records {
 		media := stream.DefaultContentType
@@ -231,7 +233,8 @@ func (h *history) read(_ context.Context, s *search.Stream, from, to uint64) ([]
 	return []byte(h.data[s.Name][from:to]), nil
 }
 
-// expect searches for a stream, checks all bytes and record ends, and compares the positions and proofs.
+// expect searches for a stream, checks all bytes and record ends, and compares the positions and
+// proofs.
 func (h *history) expect(n stream.Name, want string, places ...search.Place) {
 	h.t.Helper()
 	var got []string

@@ -8,10 +8,12 @@ import (
 	"ursula/core/cold/coldobject"
 )
 
-// rangesMemory bounds the index entries that a query keeps, in bytes. Those without wanted bytes get half of it.
+// rangesMemory bounds the index entries that a query keeps, in bytes. Those without wanted bytes
+// get half of it.
 const rangesMemory = 1 << 30
 
-// locate reads the indexes of the objects that the state or a witness names, in all places, and notes what they prove.
+// locate reads the indexes of the objects that the state or a witness names, in all places, and
+// notes what they prove.
 func (q *query) locate(ctx context.Context) error {
 	var keys []objectKey
 	for _, place := range q.places {
@@ -95,8 +97,9 @@ func groupByObject(ranges []*stored) map[coldobject.ID][]*stored {
 	return byObject
 }
 
-// claimsOf returns what follows if a witness has the wanted bytes within some positions. The proof holds for the objects in
-// its own place. In other places, the key must prove that they are the same.
+// claimsOf returns what follows if a witness has the wanted bytes within some positions. The proof
+// holds for the objects in its own place. In other places, the key must prove that they are the
+// same.
 func (t *target) claimsOf(w *witness, byObject map[coldobject.ID][]*stored, within interval, proof Proof) (claims []claim) {
 	for _, x := range w.extents {
 		for _, s := range byObject[x.object] {

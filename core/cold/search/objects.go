@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// chunkSize is how much of an object's payload one request reads. Neighbouring ranges are usually wanted too.
+	// chunkSize is how much of an object's payload one request reads. Neighbouring ranges are
+	// usually wanted too.
 	chunkSize = 16 * coldobject.BlockSize
 	// chunksMemory bounds the cache of chunks, in bytes.
 	chunksMemory = 128 << 20
@@ -36,7 +37,8 @@ type stored struct {
 
 func (s *stored) interval() interval { return interval{s.entry.From, s.entry.To} }
 
-// matches reports whether the range has the bytes of an extent in the same object at the same offsets.
+// matches reports whether the range has the bytes of an extent in the same object at the same
+// offsets.
 func (s *stored) matches(x extent) bool {
 	return s.id == x.object && s.entry.Offset-s.entry.From == x.offset-x.from && !s.interval().clip(x.interval).empty()
 }
@@ -46,7 +48,8 @@ func (s *stored) blockEnd(position uint64) uint64 {
 	return min(s.entry.To, position+coldobject.BlockSize-(s.entry.Offset+position-s.entry.From)%coldobject.BlockSize)
 }
 
-// readIndex returns the ranges of wanted streams in an object. It returns none if the object is missing, or its index is damaged.
+// readIndex returns the ranges of wanted streams in an object. It returns none if the object is
+// missing, or its index is damaged.
 func (q *query) readIndex(ctx context.Context, key objectKey) (ranges []*stored, _ error) {
 	size, err := key.place.size(ctx, key.id)
 	if size == 0 || err != nil {
@@ -123,7 +126,8 @@ func (c *chunks) read(ctx context.Context, s *stored, at interval) ([]byte, erro
 	return nil, nil
 }
 
-// readBlocks reads the blocks with the bytes [from, to) of a payload. After damage it reads each half by itself.
+// readBlocks reads the blocks with the bytes [from, to) of a payload. After damage it reads each
+// half by itself.
 func readBlocks(ctx context.Context, r *coldobject.Reader, source objstore.Source, id coldobject.ID, from, to uint64) (chunk, error) {
 	n := (to - from + coldobject.BlockSize - 1) / coldobject.BlockSize
 	parts, err := r.Read(ctx, source, id, from, to-from, make([]byte, coldobject.Space(from, to-from)))

@@ -12,8 +12,8 @@ const (
 	bytesAtOnce = 256 << 20
 )
 
-// inOrder calls produce for the numbers below n in parallel, and consume with the results in their order, so that the outcome
-// does not depend on timing. size estimates the bytes of a result.
+// inOrder calls produce for the numbers below n in parallel, and consume with the results in their
+// order, so that the outcome does not depend on timing. size estimates the bytes of a result.
 func inOrder[T any](
 	ctx context.Context, n int, size func(i int) int64, produce func(ctx context.Context, i int) (T, error), consume func(i int, result T) error,
 ) error {
@@ -48,7 +48,8 @@ func inOrder[T any](
 	return ctx.Err()
 }
 
-// once computes a value for the first caller that needs it, while others wait. A failure is not kept.
+// once computes a value for the first caller that needs it, while others wait. A failure is not
+// kept.
 type once[T any] struct {
 	turn  chan struct{}
 	value T

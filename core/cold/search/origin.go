@@ -13,8 +13,8 @@ import (
 type Origin struct {
 	Store  string `json:"store,omitempty"`  // see manifest.StoreIdentity; "" if unknown
 	Parent string `json:"parent,omitempty"` // see manifest.StoreIdentity; "" if unknown
-	// Logs has the group's own lineage, and those of the logs that its state continues: its parents' in splits, and those
-	// from before restores. One that is left out only proves less.
+	// Logs has the group's own lineage, and those of the logs that its state continues: its
+	// parents' in splits, and those from before restores. One that is left out only proves less.
 	Logs []Log `json:"logs,omitempty"`
 }
 
@@ -27,14 +27,15 @@ type Log struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-// AncestorsKey is the metadata entry in which a restore records the logs that a group continues: see Origin.Ancestors.
+// AncestorsKey is the metadata entry in which a restore records the logs that a group continues:
+// see Origin.Ancestors.
 const AncestorsKey = "cluster/ancestors"
 
 // maxAncestors bounds that entry, in bytes.
 const maxAncestors = 32 << 10
 
-// NewOrigin returns the origin of a group's state. The lineage may be read after the state, but not before. ancestors is the
-// value of the entry AncestorsKey, or nil.
+// NewOrigin returns the origin of a group's state. The lineage may be read after the state, but not
+// before. ancestors is the value of the entry AncestorsKey, or nil.
 func NewOrigin(id manifest.StoreIdentity, group uint32, lineage manifest.Lineage, ancestors []byte) *Origin {
 	var earlier []Log
 	if json.Unmarshal(ancestors, &earlier) != nil {
@@ -43,8 +44,9 @@ func NewOrigin(id manifest.StoreIdentity, group uint32, lineage manifest.Lineage
 	return &Origin{Store: id.Store, Parent: id.Parent, Logs: append([]Log{{Group: group, Lineage: lineage}}, earlier...)}
 }
 
-// Inherit adds the origin of the group that this one was split from, because a child begins a lineage of its own. Without it,
-// checkpoints from before the split prove only what their digests do.
+// Inherit adds the origin of the group that this one was split from, because a child begins a
+// lineage of its own. Without it, checkpoints from before the split prove only what their digests
+// do.
 func (o *Origin) Inherit(parent *Origin) {
 	restored := len(o.Logs) > 1
 	for i, l := range parent.Logs {
@@ -57,8 +59,8 @@ func (o *Origin) Inherit(parent *Origin) {
 	}
 }
 
-// Ancestors returns the value of AncestorsKey for a state that is restored from this origin, or nil. It has the first logs
-// that fit.
+// Ancestors returns the value of AncestorsKey for a state that is restored from this origin, or
+// nil. It has the first logs that fit.
 func (o *Origin) Ancestors() (value []byte) {
 	var logs []Log
 	for _, l := range o.Logs {
@@ -75,7 +77,8 @@ func (o *Origin) Ancestors() (value []byte) {
 	return value
 }
 
-// sharesLog reports whether a checkpoint is an earlier or a later state of one of the origin's logs.
+// sharesLog reports whether a checkpoint is an earlier or a later state of one of the origin's
+// logs.
 func (o *Origin) sharesLog(c *checkpoint) bool {
 	return o != nil && c.Applied != 0 && slices.ContainsFunc(o.Logs, func(l Log) bool {
 		return reaches(l.Lineage, c.Lineage.Head()) ||
@@ -83,7 +86,8 @@ func (o *Origin) sharesLog(c *checkpoint) bool {
 	})
 }
 
-// reaches reports whether a lineage has all commands of a span. A span without an ID could be of any log.
+// reaches reports whether a lineage has all commands of a span. A span without an ID could be of
+// any log.
 func reaches(l manifest.Lineage, head manifest.Span) bool {
 	return head.ID != "" && slices.ContainsFunc(l, func(s manifest.Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }

@@ -16,8 +16,8 @@ import (
 // ErrWant says that a want is invalid, or contradicts another.
 var ErrWant = errors.New("invalid range to search for")
 
-// Search searches a list of places, in their order. It lists each and reads its roots and backups once, when it first needs
-// them. Its methods may be called concurrently.
+// Search searches a list of places, in their order. It lists each and reads its roots and backups
+// once, when it first needs them. Its methods may be called concurrently.
 type Search struct {
 	places  []Place
 	surveys []*once[*survey]
@@ -36,8 +36,9 @@ func (s *Search) survey(ctx context.Context, place int) (*survey, error) {
 	return s.surveys[place].get(ctx, func() (*survey, error) { return takeSurvey(ctx, place, s.places) })
 }
 
-// SameObject reports whether the object under a key in a place, by its index in the list, is the one that a state of the
-// origin refers to by that key. The key may be private. The caller must still check that it exists, and verify its checksums.
+// SameObject reports whether the object under a key in a place, by its index in the list, is the
+// one that a state of the origin refers to by that key. The key may be private. The caller must
+// still check that it exists, and verify its checksums.
 func (s *Search) SameObject(ctx context.Context, place int, origin *Origin, key string) (bool, error) {
 	id, ok := coldobject.ParseAnyKey(key)
 	if !ok {
@@ -51,11 +52,12 @@ func (s *Search) SameObject(ctx context.Context, place int, origin *Origin, key 
 	return err == nil && !contested, err
 }
 
-// Find calls visit once for each want, in their order and one call at a time, with the parts that it has found: ascending,
-// without overlaps, possibly with gaps or none. visit may keep them. An error of visit ends the search.
+// Find calls visit once for each want, in their order and one call at a time, with the parts that
+// it has found: ascending, without overlaps, possibly with gaps or none. visit may keep them. An
+// error of visit ends the search.
 //
-// Each call may read all indexes in the places, so pass many wants at once. read gives a digest the stream's other bytes. If
-// it is nil, these count only where the places have them.
+// Each call may read all indexes in the places, so pass many wants at once. read gives a digest the
+// stream's other bytes. If it is nil, these count only where the places have them.
 func (s *Search) Find(ctx context.Context, wants []Want, read ReadFunc, visit func(want int, found []Found) error) error {
 	q, err := newQuery(wants, read)
 	if err != nil || len(wants) == 0 {
@@ -193,7 +195,8 @@ func (q *query) find(ctx context.Context, w *Want) ([]Found, error) {
 	return r.sorted(), err
 }
 
-// noteUnproven tells the places that have missing bytes without a proof. Missing bytes with one are in damaged blocks.
+// noteUnproven tells the places that have missing bytes without a proof. Missing bytes with one are
+// in damaged blocks.
 func (r *result) noteUnproven(ranges []*stored, proven []claim) {
 	for _, s := range ranges {
 		if s.place.Unproven != nil && r.missing.overlaps(s.interval()) &&

@@ -103,7 +103,8 @@ func TestABackupFromBeforeARestore(t *testing.T) {
 		h := ours(t).add(name, a, b).backUp().restore(1000, recorded).add(name, c).trim(50)
 		h.compact().expect(name, want, continued)
 	}
-	// The backup's digest leads to the stream's through the bytes in memory, or the other way round.
+	// The backup's digest leads to the stream's through the bytes in memory, or the other way
+	// round.
 	h := ours(t).add(name, a, b)
 	earlier := h.backUp().copy(nil)
 	h.restore(1000, false).trim(50).compact().add(name, c).expect(name, "50-200 digest", earlier)
@@ -112,7 +113,8 @@ func TestABackupFromBeforeARestore(t *testing.T) {
 	h.expect(name, "50-200 digest", later)
 }
 
-// Each pair has the same name, incarnation, time of creation and positions, and in the first round the same keys too.
+// Each pair has the same name, incarnation, time of creation and positions, and in the first round
+// the same keys too.
 func TestNothingIsTakenFromAnotherHistory(t *testing.T) {
 	for _, first := range []uint64{counted, random} {
 		common := func(t *testing.T) *history { return begin(t, "ours", "leader", first).add(name, a).backUp() }
@@ -284,7 +286,8 @@ func TestAWantSurvivesJSON(t *testing.T) {
 	}
 }
 
-// Release 0.6 has written a key before and after a rollback. The trim leaves the digest without the first bytes.
+// Release 0.6 has written a key before and after a rollback. The trim leaves the digest without the
+// first bytes.
 func TestAKeyWithSeveralContentsProvesNothing(t *testing.T) {
 	history := func(last string) *history {
 		h := begin(t, "ours", "leader", counted).add(name, a).flush()

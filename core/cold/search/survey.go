@@ -38,7 +38,8 @@ type listed struct {
 	size int64
 }
 
-// checkpoint is a root or a part of a backup, as it was when the checkpoint was written, and without its State.
+// checkpoint is a root or a part of a backup, as it was when the checkpoint was written, and
+// without its State.
 type checkpoint = manifest.Root
 
 // takeSurvey lists a place, and reads its identity, roots and backups.
@@ -116,7 +117,8 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 	return root, err
 }
 
-// recallLineage gives a backup's root the lineage from its metadata entries if it has none, as up to release 0.7.
+// recallLineage gives a backup's root the lineage from its metadata entries if it has none, as up
+// to release 0.7.
 func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
 	if len(root.Lineage) > 0 || root.Applied == 0 {
 		return nil
@@ -141,7 +143,8 @@ func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
 	return nil
 }
 
-// LineageIn returns the lineage of a checkpoint, or nil if it is unknown. state must have its metadata entries.
+// LineageIn returns the lineage of a checkpoint, or nil if it is unknown. state must have its
+// metadata entries.
 func LineageIn(root *manifest.Root, state *stream.Machine) (l manifest.Lineage) {
 	root = root.AsCheckpointed()
 	if root.Applied == 0 { // a claim that has kept the tables of an earlier epoch
@@ -191,8 +194,8 @@ func (s *survey) size(ctx context.Context, id coldobject.ID) (int64, error) {
 	return 0, nil
 }
 
-// otherLeader reports whether an object may be by another leader than the origin's for its term. Two leaders that count from
-// random numbers use different keys, so a place may know both.
+// otherLeader reports whether an object may be by another leader than the origin's for its term.
+// Two leaders that count from random numbers use different keys, so a place may know both.
 func (s *survey) otherLeader(o *Origin, id coldobject.ID) bool {
 	of := leadershipOf(id)
 	ours, theirs := o.leader(of), s.leaders[of]
@@ -202,7 +205,8 @@ func (s *survey) otherLeader(o *Origin, id coldobject.ID) bool {
 	return ours != "" && len(theirs) > 0 && !slices.Contains(theirs, ours) || len(theirs) > 1 && !hasRandomNumber(id)
 }
 
-// sameLeader reports whether the place knows the origin's leader for the term of an object, and no other.
+// sameLeader reports whether the place knows the origin's leader for the term of an object, and no
+// other.
 func (s *survey) sameLeader(o *Origin, id coldobject.ID) bool {
 	of := leadershipOf(id)
 	return slices.Equal(s.leaders[of], []string{o.leader(of)})
@@ -220,7 +224,8 @@ func (s *survey) sameObject(o *Origin, id coldobject.ID) bool {
 		(s.SameCluster || s.id.Store != "" && (s.id.Store == o.Store || s.id.Store == o.Parent))
 }
 
-// hasRandomNumber reports whether an object's leadership has begun to count at a random number. Up to release 0.6 it began at 0.
+// hasRandomNumber reports whether an object's leadership has begun to count at a random number. Up
+// to release 0.6 it began at 0.
 func hasRandomNumber(id coldobject.ID) bool { return id.Object%(1<<stream.ObjectTermShift) >= 1<<22 }
 
 // conditional lets package manifest read the documents of any store.

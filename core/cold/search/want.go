@@ -1,11 +1,11 @@
-// Package search finds the bytes of streams in object stores by stream and position, whatever object has them now.
-// Recovery and repair share it.
+// Package search finds the bytes of streams in object stores by stream and position, whatever
+// object has them now. Recovery and repair share it.
 //
-// Names, incarnations, positions and object keys are all used again in other histories, so it returns bytes only with a
-// proof that they are the wanted ones. DESIGN.md has the argument.
+// Names, incarnations, positions and object keys are all used again in other histories, so it
+// returns bytes only with a proof that they are the wanted ones. DESIGN.md has the argument.
 //
-// The package only reads. It takes a missing or damaged object for one that lacks the bytes; any other error of a store
-// ends the call.
+// The package only reads. It takes a missing or damaged object for one that lacks the bytes; any
+// other error of a store ends the call.
 package search
 
 import (
@@ -18,7 +18,8 @@ import (
 
 // Stream is what a state knows of a stream. It may be a hidden or an internal one.
 type Stream struct {
-	// Origin can take some KiB, and is the same for all streams of a group. A page of wants may carry it once.
+	// Origin can take some KiB, and is the same for all streams of a group. A page of wants may
+	// carry it once.
 	Origin  *Origin               `json:"origin,omitempty"`
 	Group   uint32                `json:"group"`
 	Name    stream.Name           `json:"name"`
@@ -49,8 +50,9 @@ func NewStream(origin *Origin, group uint32, info *stream.Info) Stream {
 	return s
 }
 
-// Want is the bytes [From, To) of a stream, which the state has in one cold object. Bytes that a fork inherits are wanted as
-// those of its source. The wants of one stream must be from one state, must not overlap, and belong in one search.
+// Want is the bytes [From, To) of a stream, which the state has in one cold object. Bytes that a
+// fork inherits are wanted as those of its source. The wants of one stream must be from one state,
+// must not overlap, and belong in one search.
 type Want struct {
 	Stream
 	From   uint64        `json:"from"`
@@ -64,25 +66,29 @@ func (s Stream) Want(from, to uint64, object coldobject.ID, offset uint64) Want 
 	return Want{Stream: s, From: from, To: to, Object: object, Offset: offset}
 }
 
-// Place is a store to search. It may have roots, backups and an identity, or only cold objects.
-// If its List yields errors.ErrUnsupported, only the objects that a state or a checkpoint names are read.
+// Place is a store to search. It may have roots, backups and an identity, or only cold objects. If
+// its List yields errors.ErrUnsupported, only the objects that a state or a checkpoint names are
+// read.
 type Place struct {
 	Name  string // name used in reports
 	Store objstore.Store
-	// Own says that the cluster itself has used the store: it is its current or a former store, their old versions, or a
-	// node's directory. Such a place needs no identity.
+	// Own says that the cluster itself has used the store: it is its current or a former store,
+	// their old versions, or a node's directory. Such a place needs no identity.
 	Own bool
 	// SameCluster says that the place is in a data directory of the cluster, or in a copy of one.
 	// Such a store has no identity, and this takes its place.
 	SameCluster bool
 	// Replicas are the states in the data directory that has the store.
 	Replicas []*Replica
-	// Mixed says that the objects are from different times, as old versions are, so that its checkpoints may mean others.
-	// The places with the other versions of its keys have the same Name.
+	// Mixed says that the objects are from different times, as old versions are, so that its
+	// checkpoints may mean others. The places with the other versions of its keys have the same
+	// Name.
 	Mixed bool
-	// Namesake, if set, reports whether the caller has found that the object under a key is not the one that the state means.
+	// Namesake, if set, reports whether the caller has found that the object under a key is not the
+	// one that the state means.
 	Namesake func(key string) bool
-	// Unproven, if set, is called when a want stays incomplete although the place has bytes at its positions, for lack of a proof.
+	// Unproven, if set, is called when a want stays incomplete although the place has bytes at its
+	// positions, for lack of a proof.
 	Unproven func()
 }
 
@@ -109,8 +115,9 @@ type Found struct {
 	Key      string // key of the object that had the bytes
 }
 
-// ReadFunc returns the bytes [from, to) of a stream as the state has them, unflushed ones too. It is asked for at most
-// MaxRead bytes, never for wanted ones, and concurrently. The error wraps objstore.ErrNotFound if some are lost or trimmed.
+// ReadFunc returns the bytes [from, to) of a stream as the state has them, unflushed ones too. It
+// is asked for at most MaxRead bytes, never for wanted ones, and concurrently. The error wraps
+// objstore.ErrNotFound if some are lost or trimmed.
 type ReadFunc func(ctx context.Context, s *Stream, from, to uint64) ([]byte, error)
 
 // MaxRead bounds a call of a ReadFunc, in bytes.

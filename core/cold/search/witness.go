@@ -11,10 +11,12 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// maxWitnesses bounds the witnesses of a stream in one place, separately for those with and without a proof.
+// maxWitnesses bounds the witnesses of a stream in one place, separately for those with and without
+// a proof.
 const maxWitnesses = 64
 
-// witness is a checkpoint's or a replica's entry of a wanted stream. It may be from another history.
+// witness is a checkpoint's or a replica's entry of a wanted stream. It may be from another
+// history.
 type witness struct {
 	place   *survey
 	tail    uint64
@@ -38,8 +40,9 @@ type tableBlock struct {
 	of    []*checkpoint
 }
 
-// findWitnesses reads the entries of the wanted streams from the replicas and checkpoints of a place. An entry that a later table replaces
-// is a state of the same log, so each block counts by itself, and damage costs only its own entries.
+// findWitnesses reads the entries of the wanted streams from the replicas and checkpoints of a
+// place. An entry that a later table replaces is a state of the same log, so each block counts by
+// itself, and damage costs only its own entries.
 func (q *query) findWitnesses(ctx context.Context, s *survey) error {
 	for _, r := range s.Replicas {
 		if err := q.askReplica(s, r); err != nil {
@@ -155,7 +158,8 @@ func (t *target) addWitness(s *survey, group uint32, info *stream.Info, flushed 
 	return w
 }
 
-// contradicts reports whether a witness has other bytes than the stream up to the same tail, under the same offsets.
+// contradicts reports whether a witness has other bytes than the stream up to the same tail, under
+// the same offsets.
 func (t *target) contradicts(w *witness) bool {
 	return t.hasDigest && w.digest != nil && w.tail == t.Tail && w.offsets == t.Tail &&
 		w.digest.From == t.digest.From() && !t.digest.Equal(w.digest.Check(t.JSON))

@@ -2,18 +2,19 @@
 // handlers of nodes, edges and admin ports call a Policy before they read a
 // request's body or act on it.
 //
-// The server that has the client's connection checks access to every name in a request, including those in its body. When
-// it forwards an append to a leader, the leader does not repeat the check, because only servers of the cluster can call it.
+// The server that has the client's connection checks access to every name in a request, including
+// those in its body. When it forwards an append to a leader, the leader does not repeat the check,
+// because only servers of the cluster can call it.
 //
-// A subscription request is proxied with the client's headers, and the serving node checks the names in its body again,
-// because servers up to release 0.6 leave that check to it.
+// A subscription request is proxied with the client's headers, and the serving node checks the
+// names in its body again, because servers up to release 0.6 leave that check to it.
 //
-// The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their clients send no
-// credentials, and the responses reveal no stream.
+// The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their
+// clients send no credentials, and the responses reveal no stream.
 //
-// Two credentials are checked outside the Policy: the cluster's admin secret, for changes through the admin API, and
-// the token issued with a wake (a subscription's notification of new data), for the worker's ack, callback and release
-// requests.
+// Two credentials are checked outside the Policy: the cluster's admin secret, for changes through
+// the admin API, and the token issued with a wake (a subscription's notification of new data), for
+// the worker's ack, callback and release requests.
 package access
 
 import (
@@ -30,11 +31,13 @@ import (
 // Operation is the action that a client wants to perform on a name.
 type Operation string
 
-// The operations. For each one, the comment says what kind of name the caller passes to Policy.Allow with it.
+// The operations. For each one, the comment says what kind of name the caller passes to
+// Policy.Allow with it.
 const (
 	// Read takes a stream; this includes a fork's source and a stream linked to a subscription.
 	Read Operation = "read"
-	// ReadAll takes a subscription's pattern, or a listing's prefix plus "**". It includes future streams.
+	// ReadAll takes a subscription's pattern, or a listing's prefix plus "**". It includes future
+	// streams.
 	ReadAll Operation = "readall"
 	// Append takes a stream; this includes one to which a subscription appends its wakes.
 	Append Operation = "append"
@@ -45,22 +48,25 @@ const (
 	// Manage takes a bucket to create, change or delete; "*" is the list of all buckets.
 	Manage Operation = "manage"
 
-	// Subscribe is any request to the subscription API below __ds; its name is "bucket/__ds/...". Some of these
-	// requests carry no client credential: ack, callback and release requests have the token of a subscription's wake
-	// in their Authorization header, and webhook receivers read jwks.json without any token.
+	// Subscribe is any request to the subscription API below __ds; its name is "bucket/__ds/...".
+	// Some of these requests carry no client credential: ack, callback and release requests have
+	// the token of a subscription's wake in their Authorization header, and webhook receivers read
+	// jwks.json without any token.
 	Subscribe Operation = "subscribe"
 
-	// Scope asks which of a bucket's subscriptions a client may use. The policy answers in Grant.Subscriptions.
-	// The name passed to Allow is "bucket/__ds/subscriptions".
+	// Scope asks which of a bucket's subscriptions a client may use. The policy answers in
+	// Grant.Subscriptions. The name passed to Allow is "bucket/__ds/subscriptions".
 	//
-	// A request that lists or creates subscriptions is checked twice: for Subscribe, and then for Scope. It counts only
-	// once against the client's limits.
+	// A request that lists or creates subscriptions is checked twice: for Subscribe, and then for
+	// Scope. It counts only once against the client's limits.
 	Scope Operation = "scope"
 
-	// Follow is a request to follow a list of streams on one SSE connection. The name passed to Allow is "bucket/".
+	// Follow is a request to follow a list of streams on one SSE connection. The name passed to
+	// Allow is "bucket/".
 	//
-	// This operation gives access to no stream: each stream in the list is authorized by its own Allow call (see
-	// Further). So Follow is allowed even without a credential. An invalid credential is still refused.
+	// This operation gives access to no stream: each stream in the list is authorized by its own
+	// Allow call (see Further). So Follow is allowed even without a credential. An invalid
+	// credential is still refused.
 	Follow Operation = "follow"
 
 	// Administer is any request to the admin port. The name passed to Allow is the URL's path.
@@ -69,25 +75,27 @@ const (
 
 // Policy decides whether to allow or refuse each request. Its methods may be called concurrently.
 type Policy interface {
-	// Allow decides whether the client that sent r may perform op on the named resource. Streams and patterns are named
-	// "bucket/path". Any error is, or wraps, one of the errors of this package.
+	// Allow decides whether the client that sent r may perform op on the named resource. Streams
+	// and patterns are named "bucket/path". Any error is, or wraps, one of the errors of this
+	// package.
 	//
-	// Allow must identify the client by r's headers and query only. Network addresses are of no use, because they
-	// change when a node proxies the request. Allow runs for every request, so it must not read the body or keep r. It
-	// may block only briefly, to verify a new credential.
+	// Allow must identify the client by r's headers and query only. Network addresses are of no
+	// use, because they change when a node proxies the request. Allow runs for every request, so it
+	// must not read the body or keep r. It may block only briefly, to verify a new credential.
 	//
-	// The decision is valid until the request ends, even if permissions change meanwhile. The exception is a read,
-	// which the policy may revoke while it runs (see Grant.Watch).
+	// The decision is valid until the request ends, even if permissions change meanwhile. The
+	// exception is a read, which the policy may revoke while it runs (see Grant.Watch).
 	Allow(r *http.Request, op Operation, name string) (Grant, error)
 }
 
 // NonBlocking is a Policy that can answer without blocking, as an event loop requires.
 type NonBlocking interface {
-	// TryAllow returns the grant that Allow would return, if it can do so without blocking. Otherwise, or if Allow
-	// would refuse, it returns false and has no effect.
+	// TryAllow returns the grant that Allow would return, if it can do so without blocking.
+	// Otherwise, or if Allow would refuse, it returns false and has no effect.
 	//
-	// pipelined means that an earlier request of the same connection is in progress. The request then counts against
-	// rate limits, but not against concurrency limits, as if it had waited for its turn.
+	// pipelined means that an earlier request of the same connection is in progress. The request
+	// then counts against rate limits, but not against concurrency limits, as if it had waited for
+	// its turn.
 	TryAllow(r *http.Request, op Operation, name string, pipelined bool) (Grant, bool)
 }
 
@@ -101,18 +109,19 @@ func TryAllow(p Policy, r *http.Request, op Operation, name string, pipelined bo
 
 type subsequentKey struct{}
 
-// Subsequent returns a copy of r with a mark that says that the policy has already allowed this request once. It is for a
-// handler that keeps calling Policy.Allow while it serves one request. The handler passes the copy in each call after
-// the first, so that these calls do not count against the client's limits.
+// Subsequent returns a copy of r with a mark that says that the policy has already allowed this
+// request once. It is for a handler that keeps calling Policy.Allow while it serves one request.
+// The handler passes the copy in each call after the first, so that these calls do not count
+// against the client's limits.
 //
-// The policy need not set Grant.Watch in the grants for these calls. The handler notices a revocation anyway, because
-// it calls Allow again before it sends more data.
+// The policy need not set Grant.Watch in the grants for these calls. The handler notices a
+// revocation anyway, because it calls Allow again before it sends more data.
 func Subsequent(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), subsequentKey{}, true))
 }
 
-// IsSubsequent reports whether r was returned by Subsequent, which means that the policy has already been asked about this
-// request.
+// IsSubsequent reports whether r was returned by Subsequent, which means that the policy has
+// already been asked about this request.
 func IsSubsequent(r *http.Request) bool { return r.Context().Value(subsequentKey{}) != nil }
 
 type probeKey struct{}
@@ -143,53 +152,58 @@ type Grant struct {
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	NoPin   bool      // for a fork's source: the fork may not pin the source's name and bytes
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
-	// Refund is like Done, but also returns the request's share of a rate limit. Only TryAllow sets it, and it may be nil.
+	// Refund is like Done, but also returns the request's share of a rate limit. Only TryAllow sets
+	// it, and it may be nil.
 	Refund func()
 
-	// Client is the name under which the server counts this client's use of shared resources, such as memory. A policy
-	// leaves it empty if it does not know the client. httpapi.Ask then fills in a name based on the client's network
-	// address.
+	// Client is the name under which the server counts this client's use of shared resources, such
+	// as memory. A policy leaves it empty if it does not know the client. httpapi.Ask then fills in
+	// a name based on the client's network address.
 	Client string
 
-	// Subscriptions lists the subscription ids that the client may use. An entry that ends in "*" stands for all ids
-	// with that prefix. A nil slice allows every id. The field is meaningful only in a grant for the operation Scope,
-	// and must not be modified.
+	// Subscriptions lists the subscription ids that the client may use. An entry that ends in "*"
+	// stands for all ids with that prefix. A nil slice allows every id. The field is meaningful
+	// only in a grant for the operation Scope, and must not be modified.
 	Subscriptions []string
 
-	// Watch lets the handler of a long read learn that its permission has been revoked. The handler passes a callback
-	// that ends the read, and calls stop when the read is over. If the argument named "live" is true, the expiry of the
-	// credential (Grant.Until) also counts as a revocation. Watch is nil if the permission cannot be revoked.
+	// Watch lets the handler of a long read learn that its permission has been revoked. The handler
+	// passes a callback that ends the read, and calls stop when the read is over. If the argument
+	// named "live" is true, the expiry of the credential (Grant.Until) also counts as a revocation.
+	// Watch is nil if the permission cannot be revoked.
 	//
-	// The policy first runs the callback a few seconds after the revocation, and then about once a second until stop is
-	// called. The calls do not overlap and must not block. No call is running once stop has returned.
+	// The policy first runs the callback a few seconds after the revocation, and then about once a
+	// second until stop is called. The calls do not overlap and must not block. No call is running
+	// once stop has returned.
 	Watch func(live bool, revoked func()) (stop func())
 
-	// The handler calls Follow to tell the policy how many streams the request now follows on its SSE connection. Until
-	// Done is called, they count against the client's limit on followed streams. If the new number would exceed that
-	// limit, Follow keeps the old number and returns an error that wraps a *Throttled.
+	// The handler calls Follow to tell the policy how many streams the request now follows on its
+	// SSE connection. Until Done is called, they count against the client's limit on followed
+	// streams. If the new number would exceed that limit, Follow keeps the old number and returns
+	// an error that wraps a *Throttled.
 	//
 	// Follow may be nil, which means that there is no limit.
 	Follow func(streams int) error
 
-	// Notify is for a request that follows a list of streams. The handler passes a callback, and checks its permissions
-	// again whenever the callback runs. The policy runs it within a few seconds after the client's permission to read
-	// any of these streams may have changed.
+	// Notify is for a request that follows a list of streams. The handler passes a callback, and
+	// checks its permissions again whenever the callback runs. The policy runs it within a few
+	// seconds after the client's permission to read any of these streams may have changed.
 	//
-	// The calls do not overlap and must not block. No call is running once stop has returned. Notify is nil if the
-	// permissions cannot change.
+	// The calls do not overlap and must not block. No call is running once stop has returned.
+	// Notify is nil if the permissions cannot change.
 	Notify func(changed func()) (stop func())
 }
 
-// End calls g.Done if it is set. The caller of Policy.Allow must call End exactly once, normally when the response has
-// ended. If the grant is only for an additional stream that the request names, such as a fork's source, the caller
-// calls End immediately.
+// End calls g.Done if it is set. The caller of Policy.Allow must call End exactly once, normally
+// when the response has ended. If the grant is only for an additional stream that the request
+// names, such as a fork's source, the caller calls End immediately.
 func (g Grant) End() {
 	if g.Done != nil {
 		g.Done()
 	}
 }
 
-// Cancel undoes a grant from TryAllow. Call it instead of End if the request falls back to Allow, so that it is charged only once.
+// Cancel undoes a grant from TryAllow. Call it instead of End if the request falls back to Allow,
+// so that it is charged only once.
 func (g Grant) Cancel() {
 	if g.Refund != nil {
 		g.Refund()
@@ -198,8 +212,9 @@ func (g Grant) Cancel() {
 	}
 }
 
-// Credential returns the access token of a request, or "" if it has none. It prefers an "Authorization: Bearer" header
-// to the query parameter "token", which is for clients that cannot set headers (EventSource).
+// Credential returns the access token of a request, or "" if it has none. It prefers an
+// "Authorization: Bearer" header to the query parameter "token", which is for clients that cannot
+// set headers (EventSource).
 func Credential(r *http.Request) string {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if strings.EqualFold(scheme, "Bearer") {
@@ -208,8 +223,9 @@ func Credential(r *http.Request) string {
 	return QueryToken(r.URL.RawQuery)
 }
 
-// IsReport reports whether a request for the operation Subscribe is an ack, a callback or a release. Its credential is
-// the token of a wake, which the subscription API verifies instead of the Policy.
+// IsReport reports whether a request for the operation Subscribe is an ack, a callback or a
+// release. Its credential is the token of a wake, which the subscription API verifies instead of
+// the Policy.
 func IsReport(r *http.Request, name string) bool {
 	_, path, _ := strings.Cut(name, "/")
 	rest, found := strings.CutPrefix(path, "__ds/subscriptions/")
@@ -247,20 +263,20 @@ func cutToken(query string) (before, after string, found bool) {
 
 // Errors that a Policy returns.
 var (
-	// ErrDenied results in status 403: the client is allowed to know that the stream exists, but not to perform this
-	// operation.
+	// ErrDenied results in status 403: the client is allowed to know that the stream exists, but
+	// not to perform this operation.
 	ErrDenied = errors.New("not allowed")
 
-	// ErrHidden results in status 404: the client must not learn whether the stream exists. So it gets the same response
-	// as for a missing stream.
+	// ErrHidden results in status 404: the client must not learn whether the stream exists. So it
+	// gets the same response as for a missing stream.
 	ErrHidden = errors.New("hidden")
 
-	// ErrUnauthenticated results in status 401. A policy does not return it directly, but returns an *Unauthenticated,
-	// which matches it in errors.Is.
+	// ErrUnauthenticated results in status 401. A policy does not return it directly, but returns
+	// an *Unauthenticated, which matches it in errors.Is.
 	ErrUnauthenticated = errors.New("not authenticated")
 
-	// ErrThrottled results in status 429. A policy does not return it directly, but returns a *Throttled, which matches
-	// it in errors.Is.
+	// ErrThrottled results in status 429. A policy does not return it directly, but returns a
+	// *Throttled, which matches it in errors.Is.
 	ErrThrottled = errors.New("too many requests of this client")
 )
 
@@ -278,7 +294,8 @@ func (e *Uncovered) Unwrap() error { return e.Err }
 // Unauthenticated is the refusal of a request without a valid credential.
 type Unauthenticated struct {
 	Challenge string // value of WWW-Authenticate, such as `Bearer realm="ursula"`
-	// Reason is shown to the client, such as "the token has expired". It must not contain the token.
+	// Reason is shown to the client, such as "the token has expired". It must not contain the
+	// token.
 	Reason string
 }
 
@@ -288,7 +305,8 @@ func (u *Unauthenticated) Error() string { return fmt.Sprintf("%v: %s", ErrUnaut
 // Unwrap returns ErrUnauthenticated.
 func (*Unauthenticated) Unwrap() error { return ErrUnauthenticated }
 
-// Throttled is the error for a request that is refused because its client has reached a limit, such as a request rate.
+// Throttled is the error for a request that is refused because its client has reached a limit, such
+// as a request rate.
 type Throttled struct {
 	After time.Duration // how long the client should wait before it retries
 }
@@ -299,8 +317,8 @@ func (*Throttled) Error() string { return ErrThrottled.Error() }
 // Unwrap returns ErrThrottled.
 func (*Throttled) Unwrap() error { return ErrThrottled }
 
-// Explain sets the response headers that tell a client what to do about err: WWW-Authenticate or Retry-After. It does
-// nothing for errors from other packages.
+// Explain sets the response headers that tell a client what to do about err: WWW-Authenticate or
+// Retry-After. It does nothing for errors from other packages.
 func Explain(header http.Header, err error) {
 	if u, ok := errors.AsType[*Unauthenticated](err); ok {
 		header.Set("WWW-Authenticate", u.Challenge)
@@ -314,9 +332,10 @@ func Explain(header http.Header, err error) {
 	}
 }
 
-// ErrUnverifiable results in status 503: the credential may be valid, but the server cannot check it now.
-// The text of an error that wraps it is shown to the client.
+// ErrUnverifiable results in status 503: the credential may be valid, but the server cannot check
+// it now. The text of an error that wraps it is shown to the client.
 var ErrUnverifiable = errors.New("the token cannot be verified now")
 
-// retryUnverifiable is the value of the Retry-After header, in seconds, in a response to ErrUnverifiable.
+// retryUnverifiable is the value of the Retry-After header, in seconds, in a response to
+// ErrUnverifiable.
 const retryUnverifiable = "5"

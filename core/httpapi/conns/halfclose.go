@@ -7,15 +7,18 @@ import (
 	"time"
 )
 
-// brokenPoll is how often a half-closed connection is checked for whether it can still carry a response.
+// brokenPoll is how often a half-closed connection is checked for whether it can still carry a
+// response.
 const brokenPoll = time.Second
 
 type hangupKey struct{}
 
-// AllowHalfClose wraps the handler of an http.Server that uses Context, so that a client may close its sending side after its request.
-// net/http cancels an HTTP/1 request on a half-close. The wrapper cancels it only once the connection is reset, closed or displaced.
+// AllowHalfClose wraps the handler of an http.Server that uses Context, so that a client may close
+// its sending side after its request. net/http cancels an HTTP/1 request on a half-close. The
+// wrapper cancels it only once the connection is reset, closed or displaced.
 //
-// A half-close is indistinguishable from a disconnect until the server writes. A handler that may wait indefinitely must therefore use OnHangup.
+// A half-close is indistinguishable from a disconnect until the server writes. A handler that may
+// wait indefinitely must therefore use OnHangup.
 func AllowHalfClose(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		hangup := r.Context()
@@ -39,7 +42,8 @@ func AllowHalfClose(next http.Handler) http.Handler {
 	})
 }
 
-// OnHangup is context.AfterFunc for a request's context, except that a half-close is enough to call f.
+// OnHangup is context.AfterFunc for a request's context, except that a half-close is enough to call
+// f.
 func OnHangup(ctx context.Context, f func()) (stop func() bool) {
 	if hangup, ok := ctx.Value(hangupKey{}).(context.Context); ok {
 		ctx = hangup
@@ -47,7 +51,8 @@ func OnHangup(ctx context.Context, f func()) (stop func() bool) {
 	return context.AfterFunc(ctx, f)
 }
 
-// isBroken reports whether the connection is displaced, closed or reset. A socket that was reset has no peer.
+// isBroken reports whether the connection is displaced, closed or reset. A socket that was reset
+// has no peer.
 func (c *Conn) isBroken() bool {
 	raw, err := c.SyscallConn()
 	if err != nil || c.displaced.Load() {

@@ -10,7 +10,8 @@ const freeHead = 4 << 10
 
 var errNoMemory = errors.New("the heads of other requests have used up their memory")
 
-// Read implements net.Conn. It fails if net/http is reading request headers beyond freeHead while Options.HeadBytes is exhausted.
+// Read implements net.Conn. It fails if net/http is reading request headers beyond freeHead while
+// Options.HeadBytes is exhausted.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.TCPConn.Read(p)
 	if c.inHead.Load() && c.Buffered(n) && c.listener.heads.Load() > c.listener.options.HeadBytes {
@@ -20,7 +21,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Buffered records n more buffered bytes for the current net/http request, and reports whether any count against Options.HeadBytes.
+// Buffered records n more buffered bytes for the current net/http request, and reports whether any
+// count against Options.HeadBytes.
 func (c *Conn) Buffered(n int) (counted bool) {
 	if c.listener.options.HeadBytes == 0 {
 		return false
@@ -42,5 +44,6 @@ func (c *Conn) releaseHead() {
 	}
 }
 
-// MayReadAhead reports whether at least half of Options.HeadBytes is free, so that the server may read far beyond a request's headers.
+// MayReadAhead reports whether at least half of Options.HeadBytes is free, so that the server may
+// read far beyond a request's headers.
 func (l *Listener) MayReadAhead() bool { return l.heads.Load() <= l.options.HeadBytes/2 }

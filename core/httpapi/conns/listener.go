@@ -18,30 +18,34 @@ import (
 
 // Options configure a Listener.
 type Options struct {
-	// Max returns the limit on open connections. It is called for each new connection, so the limit may change over
-	// time. If Max is nil, there is no limit.
+	// Max returns the limit on open connections. It is called for each new connection, so the limit
+	// may change over time. If Max is nil, there is no limit.
 	Max func() int
 
-	// KeepUsed is how long a connection is protected from eviction after it has served a request. During that time its
-	// client may already be sending the next request. Values above 10 s count as 10 s.
+	// KeepUsed is how long a connection is protected from eviction after it has served a request.
+	// During that time its client may already be sending the next request. Values above 10 s count
+	// as 10 s.
 	KeepUsed time.Duration
 
-	// HeadBytes limits the total memory for request heads (request line and headers) in net/http, not counting the first 4
-	// KiB of each. At the limit, a connection with a longer head is closed. It requires TrackState. 0 means no limit.
+	// HeadBytes limits the total memory for request heads (request line and headers) in net/http,
+	// not counting the first 4 KiB of each. At the limit, a connection with a longer head is
+	// closed. It requires TrackState. 0 means no limit.
 	HeadBytes int64
 
 	// Refusal is the complete HTTP response to a connection above the limit.
 	Refusal []byte
 
-	// Spare makes the listener accept up to MaxRefused connections above the limit, instead of sending Refusal. The
-	// HTTP server must then call Conn.Charge for each request. Charge decides whether such a connection may stay.
+	// Spare makes the listener accept up to MaxRefused connections above the limit, instead of
+	// sending Refusal. The HTTP server must then call Conn.Charge for each request. Charge decides
+	// whether such a connection may stay.
 	Spare bool
 
 	Log *slog.Logger // nil discards
 }
 
-// Listener is a net.Listener that limits the number of open TCP connections. It returns each of them as a *Conn. A
-// connection that is not TCP is returned unchanged, and does not count against the limit.
+// Listener is a net.Listener that limits the number of open TCP connections. It returns each of
+// them as a *Conn. A connection that is not TCP is returned unchanged, and does not count against
+// the limit.
 type Listener struct {
 	net.Listener
 	options Options
@@ -90,8 +94,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// recover handles a failed Accept. It closes an idle connection, because the process may have run out of file
-// descriptors. Then it waits for the given pause before Accept is tried again.
+// recover handles a failed Accept. It closes an idle connection, because the process may have run
+// out of file descriptors. Then it waits for the given pause before Accept is tried again.
 func (l *Listener) recover(err error, pause time.Duration) {
 	l.options.Log.Warn("cannot accept connections", "error", err, "pause", pause)
 	l.evict()
@@ -107,8 +111,8 @@ func (l *Listener) Close() error {
 	return l.Retire()
 }
 
-// admit registers a new connection, and returns the connection for Accept to return. If there is no room for the
-// connection, admit refuses it and returns nil.
+// admit registers a new connection, and returns the connection for Accept to return. If there is no
+// room for the connection, admit refuses it and returns nil.
 func (l *Listener) admit(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -181,12 +185,12 @@ func (l *Listener) Stats() Stats {
 	return s
 }
 
-// searchLimit is how many connections the listener examines at most when it looks for one to evict. If more are open,
-// it may miss the one that has been idle for longest.
+// searchLimit is how many connections the listener examines at most when it looks for one to evict.
+// If more are open, it may miss the one that has been idle for longest.
 const searchLimit = 256
 
-// evictTries is how many connections Listener.evict tries to close before it gives up. A try fails if the idle
-// connection receives a request just before it would be closed.
+// evictTries is how many connections Listener.evict tries to close before it gives up. A try fails
+// if the idle connection receives a request just before it would be closed.
 const evictTries = 16
 
 // evict closes the connection that has been idle for longest. It reports whether there
@@ -205,9 +209,9 @@ func (l *Listener) evict() bool {
 	return false
 }
 
-// longestIdle examines up to searchLimit connections, and returns the one that has been idle for longest. It returns
-// nil if all that it examined are active, or are protected by Options.KeepUsed. Each call continues where the last one
-// ended, so that all connections are examined eventually.
+// longestIdle examines up to searchLimit connections, and returns the one that has been idle for
+// longest. It returns nil if all that it examined are active, or are protected by Options.KeepUsed.
+// Each call continues where the last one ended, so that all connections are examined eventually.
 func (l *Listener) longestIdle() (found *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -222,23 +226,28 @@ func (l *Listener) longestIdle() (found *Conn) {
 	return found
 }
 
-// usedSince returns the value of Conn.state above which an idle connection is protected by Options.KeepUsed.
+// usedSince returns the value of Conn.state above which an idle connection is protected by
+// Options.KeepUsed.
 func (l *Listener) usedSince() int64 {
 	return int64(time.Since(l.began) + usedBonus - min(l.options.KeepUsed, usedBonus))
 }
 
-// MaxRefused is the most connections that a listener keeps open above its limit, either to send them Options.Refusal or
-// as spare connections. A listener needs that many file descriptors in addition to Options.Max.
+// MaxRefused is the most connections that a listener keeps open above its limit, either to send
+// them Options.Refusal or as spare connections. A listener needs that many file descriptors in
+// addition to Options.Max.
 const MaxRefused = 32
 
-// refusalWait limits each of the two waits on a connection that the listener refuses. The listener first waits for the
-// request. After sending the refusal, it waits again, so that the client can read the response.
+// refusalWait limits each of the two waits on a connection that the listener refuses. The listener
+// first waits for the request. After sending the refusal, it waits again, so that the client can
+// read the response.
 const refusalWait = time.Second
 
-// refuse starts a goroutine that sends Options.Refusal to the client and then closes the connection.
+// refuse starts a goroutine that sends Options.Refusal to the client and then closes the
+// connection.
 //
-// That goroutine first waits for the request (see sendRefusal), so refused connections stay open for a while. To keep
-// at most MaxRefused of them open, refuse closes the oldest. That one has had the most time to send its request.
+// That goroutine first waits for the request (see sendRefusal), so refused connections stay open
+// for a while. To keep at most MaxRefused of them open, refuse closes the oldest. That one has had
+// the most time to send its request.
 func (l *Listener) refuse(c *net.TCPConn) {
 	oldest := &l.refused[l.countRefusal()%MaxRefused]
 	if *oldest != nil {
@@ -256,9 +265,10 @@ func (l *Listener) countRefusal() int64 {
 	return n
 }
 
-// sendRefusal answers a refused connection with the given response, and closes it. It waits for the start of the
-// request before it responds, because some clients ignore a response that arrives earlier. Afterwards it discards the
-// rest of the request. Closing with unread bytes would send a TCP reset, and the client might then lose the response.
+// sendRefusal answers a refused connection with the given response, and closes it. It waits for the
+// start of the request before it responds, because some clients ignore a response that arrives
+// earlier. Afterwards it discards the rest of the request. Closing with unread bytes would send a
+// TCP reset, and the client might then lose the response.
 func sendRefusal(c *net.TCPConn, response []byte) {
 	defer func() { _ = c.Close() }()
 	_ = c.SetReadDeadline(time.Now().Add(refusalWait))

@@ -8,8 +8,8 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// Retire closes the listening socket. Accept then blocks until Close, so the HTTP server goes on serving the open
-// connections.
+// Retire closes the listening socket. Accept then blocks until Close, so the HTTP server goes on
+// serving the open connections.
 func (l *Listener) Retire() error {
 	if l.retired.Swap(true) {
 		return nil
@@ -19,8 +19,9 @@ func (l *Listener) Retire() error {
 
 const settlePoll = 5 * time.Millisecond
 
-// WaitIdle waits until no connection is in use, for at most Options.KeepUsed. A client that has just connected, or has just
-// got a response, may be sending a request, which would fail if its connection were closed as idle.
+// WaitIdle waits until no connection is in use, for at most Options.KeepUsed. A client that has
+// just connected, or has just got a response, may be sending a request, which would fail if its
+// connection were closed as idle.
 func (l *Listener) WaitIdle(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, l.options.KeepUsed)
 	defer cancel()

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// Shed closes a quarter of the connections, busy or not, and returns their number. It is the last resort of a server that runs
-// out of memory. It closes unidentified connections first, and then those of the clients with the most connections.
+// Shed closes a quarter of the connections, busy or not, and returns their number. It is the last
+// resort of a server that runs out of memory. It closes unidentified connections first, and then
+// those of the clients with the most connections.
 func (l *Listener) Shed() int {
 	type candidate struct {
 		*Conn

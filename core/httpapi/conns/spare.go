@@ -2,11 +2,12 @@ package conns
 
 import "slices"
 
-// admitSpare accepts a connection even if the limit is reached. A connection above the limit is called spare, and is
-// kept in l.spares. Whether it may stay open depends on its client, which only its first request reveals.
+// admitSpare accepts a connection even if the limit is reached. A connection above the limit is
+// called spare, and is kept in l.spares. Whether it may stay open depends on its client, which only
+// its first request reveals.
 //
-// admitSpare closes other connections in only two cases: l.spares has no free place for c, or the limit (Options.Max)
-// has dropped below the number of connections in l.conns.
+// admitSpare closes other connections in only two cases: l.spares has no free place for c, or the
+// limit (Options.Max) has dropped below the number of connections in l.conns.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {
@@ -30,8 +31,8 @@ func (l *Listener) addSpare(c *Conn) bool {
 	return true
 }
 
-// evictForSpare closes one connection to make room for a new one. It does nothing if a place in l.spares has become
-// free in the meantime.
+// evictForSpare closes one connection to make room for a new one. It does nothing if a place in
+// l.spares has become free in the meantime.
 func (l *Listener) evictForSpare() {
 	l.mu.Lock()
 	s, spares := l.takeSample(), l.spares
@@ -57,8 +58,9 @@ func (l *Listener) evictForSpare() {
 	}
 }
 
-// evictExpendable closes one of the idle connections that sample.expendable selects, and reports whether it closed one.
-// These are connections that have been idle for at least 10 s, or whose client has many connections.
+// evictExpendable closes one of the idle connections that sample.expendable selects, and reports
+// whether it closed one. These are connections that have been idle for at least 10 s, or whose
+// client has many connections.
 func (l *Listener) evictExpendable() bool {
 	l.mu.Lock()
 	s := l.takeSample()
@@ -72,13 +74,15 @@ func (l *Listener) evictExpendable() bool {
 	return false
 }
 
-// promote moves c from the connections above the limit (l.spares) to those within it (l.conns), and reports whether it
-// succeeded. The client argument is the client that c belongs to.
+// promote moves c from the connections above the limit (l.spares) to those within it (l.conns), and
+// reports whether it succeeded. The client argument is the client that c belongs to.
 //
-// If l.conns is full, c must take the place of another connection. The candidates are, in order of preference:
+// If l.conns is full, c must take the place of another connection. The candidates are, in order of
+// preference:
 //   - an idle connection whose client is unknown;
 //   - an idle connection that sample.expendable selects;
-//   - a connection of the client with the most connections, if that client has at least two more than c's client.
+//   - a connection of the client with the most connections, if that client has at least two more
+//     than c's client.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true
@@ -94,13 +98,15 @@ func (l *Listener) promote(c *Conn, client string) bool {
 	return false
 }
 
-// takeSlot moves c from the connections above the limit (l.spares) to those within it (l.conns), and reports whether it
-// succeeded. The client argument is the client that c belongs to.
+// takeSlot moves c from the connections above the limit (l.spares) to those within it (l.conns),
+// and reports whether it succeeded. The client argument is the client that c belongs to.
 //
-// If l.conns is full, c swaps places with a connection in it, so that no additional file descriptor is needed:
-//   - The first choice is an idle connection whose client is still unknown. That connection stays open, in l.spares.
-//   - If there is none and displace is true, sample.ofLargestUser may pick a connection of the client with the most
-//     connections. The picked connection is closed.
+// If l.conns is full, c swaps places with a connection in it, so that no additional file descriptor
+// is needed:
+//   - The first choice is an idle connection whose client is still unknown. That connection stays
+//     open, in l.spares.
+//   - If there is none and displace is true, sample.ofLargestUser may pick a connection of the
+//     client with the most connections. The picked connection is closed.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()

@@ -8,11 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxUnsent limits the bytes that the kernel buffers for a client but has not sent yet. The kernel's default of 4 MiB
-// is too high for two reasons:
+// maxUnsent limits the bytes that the kernel buffers for a client but has not sent yet. The
+// kernel's default of 4 MiB is too high for two reasons:
 //   - a few hundred clients that do not read would use up the TCP memory of the whole machine;
-//   - a blocked write resumes only when a third of the buffer is free. A slow client could take minutes to read that
-//     much, and the server would wrongly conclude that the client has stopped reading.
+//   - a blocked write resumes only when a third of the buffer is free. A slow client could take
+//     minutes to read that much, and the server would wrongly conclude that the client has stopped
+//     reading.
 const maxUnsent = 128 << 10
 
 func boundUnsent(c *net.TCPConn) {

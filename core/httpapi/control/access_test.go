@@ -70,7 +70,8 @@ func TestStreamsOfASubscriptionAreAskedFor(t *testing.T) {
 	}
 }
 
-// Strangers may send reports: their tokens are checked later. An ack of nothing is many times as large in memory.
+// Strangers may send reports: their tokens are checked later. An ack of nothing is many times as
+// large in memory.
 func TestAcksOfNothingAreNotDecoded(t *testing.T) {
 	for _, ack := range []string{"{}", "null", "0"} {
 		body := `{"acks":[` + strings.Repeat(ack+",", 1<<17) + ack + `]}`

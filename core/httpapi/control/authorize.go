@@ -13,12 +13,13 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// scopeParameter is the query parameter that carries the client's scope in a proxied request, with one value for each
-// id pattern. Clients cannot set it, because httpapi.Handler strips all parameters but prefix, after and limit.
+// scopeParameter is the query parameter that carries the client's scope in a proxied request, with
+// one value for each id pattern. Clients cannot set it, because httpapi.Handler strips all
+// parameters but prefix, after and limit.
 const scopeParameter = "scope"
 
-// Authorize returns a handler that checks every name in a request before it passes the request to next, which may proxy
-// it to a node that has another policy or none.
+// Authorize returns a handler that checks every name in a request before it passes the request to
+// next, which may proxy it to a node that has another policy or none.
 func Authorize(options Options, next http.Handler) http.Handler {
 	table := routes()
 	for i, route := range table {
@@ -88,8 +89,8 @@ func (h *handler) authorizeStreams(r *http.Request) ([]string, error) {
 	return body.Streams, h.allow(r, wake.Config{Streams: body.Streams})
 }
 
-// allow checks that the client may read the streams that the subscription's configuration names, and may append to the
-// stream that receives the subscription's notifications (config.WakeStream).
+// allow checks that the client may read the streams that the subscription's configuration names,
+// and may append to the stream that receives the subscription's notifications (config.WakeStream).
 func (h *handler) allow(r *http.Request, config wake.Config) error {
 	r = access.Subsequent(r)
 	ask := func(op access.Operation, path string) error {
@@ -114,7 +115,8 @@ func (h *handler) allow(r *http.Request, config wake.Config) error {
 	return err
 }
 
-// scope returns the subscription ids that the client may use: the intersection of what this server and the forwarding server allow.
+// scope returns the subscription ids that the client may use: the intersection of what this server
+// and the forwarding server allow.
 func (h *handler) scope(r *http.Request) (subscription.Scope, error) {
 	grant, err := httpapi.Ask(h.options.Access, r, access.Scope, bucketOf(r)+"/__ds/subscriptions")
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 	"ursula/core/subscription/keys"
 )
 
-// newEdge returns a server with a policy that proxies to a node without one. Tokens are the names of subjects.
+// newEdge returns a server with a policy that proxies to a node without one. Tokens are the names
+// of subjects.
 func newEdge(t *testing.T, node *site) (*site, http.Handler) {
 	rules, err := policy.Parse([]byte(`
 allow = [{subject = "*", may = ["read", "append"], streams = ["{subject}/**"], subscriptions = ["{subject}:*"]}]

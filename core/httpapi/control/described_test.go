@@ -6,8 +6,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// TestEachRouteIsDescribed compares the routing table with docs/openapi.yaml. That the description is true is
-// tested in cmd/ursula/server.
+// TestEachRouteIsDescribed compares the routing table with docs/openapi.yaml. That the description
+// is true is tested in cmd/ursula/server.
 func TestEachRouteIsDescribed(t *testing.T) {
 	spec, err := openapi3.NewLoader().LoadFromFile("../../../docs/openapi.yaml")
 	if err != nil {

@@ -116,7 +116,8 @@ func document(d subscription.Description, base string) subscriptionDocument {
 	return doc
 }
 
-// linkDocuments returns the links, and the pending streams that the next claim will link, in the order of their paths.
+// linkDocuments returns the links, and the pending streams that the next claim will link, in the
+// order of their paths.
 func linkDocuments(links []wake.Link, pending []subscription.Pending) []linkDocument {
 	of := func(link wake.Link) linkDocument {
 		return linkDocument{Path: link.Path, Type: link.Type(), Acked: link.Acked.String()}
@@ -137,7 +138,8 @@ func linkDocuments(links []wake.Link, pending []subscription.Pending) []linkDocu
 	return docs
 }
 
-// optional returns a pointer to s, or nil if s is empty, so that an empty string is encoded as JSON null.
+// optional returns a pointer to s, or nil if s is empty, so that an empty string is encoded as JSON
+// null.
 func optional(s string) *string {
 	if s == "" {
 		return nil
@@ -169,8 +171,8 @@ type listDocument struct {
 	More          bool      `json:"has_more"`
 }
 
-// summary is one item in the list of subscriptions. Of a webhook's URL it shows only the origin (scheme, host and
-// port), because the rest of the URL often contains a secret.
+// summary is one item in the list of subscriptions. Of a webhook's URL it shows only the origin
+// (scheme, host and port), because the rest of the URL often contains a secret.
 type summary struct {
 	ID            string           `json:"id"`
 	Type          wake.Kind        `json:"type"`

@@ -1,10 +1,11 @@
-// Package control serves the subscription API below __ds/ of each root (PROTOCOL.md 6 and 7). Through it, clients manage
-// subscriptions, workers claim and acknowledge wakes (notifications that streams have new data), and webhook receivers
-// get the public keys that verify webhook signatures.
+// Package control serves the subscription API below __ds/ of each root (PROTOCOL.md 6 and 7).
+// Through it, clients manage subscriptions, workers claim and acknowledge wakes (notifications that
+// streams have new data), and webhook receivers get the public keys that verify webhook signatures.
 //
-// The package defines the JSON forms of requests and responses, and maps errors to HTTP statuses and error codes. Every
-// error response is a problem document with an additional JSON field, "error": {"code", "message", ...}. Storing
-// subscriptions and delivering their wakes is the job of package subscription.
+// The package defines the JSON forms of requests and responses, and maps errors to HTTP statuses
+// and error codes. Every error response is a problem document with an additional JSON field,
+// "error": {"code", "message", ...}. Storing subscriptions and delivering their wakes is the job of
+// package subscription.
 package control
 
 import (
@@ -29,7 +30,8 @@ import (
 	"ursula/core/subscription/webhook"
 )
 
-// Subscriptions performs the operations of the subscription API. See *subscription.Manager for what each method does.
+// Subscriptions performs the operations of the subscription API. See *subscription.Manager for what
+// each method does.
 type Subscriptions interface {
 	Keys(ctx context.Context, bucket string) (jose.JSONWebKeySet, error)
 
@@ -54,8 +56,8 @@ const Root = httpapi.Root + segment
 
 // Options configure a handler. Access is required.
 type Options struct {
-	// Access checks the client's permissions for the streams that a request's body names. The permission to call the
-	// subscription API at all is checked earlier, by httpapi.Handler.
+	// Access checks the client's permissions for the streams that a request's body names. The
+	// permission to call the subscription API at all is checked earlier, by httpapi.Handler.
 	Access access.Policy
 
 	// PublicURL is the server's origin for clients, such as "https://streams.example".
@@ -65,9 +67,9 @@ type Options struct {
 	// TLS says that clients connect by HTTPS.
 	TLS bool
 
-	// Proxied says that this handler gets only requests that other nodes forward. The Host header can then be trusted,
-	// because it does not come from the client. The forwarding node sets Host to the address at which the client
-	// reached that node (see LocalAddress).
+	// Proxied says that this handler gets only requests that other nodes forward. The Host header
+	// can then be trusted, because it does not come from the client. The forwarding node sets Host
+	// to the address at which the client reached that node (see LocalAddress).
 	Proxied bool
 
 	Log *slog.Logger // logs errors that are the server's fault; nil discards
@@ -84,8 +86,8 @@ type route struct {
 	pattern string
 	serve   func(h *handler, w http.ResponseWriter, r *http.Request) error
 
-	// authorize runs only the access checks of serve (see Authorize), and returns the client's scope if serve uses it. It
-	// is nil if only the request's path needs authorization.
+	// authorize runs only the access checks of serve (see Authorize), and returns the client's
+	// scope if serve uses it. It is nil if only the request's path needs authorization.
 	authorize func(h *handler, r *http.Request) (subscription.Scope, error)
 }
 
@@ -106,7 +108,8 @@ func routes() []route {
 	}
 }
 
-// New returns the handler of all paths below __ds. Do not strip anything from the paths of the requests passed to it.
+// New returns the handler of all paths below __ds. Do not strip anything from the paths of the
+// requests passed to it.
 func New(subscriptions Subscriptions, options Options) http.Handler {
 	return newRouter(subscriptions, options, routes())
 }
@@ -129,7 +132,8 @@ func newRouter(subscriptions Subscriptions, options Options, table []route) http
 	return mux
 }
 
-// methods maps each URL pattern in the routing table to the HTTP methods that it allows. GET implies HEAD.
+// methods maps each URL pattern in the routing table to the HTTP methods that it allows. GET
+// implies HEAD.
 func methods() map[string][]string {
 	allowed := make(map[string][]string)
 	for _, r := range routes() {
@@ -154,8 +158,8 @@ func refusePath(*handler, http.ResponseWriter, *http.Request) error { return err
 
 func (h *handler) wrap(serve func(*handler, http.ResponseWriter, *http.Request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// The access policy checked the decoded path. If the bucket segment has an escaped slash, that path names a different
-		// subscription than the one that the router matched.
+		// The access policy checked the decoded path. If the bucket segment has an escaped slash,
+		// that path names a different subscription than the one that the router matched.
 		if strings.Contains(r.PathValue("bucket"), "/") {
 			h.refuse(w, r, errPath)
 		} else if err := serve(h, w, r); err != nil {
@@ -170,9 +174,10 @@ func bucketOf(r *http.Request) string { return cmp.Or(r.PathValue("bucket"), str
 // idOf returns the cluster-wide id of the subscription that a request names.
 func idOf(r *http.Request) string { return stream.SubscriptionID(bucketOf(r), r.PathValue("id")) }
 
-// base returns the absolute URL of __ds in the request's root, for the URLs of callbacks and of jwks.json. A webhook
-// receiver sends its wake's token to the callback URL, and trusts the keys in jwks.json. A client that could choose the
-// host could thus steal tokens or supply its own keys. So base ignores a client's Host and X-Forwarded headers.
+// base returns the absolute URL of __ds in the request's root, for the URLs of callbacks and of
+// jwks.json. A webhook receiver sends its wake's token to the callback URL, and trusts the keys in
+// jwks.json. A client that could choose the host could thus steal tokens or supply its own keys. So
+// base ignores a client's Host and X-Forwarded headers.
 func (h *handler) base(r *http.Request) string {
 	root, _, _, _ := httpapi.CutRoot(r.URL.Path)
 	if h.options.PublicURL != "" {
@@ -188,8 +193,8 @@ func (h *handler) base(r *http.Request) string {
 	return scheme + host + root + segment
 }
 
-// Rebase returns a function for subscription.Options.Rebase. In a stored __ds URL, that function replaces everything
-// before the root with publicURL, unless publicURL is empty.
+// Rebase returns a function for subscription.Options.Rebase. In a stored __ds URL, that function
+// replaces everything before the root with publicURL, unless publicURL is empty.
 func Rebase(publicURL string) func(base, bucket string) string {
 	return func(base, bucket string) string {
 		for _, root := range [...]string{httpapi.RootOf(bucket), httpapi.Root, httpapi.AliasRoot} {
@@ -201,11 +206,12 @@ func Rebase(publicURL string) func(base, bucket string) string {
 	}
 }
 
-// LocalAddress returns the "host:port" at which a client reached this server, for use in callback URLs. It uses the local
-// address of the request's connection, and not the Host header, which a client could forge.
+// LocalAddress returns the "host:port" at which a client reached this server, for use in callback
+// URLs. It uses the local address of the request's connection, and not the Host header, which a
+// client could forge.
 //
-// There is one exception. If the local address is a loopback address, and Host is "localhost" with the same port,
-// LocalAddress returns Host. That is safe, because both name the same address.
+// There is one exception. If the local address is a loopback address, and Host is "localhost" with
+// the same port, LocalAddress returns Host. That is safe, because both name the same address.
 func LocalAddress(r *http.Request) string {
 	address, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if address == nil {
@@ -227,8 +233,8 @@ var (
 	errPath    = errors.New("no such control path")
 )
 
-// errorTable maps errors to statuses and codes. The "error" object in the response body has the same code in upper case
-// with underscores, such as TOO_MANY_STREAMS.
+// errorTable maps errors to statuses and codes. The "error" object in the response body has the
+// same code in upper case with underscores, such as TOO_MANY_STREAMS.
 var errorTable = problem.Access(
 	problem.On(errTooMany, http.StatusRequestEntityTooLarge, "too-many-streams"),
 	problem.On(errBody, http.StatusBadRequest, "invalid-request"),
@@ -251,8 +257,9 @@ var errorTable = problem.Access(
 	problem.Otherwise(http.StatusServiceUnavailable, "unavailable"),
 )
 
-// refuse sends the error response for err, as a problem document. An error that is not in errorTable counts as a server
-// failure. refuse then logs the error, and the response only tells the client that it may retry.
+// refuse sends the error response for err, as a problem document. An error that is not in
+// errorTable counts as a server failure. refuse then logs the error, and the response only tells
+// the client that it may retry.
 func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	rule, detail, members := errorTable.Match(err), err.Error(), make(map[string]any)
 	if held, ok := errors.AsType[*wake.HeldError](err); ok {

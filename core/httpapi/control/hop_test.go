@@ -11,8 +11,8 @@ import (
 	"ursula/core/httpapi/control"
 )
 
-// TestHopSendsAWriteWithAnIdempotencyKeyOnce breaks a reused connection after the leader has got the request. net/http takes
-// such a key as leave to send the request again.
+// TestHopSendsAWriteWithAnIdempotencyKeyOnce breaks a reused connection after the leader has got
+// the request. net/http takes such a key as leave to send the request again.
 func TestHopSendsAWriteWithAnIdempotencyKeyOnce(t *testing.T) {
 	for _, key := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		var asked atomic.Int64

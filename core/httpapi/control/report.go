@@ -14,18 +14,19 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// Limits on the body of a callback, ack or release request from a subscription's worker. They bound the memory
-// that decoding needs.
+// Limits on the body of a callback, ack or release request from a subscription's worker. They bound
+// the memory that decoding needs.
 const (
-	// maxAcks limits acks plus attempts. It is twice the maximum number of streams in one notification to a worker.
+	// maxAcks limits acks plus attempts. It is twice the maximum number of streams in one
+	// notification to a worker.
 	maxAcks     = 20_000
 	maxAckBytes = 2 * stream.MaxNameBytes // limit on an ack's decoded path and offset together
 	// maxGap is the most bytes of JSON to read before, between or after the acks.
 	maxGap = 1 << 20
 )
 
-// readReport parses the request in which a subscription's worker reports its progress: the bearer token and the JSON
-// body.
+// readReport parses the request in which a subscription's worker reports its progress: the bearer
+// token and the JSON body.
 func readReport(r *http.Request) (subscription.Report, error) {
 	scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !ok || !strings.EqualFold(scheme, "Bearer") || token == "" {
@@ -43,8 +44,8 @@ func readReport(r *http.Request) (subscription.Report, error) {
 	return d.report, err
 }
 
-// reportDecoder decodes the JSON body of a request from a subscription's worker. It decodes the items of its
-// arrays one at a time, so that the JSON decoder never has to buffer the whole body.
+// reportDecoder decodes the JSON body of a request from a subscription's worker. It decodes the
+// items of its arrays one at a time, so that the JSON decoder never has to buffer the whole body.
 type reportDecoder struct {
 	text   io.LimitedReader // the body; text.N is reset to maxGap after each item
 	json   *json.Decoder
@@ -73,8 +74,8 @@ func (d *reportDecoder) object() error {
 	return nil
 }
 
-// member decodes the value of the named JSON field. Like json.Unmarshal, it matches names case-insensitively, and skips
-// unknown fields.
+// member decodes the value of the named JSON field. Like json.Unmarshal, it matches names
+// case-insensitively, and skips unknown fields.
 func (d *reportDecoder) member(name string) error {
 	switch strings.ToLower(name) {
 	case "wake_id":

@@ -13,8 +13,8 @@ import (
 // MaxStreams is how many streams one request may add to a subscription.
 const MaxStreams = 1000
 
-// createRequest is the body of the PUT that creates a subscription (PROTOCOL.md 6.2). JSON fields that are not listed
-// are ignored.
+// createRequest is the body of the PUT that creates a subscription (PROTOCOL.md 6.2). JSON fields
+// that are not listed are ignored.
 type createRequest struct {
 	Type    string   `json:"type"`
 	Pattern string   `json:"pattern"`

@@ -51,8 +51,8 @@ func (h *handler) addStreams(w http.ResponseWriter, r *http.Request) error {
 	return noContent(w, h.subscriptions.AddStreams(r.Context(), idOf(r), streams))
 }
 
-// removeStream serves DELETE subscriptions/{id}/streams/{path}. The router percent-decodes {path} once, so a client may
-// write the slashes in it either as "/" or as "%2F".
+// removeStream serves DELETE subscriptions/{id}/streams/{path}. The router percent-decodes {path}
+// once, so a client may write the slashes in it either as "/" or as "%2F".
 func (h *handler) removeStream(w http.ResponseWriter, r *http.Request) error {
 	return noContent(w, h.subscriptions.RemoveStream(r.Context(), idOf(r), r.PathValue("path")))
 }

@@ -14,18 +14,20 @@ const (
 	endOfBlock = 256
 )
 
-// matcher encodes a small event as one DEFLATE block with fixed Huffman codes (RFC 1951, 3.2.6). It keeps nothing from
-// one event to the next.
+// matcher encodes a small event as one DEFLATE block with fixed Huffman codes (RFC 1951, 3.2.6). It
+// keeps nothing from one event to the next.
 type matcher struct {
 	text [maxHistory + maxSmall]byte
 
-	// Hash chains of positions in text: latest holds the heads, and earlier the links. Entries are a position plus one; 0 ends a chain.
+	// Hash chains of positions in text: latest holds the heads, and earlier the links. Entries are
+	// a position plus one; 0 ends a chain.
 	latest  [1 << hashBits]uint16
 	earlier [maxHistory + maxSmall]uint16
 }
 
-// appendBlock appends a block that encodes event with history as its dictionary, and then an empty stored block (a sync flush).
-// The stored block aligns the output to a byte, and some decoders, such as Go's, return no data until they see it.
+// appendBlock appends a block that encodes event with history as its dictionary, and then an empty
+// stored block (a sync flush). The stored block aligns the output to a byte, and some decoders,
+// such as Go's, return no data until they see it.
 func (m *matcher) appendBlock(dst, history, event []byte) []byte {
 	text := append(append(m.text[:0], history...), event...)
 	clear(m.latest[:])
@@ -117,8 +119,9 @@ func (w *bitWriter) symbol(s uint) {
 	}
 }
 
-// match writes a reference to earlier text. In the tables of RFC 1951, 3.2.5, each number of extra bits has four symbols
-// for lengths and two for distances, so a symbol follows from the highest bits of the value.
+// match writes a reference to earlier text. In the tables of RFC 1951, 3.2.5, each number of extra
+// bits has four symbols for lengths and two for distances, so a symbol follows from the highest
+// bits of the value.
 func (w *bitWriter) match(length, distance uint) {
 	if length == maxMatch {
 		w.symbol(285)

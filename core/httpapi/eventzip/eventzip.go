@@ -1,8 +1,9 @@
 // Package eventzip compresses long-lived responses with gzip, event by event.
 //
-// A client can decode everything that it has been sent: each event ends with an empty stored block, as after zlib's
-// Z_SYNC_FLUSH. Between two events, a response keeps a checksum and the end of its last event, and no compressor.
-// Responses that send the same event after the same event share both that text and the compressed bytes.
+// A client can decode everything that it has been sent: each event ends with an empty stored block,
+// as after zlib's Z_SYNC_FLUSH. Between two events, a response keeps a checksum and the end of its
+// last event, and no compressor. Responses that send the same event after the same event share both
+// that text and the compressed bytes.
 //
 // The package does no I/O, and does not know the format of events.
 package eventzip
@@ -20,8 +21,8 @@ import (
 )
 
 const (
-	// maxSmall is the size up to which an event is compressed against the previous one. A larger event gains more from
-	// Huffman codes of its own.
+	// maxSmall is the size up to which an event is compressed against the previous one. A larger
+	// event gains more from Huffman codes of its own.
 	maxSmall = 2 << 10
 	// maxHistory is how far an event may refer back into the previous one.
 	maxHistory = 1 << 10
@@ -33,12 +34,14 @@ const (
 	finalBlock = "\x03\x00" // empty, with fixed codes
 )
 
-// Compressor compresses the events of many responses. The zero value is ready. It is safe for concurrent use.
+// Compressor compresses the events of many responses. The zero value is ready. It is safe for
+// concurrent use.
 type Compressor struct {
 	matchers sync.Pool
 
-	// recent caches results by a hash of their input. The readers of a stream send an event at about the same time, so a
-	// result needs to last only until the next garbage collection, and weak pointers keep it out of the live heap.
+	// recent caches results by a hash of their input. The readers of a stream send an event at
+	// about the same time, so a result needs to last only until the next garbage collection, and
+	// weak pointers keep it out of the live heap.
 	recent [1 << 12]atomic.Pointer[weak.Pointer[result]]
 }
 
@@ -49,7 +52,8 @@ type result struct {
 	tail           []byte // the history of the next event
 }
 
-// compress compresses event with history as its dictionary, or returns a cached result. history must not be modified later. hash covers both.
+// compress compresses event with history as its dictionary, or returns a cached result. history
+// must not be modified later. hash covers both.
 func (c *Compressor) compress(history, event []byte, hash uint32) *result {
 	slot := &c.recent[hash%uint32(len(c.recent))]
 	if known := slot.Load(); known != nil {
@@ -88,8 +92,8 @@ func deflateLarge(event []byte) []byte {
 // NewBody starts the body of a response.
 func (c *Compressor) NewBody() Body { return Body{compressor: c} }
 
-// Body is the gzip encoding of one response. The caller must send all results of its methods, in order. It is not safe
-// for concurrent use.
+// Body is the gzip encoding of one response. The caller must send all results of its methods, in
+// order. It is not safe for concurrent use.
 type Body struct {
 	compressor *Compressor
 	history    []byte
@@ -98,8 +102,8 @@ type Body struct {
 	started    bool
 }
 
-// Encode compresses an event, a part of one, or several. It keeps no reference to its argument. The result must not be
-// modified, and stays valid.
+// Encode compresses an event, a part of one, or several. It keeps no reference to its argument. The
+// result must not be modified, and stays valid.
 func (b *Body) Encode(event []byte) []byte {
 	if len(event) > maxSmall {
 		b.history, b.previous = nil, 0

@@ -16,7 +16,8 @@ import (
 	"ursula/core/stream"
 )
 
-// client decodes a body with the standard library, which fails if it needs a byte that was not sent yet.
+// client decodes a body with the standard library, which fails if it needs a byte that was not sent
+// yet.
 type client struct {
 	body Body
 	wire bytes.Buffer
@@ -170,7 +171,8 @@ func TestEqualHashesDoNotMixResponses(t *testing.T) {
 	}
 }
 
-// BenchmarkEvent compares the package with the library's ways to compress an event against the previous one.
+// BenchmarkEvent compares the package with the library's ways to compress an event against the
+// previous one.
 func BenchmarkEvent(b *testing.B) {
 	var c Compressor
 	var out bytes.Buffer

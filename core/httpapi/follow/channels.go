@@ -26,7 +26,8 @@ type listener struct {
 
 func (ln *listener) size() int { return len(ln.Key.Stream) + len(ln.Key.Channel) }
 
-// channels serves the awareness channels of a List, on the List's goroutine. It opens them in the background.
+// channels serves the awareness channels of a List, on the List's goroutine. It opens them in the
+// background.
 type channels struct {
 	list      *List
 	listeners []*listener // up to half of the listeners may be done
@@ -63,7 +64,8 @@ func (cs *channels) signal() <-chan struct{} {
 	return cs.woken.Kicked()
 }
 
-// start opens waiting channels in the background, up to maxReads at a time. The caller passes each result from cs.opened to takeOpened.
+// start opens waiting channels in the background, up to maxReads at a time. The caller passes each
+// result from cs.opened to takeOpened.
 func (cs *channels) start(ctx context.Context) {
 	for len(cs.waiting) > 0 && cs.opening < maxReads && ctx.Err() == nil {
 		ln, l := cs.waiting[0], cs.list
@@ -158,7 +160,8 @@ func (cs *channels) mayRead(ln *listener) bool {
 	return false
 }
 
-// checkAll drops the open channels that the client may no longer read. The others are checked when they are opened.
+// checkAll drops the open channels that the client may no longer read. The others are checked when
+// they are opened.
 func (cs *channels) checkAll(ctx context.Context) {
 	for _, ln := range cs.listeners {
 		if ln.reader != nil && ctx.Err() == nil {
@@ -167,7 +170,8 @@ func (cs *channels) checkAll(ctx context.Context) {
 	}
 }
 
-// fail reports an error to the client. It schedules a retry if the error is temporary, and otherwise drops the channel.
+// fail reports an error to the client. It schedules a retry if the error is temporary, and
+// otherwise drops the channel.
 func (cs *channels) fail(ln *listener, err error) {
 	l := cs.list
 	f := failure{Stream: ln.Key.Stream.Path(), Channel: ln.Key.Channel, Problem: l.server.options.Explain(ln.Key.Stream, err)}

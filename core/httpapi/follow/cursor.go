@@ -28,7 +28,8 @@ const (
 	done                 // the stream is closed or has failed
 )
 
-// cursor holds a List's state for one stream: how far the client has got, and what the List is doing with the stream.
+// cursor holds a List's state for one stream: how far the client has got, and what the List is
+// doing with the stream.
 type cursor struct {
 	Start // where the next read begins; the inbox reads Start.Name concurrently
 	// id is the stream's Info.ID, to detect that it was recreated; 0 before the first read.
@@ -54,14 +55,14 @@ func (s *Start) request() store.ReadRequest {
 	return store.ReadRequest{From: s.From, Now: s.Now, Earliest: s.Earliest, Max: turnBytes, Live: true}
 }
 
-// covers reports whether the client has already received everything that the change e reports, so that e can be
-// skipped.
+// covers reports whether the client has already received everything that the change e reports, so
+// that e can be skipped.
 func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
 
-// isContiguous reports whether the data of the change e can be sent to the client directly, without a read. That needs
-// three things:
+// isContiguous reports whether the data of the change e can be sent to the client directly, without
+// a read. That needs three things:
 //   - e includes the appended bytes. Some changes report only their range.
 //   - Those bytes begin at the client's offset.
 //   - No read of the stream is queued or running.
@@ -77,7 +78,8 @@ type part struct {
 	upToDate, closed bool
 }
 
-// held returns how many bytes at the end of a text part are an incomplete UTF-8 character, and so must not be sent yet.
+// held returns how many bytes at the end of a text part are an incomplete UTF-8 character, and so
+// must not be sent yet.
 func (c *cursor) held(p *part) int {
 	if c.encoding != sse.Text || p.closed {
 		return 0
@@ -85,13 +87,15 @@ func (c *cursor) held(p *part) int {
 	return store.UnfinishedRune(p.data)
 }
 
-// takeChange moves the client's offset (c.From) past the data of a stream change, and returns the content of the SSE
-// event to send. The change must begin at that offset; check this with cursor.isContiguous.
+// takeChange moves the client's offset (c.From) past the data of a stream change, and returns the
+// content of the SSE event to send. The change must begin at that offset; check this with
+// cursor.isContiguous.
 func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	p.data = p.data[:len(p.data)-c.held(&p)]
 	if len(p.data) == 0 {
-		// Keep c.From: at the end of a fork's inherited bytes, its incarnation is the source's, not e.ID.
+		// Keep c.From: at the end of a fork's inherited bytes, its incarnation is the source's, not
+		// e.ID.
 		return p
 	}
 	c.From = stream.Offset{Position: e.From + uint64(len(p.data)), Incarnation: e.ID}
@@ -104,8 +108,8 @@ func (c *cursor) takeChange(e *stream.Event) part {
 	return p
 }
 
-// takePage moves the client's offset (c.From) past a page that was read, and returns the content of the SSE event to
-// send. data holds the page's bytes.
+// takePage moves the client's offset (c.From) past a page that was read, and returns the content of
+// the SSE event to send. data holds the page's bytes.
 func (c *cursor) takePage(page *store.Page, data []byte) part {
 	info := &page.Info
 	p := part{data: data, upToDate: page.UpToDate() || page.Closed(), closed: page.Closed()}
@@ -131,7 +135,8 @@ const beginMessages = `,"messages":[`
 // endMessages replaces the comma after the last message with the end of the array.
 func endMessages(out []byte) []byte { return append(bytes.TrimSuffix(out, []byte{','}), ']') }
 
-// send adds an SSE data event with p to the connection's buffer. The cursor must already have been advanced past p.
+// send adds an SSE data event with p to the connection's buffer. The cursor must already have been
+// advanced past p.
 func (c *cursor) send(to *conn, p part) {
 	size := len(p.data) * 3 / 2
 	if p.pieces != nil {

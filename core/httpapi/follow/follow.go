@@ -1,21 +1,22 @@
-// Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or the states of all
-// streams with a prefix (Prefix). docs/use/following.md describes the events.
+// Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or
+// the states of all streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
-// A request of either kind registers its streams or its prefix with the change feed. The feed passes the registration
-// on to the nodes, which then report changes to those streams. The request starts to read only after all reachable
-// nodes have the registration. So it misses no change: either a read sees the change, or the feed reports it. If the
-// feed may have lost changes, it reports a gap, and the request reads everything again.
+// A request of either kind registers its streams or its prefix with the change feed. The feed
+// passes the registration on to the nodes, which then report changes to those streams. The request
+// starts to read only after all reachable nodes have the registration. So it misses no change:
+// either a read sees the change, or the feed reports it. If the feed may have lost changes, it
+// reports a gap, and the request reads everything again.
 //
 // Invariants:
-//   - a List sends the bytes of each stream once and in order. It sends the data that comes with a change only if
-//     the data begins at the client's offset. Otherwise it reads the stream;
-//   - a Prefix never sends an older state of a stream after a newer one. Changes may arrive out of order, so it takes
-//     only the stream's name from a change. It gets the state from a linearizable lookup, and runs only one lookup of
-//     a stream at a time;
-//   - the changes and pages that are kept for a slow client are bounded. If a change does not fit, a List flags its
-//     stream to be read again, and a Prefix lists all streams again;
-//   - queued changes and concurrent reads count against the client's share of the server's limits. A stream that a
-//     List no longer follows does not count.
+//   - a List sends the bytes of each stream once and in order. It sends the data that comes with a
+//     change only if the data begins at the client's offset. Otherwise it reads the stream;
+//   - a Prefix never sends an older state of a stream after a newer one. Changes may arrive out of
+//     order, so it takes only the stream's name from a change. It gets the state from a
+//     linearizable lookup, and runs only one lookup of a stream at a time;
+//   - the changes and pages that are kept for a slow client are bounded. If a change does not fit,
+//     a List flags its stream to be read again, and a Prefix lists all streams again;
+//   - queued changes and concurrent reads count against the client's share of the server's limits.
+//     A stream that a List no longer follows does not count.
 //
 // The package does not know HTTP or the access policy.
 package follow
@@ -44,8 +45,8 @@ type Lister interface {
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
-// Problem tells the client why one stream cannot be read. It has the status, code and detail with which a plain GET of
-// that stream would fail.
+// Problem tells the client why one stream cannot be read. It has the status, code and detail with
+// which a plain GET of that stream would fail.
 type Problem struct {
 	Status    int    `json:"status"`
 	Code      string `json:"code"`
@@ -69,42 +70,45 @@ type Options struct {
 	ReadBytes int64
 }
 
-// Client connects one request to the HTTP layer; each request has its own. It holds the callbacks through which the
-// request sends events, reserves memory and checks permissions. Load and Holder must be safe for concurrent use. The
-// other functions are called by one goroutine at a time.
+// Client connects one request to the HTTP layer; each request has its own. It holds the callbacks
+// through which the request sends events, reserves memory and checks permissions. Load and Holder
+// must be safe for concurrent use. The other functions are called by one goroutine at a time.
 type Client struct {
 	// Name identifies the client that is charged for the request.
 	Name string
-	// Holder.Evict ends the request. It is called, for example, when another client needs the request's memory.
+	// Holder.Evict ends the request. It is called, for example, when another client needs the
+	// request's memory.
 	Holder fair.Holder
 	// Searches is the store.ReadRequest.Searches of each read.
 	Searches store.Limiter
-	// Shrink is called with the new size of a List whenever the List stops following a stream. The request can then
-	// count for less against the limits on followed streams.
+	// Shrink is called with the new size of a List whenever the List stops following a stream. The
+	// request can then count for less against the limits on followed streams.
 	Shrink func(Size)
-	// Send writes one or more complete SSE events to the client. It fails if the client has disconnected or has stopped
-	// reading.
+	// Send writes one or more complete SSE events to the client. It fails if the client has
+	// disconnected or has stopped reading.
 	Send func([]byte) error
 	// Begin writes bytes that end inside an event. If no Send completes the event, the client sees
 	// the end of the connection as an error.
 	Begin func([]byte) error
 	// Load returns the bytes of a page, and accounts for their memory until release is called. Of a
-	// large page of JSON it may load only the first piece. It then returns no data, and Page.Last is
-	// false.
+	// large page of JSON it may load only the first piece. It then returns no data, and Page.Last
+	// is false.
 	Load func(context.Context, *store.Page) (data []byte, release func(), err error)
 	// Advance loads the next piece of such a page. The client does not count as stalled meanwhile.
 	Advance func(context.Context, *store.Page) error
-	// Reserve charges the client for the given number of bytes of memory, until release is called. It is for memory
-	// that Load does not cover, such as a listing that waits to be sent.
+	// Reserve charges the client for the given number of bytes of memory, until release is called.
+	// It is for memory that Load does not cover, such as a listing that waits to be sent.
 	Reserve func(ctx context.Context, bytes int64) (release func(), err error)
-	// MayRead returns nil if the client may read the stream now, and otherwise the error that a GET of the stream would
-	// get.
+	// MayRead returns nil if the client may read the stream now, and otherwise the error that a GET
+	// of the stream would get.
 	MayRead func(stream.Name) error
-	// MayFollow authorizes the whole request again. It returns an error if the request is no longer allowed.
+	// MayFollow authorizes the whole request again. It returns an error if the request is no longer
+	// allowed.
 	MayFollow func() error
-	// Lifetime is how long the server keeps the connection open before the client must reconnect. The time starts only
-	// after the client has been sent a first event for every stream. Otherwise, with very many streams, every
-	// connection could end before the server has reached the last stream.
+	// Lifetime is how long the server keeps the connection open before the client must reconnect.
+	// The time starts only after the client has been sent a first event for every stream.
+	// Otherwise, with very many streams, every connection could end before the server has reached
+	// the last stream.
 	Lifetime time.Duration
 }
 
@@ -112,16 +116,18 @@ const (
 	// MaxStreams is the most streams that one List may follow.
 	MaxStreams = 10_000
 
-	// These limit the bytes of stream changes that wait to be sent: maxQueued for one request, and maxAllQueued for all
-	// requests together.
+	// These limit the bytes of stream changes that wait to be sent: maxQueued for one request, and
+	// maxAllQueued for all requests together.
 	//
-	// The first freeQueued bytes of each request do not count against maxAllQueued. So a request whose queue stays that
-	// short never has to lock the shared budget, and can queue a change even if that budget is exhausted.
+	// The first freeQueued bytes of each request do not count against maxAllQueued. So a request
+	// whose queue stays that short never has to lock the shared budget, and can queue a change even
+	// if that budget is exhausted.
 	freeQueued   = 4 << 10
 	maxQueued    = 256 << 10
 	maxAllQueued = 64 << 20
 
-	// changeOverhead estimates the bytes of memory that a queued change needs besides its name and data.
+	// changeOverhead estimates the bytes of memory that a queued change needs besides its name and
+	// data.
 	changeOverhead = 96
 
 	// retryEvery is the pause before a read that failed temporarily is repeated.
@@ -131,9 +137,9 @@ const (
 	// send nothing else. It allows for two requests of a second to a slow object store.
 	pieceWait = 2500 * time.Millisecond
 
-	// maxTurns is the most stream reads that may run at a time, for all requests together. It bounds their CPU use. A
-	// read that takes longer than turnTime is presumably waiting for a disk or another node, so it stops counting
-	// against this limit.
+	// maxTurns is the most stream reads that may run at a time, for all requests together. It
+	// bounds their CPU use. A read that takes longer than turnTime is presumably waiting for a disk
+	// or another node, so it stops counting against this limit.
 	maxTurns = 64
 	turnTime = 10 * time.Millisecond
 
@@ -141,17 +147,19 @@ const (
 	maxAllEarlyReads = 2 * maxEarlyReads
 )
 
-// Size is the number of streams that a request follows, and the total length of their names. A request that follows a
-// name prefix counts as following one stream, and so does each awareness channel of a list.
+// Size is the number of streams that a request follows, and the total length of their names. A
+// request that follows a name prefix counts as following one stream, and so does each awareness
+// channel of a list.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns how many slots a request of this size takes: one for every 10 streams, or one for every 4 KiB of names
-// if that is more. A slot here is a unit of capacity, unrelated to the hash slots of stream names. All List and Prefix
-// requests share a fixed number of slots, which bounds their memory.
+// Slots returns how many slots a request of this size takes: one for every 10 streams, or one for
+// every 4 KiB of names if that is more. A slot here is a unit of capacity, unrelated to the hash
+// slots of stream names. All List and Prefix requests share a fixed number of slots, which bounds
+// their memory.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
-// Server serves List and Prefix requests, and holds the limits on memory and concurrent reads that they all share. Its
-// methods may be called concurrently.
+// Server serves List and Prefix requests, and holds the limits on memory and concurrent reads that
+// they all share. Its methods may be called concurrently.
 type Server struct {
 	options Options
 	queued  *fair.Budget // bytes
@@ -180,9 +188,9 @@ func New(o Options) *Server {
 	}
 }
 
-// inTurn runs the read callback under the server's limit of maxTurns concurrent reads. At that limit it waits for its
-// turn, and returns ctx.Err() if ctx ends first. Each client gets an equal share of the turns, no matter how many of
-// its reads are waiting.
+// inTurn runs the read callback under the server's limit of maxTurns concurrent reads. At that
+// limit it waits for its turn, and returns ctx.Err() if ctx ends first. Each client gets an equal
+// share of the turns, no matter how many of its reads are waiting.
 func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) error {
 	turn := s.turns.Claim(client.Name, nil)
 	if !turn.Grow(ctx, 1, fair.NeverEvict) {
@@ -193,8 +201,9 @@ func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) 
 	return read()
 }
 
-// allowance tracks the memory of the stream changes that are queued for one request. It charges that memory to a budget
-// that all requests share (Server.queued). An allowance has no lock: the struct that contains it must guard it.
+// allowance tracks the memory of the stream changes that are queued for one request. It charges
+// that memory to a budget that all requests share (Server.queued). An allowance has no lock: the
+// struct that contains it must guard it.
 type allowance struct {
 	claim fair.Claim // covers the bytes beyond freeQueued
 	used  int
@@ -213,8 +222,8 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// shrinkTo records that the request's queue has shrunk to the given number of bytes. The memory that the queue no
-// longer uses goes back to the budget that all requests share.
+// shrinkTo records that the request's queue has shrunk to the given number of bytes. The memory
+// that the queue no longer uses goes back to the budget that all requests share.
 func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))

@@ -10,15 +10,17 @@ import (
 	"ursula/core/stream"
 )
 
-// inbox receives stream changes from the change feed, and queues them with their data until the List sends them. If a
-// change does not fit into the inbox's memory limit, the inbox drops it, and flags its stream to be read again.
+// inbox receives stream changes from the change feed, and queues them with their data until the
+// List sends them. If a change does not fit into the inbox's memory limit, the inbox drops it, and
+// flags its stream to be read again.
 type inbox struct {
 	signal chan struct{}
 
 	mu      sync.Mutex
 	cursors []*cursor // sorted by name, which takes less memory than a map
 	mem     allowance
-	// waiting is the number of bytes in in.changes; in.mem counts these, plus the changes taken but not yet released.
+	// waiting is the number of bytes in in.changes; in.mem counts these, plus the changes taken but
+	// not yet released.
 	waiting int
 	changes []change
 	flagged []*cursor
@@ -30,8 +32,8 @@ type change struct {
 	feed.Change
 }
 
-// Changed implements feed.Consumer. It queues a change of a followed stream. The change's data is immutable, so the
-// inbox keeps it without copying.
+// Changed implements feed.Consumer. It queues a change of a followed stream. The change's data is
+// immutable, so the inbox keeps it without copying.
 func (in *inbox) Changed(e *feed.Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

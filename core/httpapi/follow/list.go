@@ -13,11 +13,13 @@ import (
 	"ursula/core/stream"
 )
 
-// List sends one SSE client the data of a list of streams. The client chooses a start offset for each stream.
+// List sends one SSE client the data of a list of streams. The client chooses a start offset for
+// each stream.
 type List struct {
 	server *Server
 	client *Client
-	// cursors has one cursor per stream, in request order. Up to half may belong to dropped streams.
+	// cursors has one cursor per stream, in request order. Up to half may belong to dropped
+	// streams.
 	cursors  []*cursor
 	refused  []refusal // unreadable streams, kept until their error events are sent
 	inbox    inbox
@@ -36,21 +38,23 @@ type List struct {
 	overdue atomic.Pointer[time.Timer]
 }
 
-// refusal records a stream of the list that the client was not allowed to read when the request began, and the error to
-// report for it.
+// refusal records a stream of the list that the client was not allowed to read when the request
+// began, and the error to report for it.
 type refusal struct {
 	key     awareness.Key // key.Channel is empty for a stream
 	problem *Problem
 }
 
-// refusalOverhead is the size of a refusal struct in bytes, not counting the text of the stream's name.
+// refusalOverhead is the size of a refusal struct in bytes, not counting the text of the stream's
+// name.
 const refusalOverhead = 48
 
-// List prepares a request that follows the given streams and awareness channels, which must be distinct. Call Run on the
-// result to serve the request. Until then, the result holds no resources, and client.Send and client.Load need not be set.
+// List prepares a request that follows the given streams and awareness channels, which must be
+// distinct. Call Run on the result to serve the request. Until then, the result holds no resources,
+// and client.Send and client.Load need not be set.
 //
-// A stream that the client may not read does not make List fail; Run reports it in an event. List fails only if
-// client.MayFollow refuses the whole request.
+// A stream that the client may not read does not make List fail; Run reports it in an event. List
+// fails only if client.MayFollow refuses the whole request.
 func (s *Server) List(client *Client, starts []Start, channels ...ChannelStart) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
 	// Most refusals have equal problems, so they share one copy.
@@ -95,12 +99,12 @@ func (l *List) admit(key awareness.Key, problems map[Problem]*Problem) bool {
 	return false
 }
 
-// Size returns the number of streams that the List currently follows, and the total length of their names. Streams that
-// were refused or dropped do not count.
+// Size returns the number of streams that the List currently follows, and the total length of their
+// names. Streams that were refused or dropped do not count.
 func (l *List) Size() Size { return l.open }
 
-// RefusedBytes returns the bytes of memory that l.refused takes. That slice holds the streams that the client asked for
-// but may not read, until Run has sent their error events.
+// RefusedBytes returns the bytes of memory that l.refused takes. That slice holds the streams that
+// the client asked for but may not read, until Run has sent their error events.
 func (l *List) RefusedBytes() (bytes int64) {
 	for _, r := range l.refused {
 		bytes += int64(len(r.key.Stream) + len(r.key.Channel) + refusalOverhead)
@@ -108,11 +112,12 @@ func (l *List) RefusedBytes() (bytes int64) {
 	return bytes
 }
 
-// Run sends events until ctx is canceled, the connection ends, or no stream is left to follow. A stream is followed
-// until it is closed or fails.
+// Run sends events until ctx is canceled, the connection ends, or no stream is left to follow. A
+// stream is followed until it is closed or fails.
 //
-// Run begins by sending an error event for each stream that the client may not read. It then calls refusalsSent, so
-// that the caller can release the memory that it reserved for those streams (see RefusedBytes).
+// Run begins by sending an error event for each stream that the client may not read. It then calls
+// refusalsSent, so that the caller can release the memory that it reserved for those streams (see
+// RefusedBytes).
 func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
@@ -149,13 +154,15 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	}
 }
 
-// recheckWithin is how soon after a call of Recheck the List must have checked the client's permissions. A List can
-// miss this deadline, because it does nothing else while a send is blocked on a slow client. If it does, the request is
-// ended, so that the client cannot keep receiving a stream that it may no longer read.
+// recheckWithin is how soon after a call of Recheck the List must have checked the client's
+// permissions. A List can miss this deadline, because it does nothing else while a send is blocked
+// on a slow client. If it does, the request is ended, so that the client cannot keep receiving a
+// stream that it may no longer read.
 const recheckWithin = 3 * time.Second
 
-// Recheck tells Run to check again, for each stream in the list, whether the client may read it. Recheck does not wait
-// for the check. It may be called while Run is running, but not from two goroutines at once.
+// Recheck tells Run to check again, for each stream in the list, whether the client may read it.
+// Recheck does not wait for the check. It may be called while Run is running, but not from two
+// goroutines at once.
 func (l *List) Recheck() {
 	if l.overdue.Load() == nil {
 		l.overdue.Store(time.AfterFunc(recheckWithin, func() { l.client.Holder.Evict() }))
@@ -163,9 +170,9 @@ func (l *List) Recheck() {
 	dirty.Wake(l.recheck)
 }
 
-// checkAll performs the permission check that Recheck asks for, and drops the streams that the client may no longer
-// read. Recheck has started a timer that ends the request if the check is late. checkAll stops that timer when it is
-// done.
+// checkAll performs the permission check that Recheck asks for, and drops the streams that the
+// client may no longer read. Recheck has started a timer that ends the request if the check is
+// late. checkAll stops that timer when it is done.
 func (l *List) checkAll(ctx context.Context) {
 	overdue := l.overdue.Swap(nil)
 	for _, c := range l.cursors {
@@ -185,7 +192,8 @@ func (l *List) startReads(ctx context.Context) {
 	}
 }
 
-// beginRead reports whether a dequeued stream is still to be read, and if so marks it as being read.
+// beginRead reports whether a dequeued stream is still to be read, and if so marks it as being
+// read.
 func (l *List) beginRead(c *cursor) bool {
 	if c.phase != queued { // the stream was dropped while it was queued
 		return false
@@ -198,7 +206,8 @@ func (l *List) beginRead(c *cursor) bool {
 	return true
 }
 
-// startEarlyReads starts the first reads that startReads has left, as far as there is room for them.
+// startEarlyReads starts the first reads that startReads has left, as far as there is room for
+// them.
 func (l *List) startEarlyReads(ctx context.Context) {
 	for n := 0; n < maxEarlyReads && len(l.reads.backlog) > 0 && ctx.Err() == nil; n++ {
 		c := l.reads.backlog[0]
@@ -210,8 +219,8 @@ func (l *List) startEarlyReads(ctx context.Context) {
 	}
 }
 
-// step is one iteration of the loop in Run. It starts queued reads. Then it waits for one event: new changes, a finished
-// read, activity on an awareness channel, a Recheck, or a timer.
+// step is one iteration of the loop in Run. It starts queued reads. Then it waits for one event:
+// new changes, a finished read, activity on an awareness channel, a Recheck, or a timer.
 func (l *List) step(ctx context.Context) {
 	l.startReads(ctx)
 	l.channels.start(ctx)
@@ -253,12 +262,12 @@ func (l *List) step(ctx context.Context) {
 	}
 }
 
-// mayRead asks the access policy whether the client may still read a stream. It is called before bytes are read or
-// sent, so that a revocation takes effect at once.
+// mayRead asks the access policy whether the client may still read a stream. It is called before
+// bytes are read or sent, so that a revocation takes effect at once.
 //
-// If the client has lost the permission to follow streams at all (Client.MayFollow), mayRead ends the connection. If
-// only this stream is refused, mayRead drops it from the list. After a temporary error, the stream stays in the list
-// and is checked again later.
+// If the client has lost the permission to follow streams at all (Client.MayFollow), mayRead ends
+// the connection. If only this stream is refused, mayRead drops it from the list. After a temporary
+// error, the stream stays in the list and is checked again later.
 func (l *List) mayRead(c *cursor) bool {
 	err := l.conn.MayRead(c.Name)
 	switch {
@@ -306,9 +315,9 @@ func (l *List) readAll() {
 	}
 }
 
-// reread schedules a new read of a stream. If the stream is idle, reread adds it to the given queue. If the stream is
-// being read, that read may have started too early to see the newest data. reread then sets c.again, so that another
-// read follows.
+// reread schedules a new read of a stream. If the stream is idle, reread adds it to the given
+// queue. If the stream is being read, that read may have started too early to see the newest data.
+// reread then sets c.again, so that another read follows.
 func (l *List) reread(c *cursor, queue *[]*cursor) {
 	switch c.phase {
 	case idle:
@@ -348,8 +357,9 @@ func (l *List) takeResult(r *result) {
 	if !l.mayRead(c) {
 		return
 	}
-	// If the page has no data, the client normally gets no SSE event. There are two exceptions: the first read of the
-	// stream, which gives the client its offset, and a read that shows that a lagging client has caught up.
+	// If the page has no data, the client normally gets no SSE event. There are two exceptions: the
+	// first read of the stream, which gives the client its offset, and a read that shows that a
+	// lagging client has caught up.
 	notify := c.id == 0 || c.lagging && r.page.UpToDate()
 	c.delayed, c.lagging = false, !r.page.UpToDate()
 	l.markTried(c)
@@ -363,16 +373,17 @@ func (l *List) takeResult(r *result) {
 	case !r.page.AtTail:
 		l.reread(c, l.reads.backlogOf(c))
 	case c.lagging:
-		// The tail that the read saw may be outdated, and the feed may never report the missed appends.
+		// The tail that the read saw may be outdated, and the feed may never report the missed
+		// appends.
 		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)
 	}
 }
 
-// deliver sends p to the client as an SSE data event. It skips an event that has no data, unless the event reports that
-// the stream is closed, or the argument named always is true. If the stream is closed, deliver then drops it from the
-// list.
+// deliver sends p to the client as an SSE data event. It skips an event that has no data, unless
+// the event reports that the stream is closed, or the argument named always is true. If the stream
+// is closed, deliver then drops it from the list.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.pieces != nil || p.closed || always {
 		c.send(l.conn, p)
@@ -382,7 +393,8 @@ func (l *List) deliver(c *cursor, p part, always bool) {
 	}
 }
 
-// failure is the JSON data of the SSE events "error" and "delayed", which report that a stream cannot be read.
+// failure is the JSON data of the SSE events "error" and "delayed", which report that a stream
+// cannot be read.
 type failure struct {
 	Stream  string `json:"stream_id"`
 	Channel string `json:"awareness,omitempty"`
@@ -390,8 +402,9 @@ type failure struct {
 	Resume string `json:"next_offset,omitempty"`
 }
 
-// fail reports a read error to the client. After a temporary error it schedules a retry, and otherwise it drops the
-// stream from the list. If the resume offset is not nil, it tells the client where it could continue.
+// fail reports a read error to the client. After a temporary error it schedules a retry, and
+// otherwise it drops the stream from the list. If the resume offset is not nil, it tells the client
+// where it could continue.
 func (l *List) fail(c *cursor, err error, resume *stream.Offset) {
 	f := failure{Stream: c.Name.Path(), Problem: l.server.options.Explain(c.Name, err)}
 	if resume != nil {

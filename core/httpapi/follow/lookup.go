@@ -12,11 +12,12 @@ import (
 	"ursula/core/stream"
 )
 
-// AttributeBatch is the number of streams whose attributes are looked up at a time. The attributes of that many streams
-// need at most 1 MiB.
+// AttributeBatch is the number of streams whose attributes are looked up at a time. The attributes
+// of that many streams need at most 1 MiB.
 //
-// The listings that nodes return omit attributes, so each stream needs its own look-up (a call of Head). Nodes of older
-// releases also return attributes from Head, so this works even while a cluster is only partly upgraded.
+// The listings that nodes return omit attributes, so each stream needs its own look-up (a call of
+// Head). Nodes of older releases also return attributes from Head, so this works even while a
+// cluster is only partly upgraded.
 const AttributeBatch = 64
 
 // Found is the result of looking up one stream: its state, or an error.
@@ -30,15 +31,17 @@ func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
 }
 
-// WithLastWrite returns f.Info, with the time of the last write (Touched) filled in. Nodes of release 0.3 report that time in
-// listings, but not in look-ups. If f lacks the time, it copies it from listed, the stream's state in an earlier
-// listing, or uses the stream's creation time if that is later.
+// WithLastWrite returns f.Info, with the time of the last write (Touched) filled in. Nodes of
+// release 0.3 report that time in listings, but not in look-ups. If f lacks the time, it copies it
+// from listed, the stream's state in an earlier listing, or uses the stream's creation time if that
+// is later.
 func (f *Found) WithLastWrite(listed *stream.Info) *stream.Info {
 	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
 	return &f.Info
 }
 
-// LookUp fetches the state of each named stream with the given function, with up to maxHeads calls at a time.
+// LookUp fetches the state of each named stream with the given function, with up to maxHeads calls
+// at a time.
 func LookUp(ctx context.Context, names []stream.Name, head func(context.Context, stream.Name) (stream.Info, error)) []Found {
 	found := make([]Found, len(names))
 	var heads errgroup.Group
@@ -58,8 +61,8 @@ func AttributesOf(info *stream.Info) json.RawMessage {
 	return json.RawMessage(cmp.Or(info.Attributes, "{}"))
 }
 
-// Marshal is like json.Marshal, but does not escape the HTML characters <, > and &. Each such escape takes six bytes,
-// so escaping could make a stream's attributes six times as long.
+// Marshal is like json.Marshal, but does not escape the HTML characters <, > and &. Each such
+// escape takes six bytes, so escaping could make a stream's attributes six times as long.
 func Marshal(document any) ([]byte, error) {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)

@@ -18,21 +18,23 @@ import (
 const (
 	pageStreams = 1000
 
-	// infoOverhead estimates the bytes of memory that one stream takes in a listing, not counting its name.
+	// infoOverhead estimates the bytes of memory that one stream takes in a listing, not counting
+	// its name.
 	infoOverhead = 400
 
-	// maxHeads bounds the concurrent look-ups of changed streams. Each look-up times out after headTimeout, so that a
-	// Raft group without a leader does not hold up the streams of other groups.
+	// maxHeads bounds the concurrent look-ups of changed streams. Each look-up times out after
+	// headTimeout, so that a Raft group without a leader does not hold up the streams of other
+	// groups.
 	maxHeads    = 128
 	headTimeout = 2 * time.Second
 
-	// coalesce is the pause after a batch of SSE events. All changes of a stream during the pause are reported as one
-	// event.
+	// coalesce is the pause after a batch of SSE events. All changes of a stream during the pause
+	// are reported as one event.
 	coalesce = 25 * time.Millisecond
 )
 
-// prefix serves a request that follows all streams with a name prefix. It first sends the state of each such stream,
-// and then sends a stream's state again whenever it changes.
+// prefix serves a request that follows all streams with a name prefix. It first sends the state of
+// each such stream, and then sends a stream's state again whenever it changes.
 type prefix struct {
 	server  *Server
 	changed changedNames
@@ -41,8 +43,9 @@ type prefix struct {
 	attributes bool // include attributes in states, and report their changes
 }
 
-// Prefix sends SSE events about all streams whose names begin with a prefix. The text argument is that prefix,
-// including the bucket: "bucket/prefix". Prefix runs until ctx is canceled or the connection ends.
+// Prefix sends SSE events about all streams whose names begin with a prefix. The text argument is
+// that prefix, including the bucket: "bucket/prefix". Prefix runs until ctx is canceled or the
+// connection ends.
 func (s *Server) Prefix(ctx context.Context, client *Client, text string, attributes bool) {
 	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
@@ -76,9 +79,9 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	}
 }
 
-// catchUp sends the client the state of each stream that has changed since the last call. If changes may have been
-// missed, it lists all streams with the prefix instead. It returns how long the caller should pause before calling it
-// again.
+// catchUp sends the client the state of each stream that has changed since the last call. If
+// changes may have been missed, it lists all streams with the prefix instead. It returns how long
+// the caller should pause before calling it again.
 func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	names, gap := p.changed.take()
 	defer p.changed.releaseTaken()
@@ -97,8 +100,8 @@ func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	return coalesce
 }
 
-// allowed reports whether the connection is still open and the client may still list the prefix. If the client has lost
-// that permission, allowed ends the connection.
+// allowed reports whether the connection is still open and the client may still list the prefix. If
+// the client has lost that permission, allowed ends the connection.
 func (p *prefix) allowed(ctx context.Context) bool {
 	if ctx.Err() == nil && p.conn.MayFollow() != nil {
 		p.conn.end()
@@ -106,8 +109,8 @@ func (p *prefix) allowed(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// list sends a "listing" event, then the state of each stream with the prefix, and then a "listed" event. It retries
-// after temporary errors, and stops early only if the connection ends.
+// list sends a "listing" event, then the state of each stream with the prefix, and then a "listed"
+// event. It retries after temporary errors, and stops early only if the connection ends.
 func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listing", struct{}{})
 	for after, more := stream.Name(""), true; more; {
@@ -130,8 +133,9 @@ func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listed", struct{}{})
 }
 
-// listPage sends the states of up to pageStreams streams whose names sort after the given name. It returns the last
-// name that it handled, even if it also returns an error. The caller passes that name to the next call.
+// listPage sends the states of up to pageStreams streams whose names sort after the given name. It
+// returns the last name that it handled, even if it also returns an error. The caller passes that
+// name to the next call.
 func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.Name, more bool, err error) {
 	var found []stream.Info
 	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
@@ -163,8 +167,9 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
-// attributeBytes returns how much memory to reserve for attributes while the states of the given number of streams are
-// sent. The attributes of at most AttributeBatch streams are in memory at a time.
+// attributeBytes returns how much memory to reserve for attributes while the states of the given
+// number of streams are sent. The attributes of at most AttributeBatch streams are in memory at a
+// time.
 func (p *prefix) attributeBytes(streams int) int64 {
 	if !p.attributes {
 		return 0
@@ -172,9 +177,9 @@ func (p *prefix) attributeBytes(streams int) int64 {
 	return int64(min(streams, AttributeBatch)) * stream.MaxAttributes
 }
 
-// listAttributes looks up the attributes of the listed streams, and sends each stream's state with its attributes to
-// the client. It stops at the first stream that it cannot look up. It returns the name of the last stream that it
-// handled.
+// listAttributes looks up the attributes of the listed streams, and sends each stream's state with
+// its attributes to the client. It stops at the first stream that it cannot look up. It returns the
+// name of the last stream that it handled.
 func (p *prefix) listAttributes(ctx context.Context, after stream.Name, listed []stream.Info) (last stream.Name, err error) {
 	for batch := range slices.Chunk(listed, AttributeBatch) {
 		names := make([]stream.Name, len(batch))
@@ -209,8 +214,8 @@ func (p *prefix) head(ctx context.Context, name stream.Name) (info stream.Info, 
 	return info, err
 }
 
-// report looks up the named streams, and sends their states to the client. It returns false if some look-ups failed and
-// must be repeated.
+// report looks up the named streams, and sends their states to the client. It returns false if some
+// look-ups failed and must be repeated.
 func (p *prefix) report(ctx context.Context, names []stream.Name) (complete bool) {
 	if !p.attributes {
 		return p.reportBatch(ctx, names)
@@ -248,8 +253,8 @@ func (p *prefix) reportBatch(ctx context.Context, names []stream.Name) (complete
 	return complete
 }
 
-// state is the JSON data of the SSE event "stream", which reports a stream's current state. Its fields have the same
-// names as in the response that lists a bucket's streams.
+// state is the JSON data of the SSE event "stream", which reports a stream's current state. Its
+// fields have the same names as in the response that lists a bucket's streams.
 type state struct {
 	Stream      string `json:"stream_id"`
 	Status      string `json:"status"`
@@ -263,8 +268,8 @@ type state struct {
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
 
-// send sends an SSE event with a stream's state, or a "deleted" event if info is nil. It sends nothing if the client
-// may not read the stream. It returns false if the connection has ended.
+// send sends an SSE event with a stream's state, or a "deleted" event if info is nil. It sends
+// nothing if the client may not read the stream. It returns false if the connection has ended.
 func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) bool {
 	switch err := p.conn.MayRead(name); {
 	case ctx.Err() != nil:
@@ -295,16 +300,18 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	return ctx.Err() == nil
 }
 
-// changedNames collects the names of the changed streams under a prefix. It implements feed.Consumer. If the names
-// would exceed the request's memory limit, it stops collecting and sets the field gap. Some changes are then unknown,
-// as after a gap in the change feed, so the request lists all streams again.
+// changedNames collects the names of the changed streams under a prefix. It implements
+// feed.Consumer. If the names would exceed the request's memory limit, it stops collecting and sets
+// the field gap. Some changes are then unknown, as after a gap in the change feed, so the request
+// lists all streams again.
 type changedNames struct {
 	prefix string
 	signal chan struct{}
 
 	mu  sync.Mutex
 	mem allowance
-	// waiting is the number of bytes charged for c.names; c.mem holds these, plus those of names taken but not yet released.
+	// waiting is the number of bytes charged for c.names; c.mem holds these, plus those of names
+	// taken but not yet released.
 	waiting int
 	names   map[stream.Name]struct{}
 	gap     bool
@@ -352,8 +359,8 @@ func (c *changedNames) take() (names map[stream.Name]struct{}, gap bool) {
 	return names, gap
 }
 
-// releaseTaken stops charging the client for the names that changedNames.take has returned. Call it when those names
-// are no longer needed.
+// releaseTaken stops charging the client for the names that changedNames.take has returned. Call it
+// when those names are no longer needed.
 func (c *changedNames) releaseTaken() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

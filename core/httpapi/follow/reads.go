@@ -12,27 +12,32 @@ import (
 )
 
 const (
-	// turnBytes is the most bytes that a List reads from one stream before it moves on to the next stream. A read
-	// exceeds it only if a single JSON message is larger.
+	// turnBytes is the most bytes that a List reads from one stream before it moves on to the next
+	// stream. A read exceeds it only if a single JSON message is larger.
 	turnBytes = 64 << 10
 
-	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
-	// The read of reads.ownSecond may exceed it. The same limit applies separately to hot reads.
+	// maxReads is the most pages that one request may have in progress: being read, or waiting to
+	// be sent. The read of reads.ownSecond may exceed it. The same limit applies separately to hot
+	// reads.
 	maxReads = 16
 
-	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once for a group's leader and for
-	// the object store. They count against Options.ReadBytes instead of maxReads and maxTurns.
+	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once
+	// for a group's leader and for the object store. They count against Options.ReadBytes instead
+	// of maxReads and maxTurns.
 	maxEarlyReads = 256
 
-	// maxCatchUps is the most streams of one request that keep a store.CatchUp, and so what it has read ahead, between their turns.
+	// maxCatchUps is the most streams of one request that keep a store.CatchUp, and so what it has
+	// read ahead, between their turns.
 	maxCatchUps = 16
 )
 
-// reads schedules the reads of a List. It alternates between two queues: streams that were up to date and have just
-// changed, and streams with a backlog. So a new change need not wait until every stream with a backlog has been served.
+// reads schedules the reads of a List. It alternates between two queues: streams that were up to
+// date and have just changed, and streams with a backlog. So a new change need not wait until every
+// stream with a backlog has been served.
 //
-// Reads that wait for the object store can take all the room. So a list that has met cold bytes also
-// tries its waiting streams with hot reads, which have room of their own and give up at cold bytes.
+// Reads that wait for the object store can take all the room. So a list that has met cold bytes
+// also tries its waiting streams with hot reads, which have room of their own and give up at cold
+// bytes.
 //
 // It is not safe for concurrent use.
 type reads struct {
@@ -43,7 +48,8 @@ type reads struct {
 	// The channels have no buffer, so that a read can drop its page until the list takes it.
 	ready   *atomic.Int64 // reads that have ended and are not finished
 	results chan result
-	// early carries the results of early reads, which a new change must not queue behind; nil while none runs.
+	// early carries the results of early reads, which a new change must not queue behind; nil while
+	// none runs.
 	early chan result
 
 	changed, backlog []*cursor
@@ -193,7 +199,8 @@ func (rs *reads) startHot(ctx context.Context, wanted func(*cursor) bool) bool {
 	return true
 }
 
-// start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
+// start begins a read in the background. The caller receives its result from rs.results, and passes
+// that to rs.finish.
 func (rs *reads) start(ctx context.Context, r result) {
 	c := r.cursor
 	if c.pages == nil && rs.catchUps < maxCatchUps && (rs.catchUps == 0 || rs.server.catchUps.Take(1, 0)) {
@@ -234,15 +241,15 @@ func (rs *reads) run(ctx context.Context, start Start, id uint64, r result, resu
 // errGivenUp says that a read has lost its share, and has to be repeated.
 var errGivenUp = errors.New("the list is too slow to read ahead")
 
-// errLargePage says that an early read has not loaded its page, which needs more memory than turnBytes.
-// It does not apply to pages that exceed a piece, which take turns.
+// errLargePage says that an early read has not loaded its page, which needs more memory than
+// turnBytes. It does not apply to pages that exceed a piece, which take turns.
 var errLargePage = errors.New("the page is too large for an early read")
 
 // errCold says that a hot read has given up.
 var errCold = errors.New("the page has cold bytes")
 
-// startEarly begins the first read of a stream, unless the server has no room for another early read. The caller receives its
-// result from rs.early, and passes that to rs.finish.
+// startEarly begins the first read of a stream, unless the server has no room for another early
+// read. The caller receives its result from rs.early, and passes that to rs.finish.
 func (rs *reads) startEarly(ctx context.Context, c *cursor) bool {
 	room := rs.shares.take(ctx, rs.server.early)
 	if room == nil {
@@ -303,8 +310,8 @@ func (rs *reads) finish(r *result) {
 	}
 }
 
-// endCatchUp releases what a stream has kept between its turns, so that its next read asks the leader. If the stream is being
-// read, finish does that.
+// endCatchUp releases what a stream has kept between its turns, so that its next read asks the
+// leader. If the stream is being read, finish does that.
 func (rs *reads) endCatchUp(c *cursor) {
 	c.interrupted = true
 	if c.pages != nil {
@@ -316,8 +323,8 @@ func (rs *reads) endCatchUp(c *cursor) {
 	}
 }
 
-// abandon waits for all reads in progress, discards their results, and ends the catch-ups of the given streams. Call it only
-// after the context of those reads has been canceled.
+// abandon waits for all reads in progress, discards their results, and ends the catch-ups of the
+// given streams. Call it only after the context of those reads has been canceled.
 func (rs *reads) abandon(cursors []*cursor) {
 	for rs.running+rs.runningHot > 0 {
 		r := <-rs.results
@@ -352,9 +359,9 @@ func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) error
 	return err
 }
 
-// readPage reads one page of up to turnBytes into r. id is the incarnation (Info.ID) that an earlier read saw, or 0 on the
-// first read. If the stream now has another incarnation, it was deleted and created again, and it returns
-// stream.ErrNotFound.
+// readPage reads one page of up to turnBytes into r. id is the incarnation (Info.ID) that an
+// earlier read saw, or 0 on the first read. If the stream now has another incarnation, it was
+// deleted and created again, and it returns stream.ErrNotFound.
 func (rs *reads) readPage(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	q := s.request()
 	q.Searches = rs.client.Searches
@@ -421,13 +428,13 @@ func (rs *reads) readThrough(ctx context.Context, name stream.Name, q store.Read
 	return err
 }
 
-// resumeAt returns the offset at which the client can continue after a read failed with err, or nil if there is none. A
-// GET of the stream would suggest the same offset.
+// resumeAt returns the offset at which the client can continue after a read failed with err, or nil
+// if there is none. A GET of the stream would suggest the same offset.
 //
 // resumeAt also returns the error to report. That is err, with two exceptions:
 //   - If looking up the stream's state fails, resumeAt returns the lookup's error.
-//   - If a read from the earliest offset raced with a trim, and the stream has no snapshot, resumeAt returns a
-//     temporary error, so that the read is retried.
+//   - If a read from the earliest offset raced with a trim, and the stream has no snapshot,
+//     resumeAt returns a temporary error, so that the read is retried.
 func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Offset, error) {
 	trimmed := errors.Is(err, stream.ErrTrimmed)
 	if !trimmed && !errors.Is(err, stream.ErrForeignOffset) {

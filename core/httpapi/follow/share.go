@@ -12,8 +12,8 @@ const (
 	// slowAfter is the lag at which a list counts as slow.
 	slowAfter = 500 * time.Millisecond
 
-	// slowFor is how long it stays so afterwards. A list that recovered between two slow writes would
-	// fetch and drop the same pages again and again.
+	// slowFor is how long it stays so afterwards. A list that recovered between two slow writes
+	// would fetch and drop the same pages again and again.
 	slowFor = 10 * time.Second
 )
 

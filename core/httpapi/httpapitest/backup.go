@@ -15,9 +15,9 @@ func (s *Store) Backup() ([]byte, error) {
 	return state.Bytes(), err
 }
 
-// Restore replaces the store's state with a backup. Bytes that are appended afterwards get a new Offset.Incarnation, as
-// after the restore of a real cluster. So an offset into data that the restore lost is never mistaken for an offset
-// into new data. Live readers are not notified.
+// Restore replaces the store's state with a backup. Bytes that are appended afterwards get a new
+// Offset.Incarnation, as after the restore of a real cluster. So an offset into data that the
+// restore lost is never mistaken for an offset into new data. Live readers are not notified.
 func (s *Store) Restore(backup []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

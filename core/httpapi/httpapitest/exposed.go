@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// CheckExposed returns an error unless a script of an allowed origin can read all headers of a response, apart from those
-// for the browser and for proxies.
+// CheckExposed returns an error unless a script of an allowed origin can read all headers of a
+// response, apart from those for the browser and for proxies.
 func CheckExposed(header http.Header) error {
 	var errs []error
 	exposed := strings.Split(header.Get("Access-Control-Expose-Headers"), ", ")

@@ -8,8 +8,9 @@ import (
 	"ursula/core/stream"
 )
 
-// resolve completes a command that creates a fork. It fills in what the server determines: the position up to which the
-// fork inherits its source's bytes, and the inherited content type and expiry.
+// resolve completes a command that creates a fork. It fills in what the server determines: the
+// position up to which the fork inherits its source's bytes, and the inherited content type and
+// expiry.
 func (s *Store) resolve(c *stream.Command) error {
 	f := c.Fork
 	source, err := s.machine.Stat(f.Source, s.now())
@@ -73,8 +74,8 @@ func beyond(is bool) error {
 	return nil
 }
 
-// drive completes the creation of a fork in two steps. First it registers the fork with its source stream, so that the
-// source keeps the bytes that the fork inherits. Then it activates the fork.
+// drive completes the creation of a fork in two steps. First it registers the fork with its source
+// stream, so that the source keeps the bytes that the fork inherits. Then it activates the fork.
 func (s *Store) drive(name stream.Name, f *stream.Fork) (stream.Result, error) {
 	retained := s.apply(&stream.Command{Op: stream.OpRetain, First: s.machine.First(name), Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref})
 	if retained.Err != nil {

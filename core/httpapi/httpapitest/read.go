@@ -26,8 +26,9 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	})
 }
 
-// Sources returns the number of store.Source values in use. A page holds one to fetch each store.Piece after the first,
-// until the page is released. Tests use the number to detect pages that were never released.
+// Sources returns the number of store.Source values in use. A page holds one to fetch each
+// store.Piece after the first, until the page is released. Tests use the number to detect pages
+// that were never released.
 func (s *Store) Sources() int { return int(s.sources.Load()) }
 
 func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error) {
@@ -45,8 +46,8 @@ func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error
 
 func (s *Store) pieceBytes() uint64 { return cmp.Or(s.Piece, store.PieceBytes) }
 
-// planner implements page.Planner. It needs only the state machine, because this store keeps all data in memory and
-// none in an object store.
+// planner implements page.Planner. It needs only the state machine, because this store keeps all
+// data in memory and none in an object store.
 type planner struct{ machine *stream.Machine }
 
 // Plan implements page.Planner.
@@ -55,8 +56,8 @@ func (p planner) Plan(_ context.Context, r page.Range) (page.Plan, error) {
 	return page.Plan{Spans: plan.Spans, Ends: p.machine.RecordEnds(r.Name, r.ID, r.From, r.To)}, err
 }
 
-// piece reads the first piece of the stream's bytes between the positions from and to. The piece has at most size
-// bytes. The caller holds s.mu.
+// piece reads the first piece of the stream's bytes between the positions from and to. The piece
+// has at most size bytes. The caller holds s.mu.
 func (s *Store) piece(ctx context.Context, info *stream.Info, from, to, size uint64) (store.Piece, error) {
 	pages := page.Reader{Planner: planner{s.machine}, PieceBytes: size}
 	return pages.Piece(ctx, page.Range{Name: info.Name, ID: info.ID, From: from, To: to})
@@ -84,8 +85,8 @@ func (s *Store) seek(ctx context.Context, info *stream.Info, at stream.Seek) (ui
 	return at.Answer(mark), err
 }
 
-// source is the store.Source of a page: it fetches the pieces after the first. It fails once the stream no longer
-// exists.
+// source is the store.Source of a page: it fetches the pieces after the first. It fails once the
+// stream no longer exists.
 type source struct {
 	store *Store
 	info  stream.Info

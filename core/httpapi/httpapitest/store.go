@@ -1,5 +1,6 @@
-// Package httpapitest provides a Store for tests of the protocol: one core/stream Machine behind a lock, with a
-// feed.Hub that wakes live readers. It keeps everything in memory, replicates nothing, and can be told to fail.
+// Package httpapitest provides a Store for tests of the protocol: one core/stream Machine behind a
+// lock, with a feed.Hub that wakes live readers. It keeps everything in memory, replicates nothing,
+// and can be told to fail.
 package httpapitest
 
 import (
@@ -14,14 +15,16 @@ import (
 	"ursula/core/stream"
 )
 
-// Store is an in-memory stream store for tests. It implements store.Writer, store.Reader and httpapi.Tails. Its methods
-// may be called concurrently, but its fields must not be changed while it is in use.
+// Store is an in-memory stream store for tests. It implements store.Writer, store.Reader and
+// httpapi.Tails. Its methods may be called concurrently, but its fields must not be changed while
+// it is in use.
 type Store struct {
 	Hub  *feed.Hub
 	Feed *feed.Feed // serves requests that follow many streams
 	Now  func() time.Time
-	// Before, when set, is called before each operation ("create", "append", "change", "delete", "head", "read",
-	// "fetch") without the lock. If it returns an error, the operation fails with that error.
+	// Before, when set, is called before each operation ("create", "append", "change", "delete",
+	// "head", "read", "fetch") without the lock. If it returns an error, the operation fails with
+	// that error.
 	Before func(op string, name stream.Name) error
 	// Piece is the maximum size in bytes of one store.Piece. The default is store.PieceBytes.
 	Piece uint64
@@ -79,9 +82,9 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 	return s.change("append", c)
 }
 
-// Change applies any command for which Store has no specific method, such as a trim. If the trimmed stream numbers its
-// records, the command must say how many records precede the trim position (c.Before). Change fills that in, as a real
-// node does.
+// Change applies any command for which Store has no specific method, such as a trim. If the trimmed
+// stream numbers its records, the command must say how many records precede the trim position
+// (c.Before). Change fills that in, as a real node does.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
 		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})
@@ -136,9 +139,9 @@ func (s *Store) before(op string, name stream.Name) error {
 
 func (s *Store) now() int64 { return s.Now().UnixMilli() }
 
-// apply runs a command on the state machine, and publishes the resulting changes to live readers. If the command
-// removed forks, apply also releases the references that those forks held to their sources. The caller may reuse c
-// afterwards.
+// apply runs a command on the state machine, and publishes the resulting changes to live readers.
+// If the command removed forks, apply also releases the references that those forks held to their
+// sources. The caller may reuse c afterwards.
 func (s *Store) apply(c *stream.Command) stream.Result {
 	c.Now = s.now()
 	result, changes := s.machine.Apply(c, nil)

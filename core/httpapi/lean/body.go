@@ -10,8 +10,8 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// body is a request's body. Read first returns the bytes that were received together with the headers, and then reads
-// directly from the connection.
+// body is a request's body. Read first returns the bytes that were received together with the
+// headers, and then reads directly from the connection.
 type body struct {
 	input       *input
 	left        int // bytes still to be read
@@ -21,7 +21,8 @@ type body struct {
 	interrupted atomic.Bool
 }
 
-// open resets b to read the next request's body, which has n bytes. It returns the value for http.Request.Body.
+// open resets b to read the next request's body, which has n bytes. It returns the value for
+// http.Request.Body.
 func (b *body) open(in *input, n int) io.ReadCloser {
 	b.input, b.left, b.closed, b.err = in, n, false, nil
 	if n == 0 {
@@ -56,8 +57,8 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// receive reads body bytes from the input buffer. If that is empty, it reads from the connection, under the deadline
-// that package pace sets for the body.
+// receive reads body bytes from the input buffer. If that is empty, it reads from the connection,
+// under the deadline that package pace sets for the body.
 func (b *body) receive(p []byte) (int, error) {
 	if n := b.input.read(p); n > 0 {
 		return n, nil
@@ -79,8 +80,8 @@ func (b *body) receive(p []byte) (int, error) {
 	return n, err
 }
 
-// Interrupt makes a read in progress, and all later reads, fail as if the body had arrived too slowly. Another
-// goroutine may call it while the handler runs.
+// Interrupt makes a read in progress, and all later reads, fail as if the body had arrived too
+// slowly. Another goroutine may call it while the handler runs.
 func (b *body) Interrupt() {
 	b.interrupted.Store(true)
 	_ = b.input.conn.SetReadDeadline(time.Unix(1, 0))
@@ -89,17 +90,19 @@ func (b *body) Interrupt() {
 // Client implements pace.Interrupter.
 func (b *body) Client() string { return b.input.conn.Client() }
 
-// isBroken reports whether a read failed before the body's end. The connection's next request cannot be read then.
+// isBroken reports whether a read failed before the body's end. The connection's next request
+// cannot be read then.
 func (b *body) isBroken() bool { return b.left > 0 && b.err != nil }
 
-// Close makes later reads fail. The server discards the unread part of the body after it has sent the response.
+// Close makes later reads fail. The server discards the unread part of the body after it has sent
+// the response.
 func (b *body) Close() error {
 	b.closed = true
 	return nil
 }
 
-// drop reads and discards the rest of the body, so that the connection's next request can be read. It reports whether
-// it succeeded.
+// drop reads and discards the rest of the body, so that the connection's next request can be read.
+// It reports whether it succeeded.
 func (b *body) drop() bool {
 	if b.left == 0 {
 		return true

@@ -11,13 +11,15 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// conn is a connection that this package serves itself, without net/http. Its methods run on its loop.
+// conn is a connection that this package serves itself, without net/http. Its methods run on its
+// loop.
 type conn struct {
 	server *Server
 	loop   *loop
 	net    trackedConn
 
-	// needsWake means that a worker must wake the loop when it returns the connection, because no event or timer is certain to; see work.
+	// needsWake means that a worker must wake the loop when it returns the connection, because no
+	// event or timer is certain to; see work.
 	needsWake atomic.Bool
 
 	// Only the loop changes these fields.
@@ -31,7 +33,8 @@ type conn struct {
 
 	// While the connection is offloaded, these fields belong to the goroutine that has it.
 
-	// deadline applies to the next request, or the remainder of a partial one. It is zero while not waiting.
+	// deadline applies to the next request, or the remainder of a partial one. It is zero while not
+	// waiting.
 	deadline time.Time
 	input    input
 	output   output
@@ -52,9 +55,9 @@ const (
 	ended                  // closed, or passed to net/http
 )
 
-// partialRequestWait is how long a loop waits for the rest of a request that has begun to arrive. That covers packets in transit,
-// and clients that write the head and the body separately. Slower requests go to a goroutine, where the limits on slow
-// clients apply.
+// partialRequestWait is how long a loop waits for the rest of a request that has begun to arrive.
+// That covers packets in transit, and clients that write the head and the body separately. Slower
+// requests go to a goroutine, where the limits on slow clients apply.
 const partialRequestWait = 10 * time.Millisecond
 
 func newConn(l *loop, tracked trackedConn) *conn {
@@ -91,8 +94,8 @@ func (c *conn) resume() {
 	}
 }
 
-// onCompletion sends the responses that are ready. If the socket does not take them all, a goroutine sends the rest once
-// the last append has completed.
+// onCompletion sends the responses that are ready. If the socket does not take them all, a
+// goroutine sends the rest once the last append has completed.
 func (c *conn) onCompletion() {
 	if c.state != submitted || !c.pipeline.respond(c) {
 		return
@@ -163,7 +166,8 @@ func (c *conn) dispatch() {
 
 func (c *conn) isOverdue() bool { return !c.deadline.IsZero() && !c.loop.now.Before(c.deadline) }
 
-// await schedules a call of advance for when input arrives or limit has passed. It never extends an existing deadline.
+// await schedules a call of advance for when input arrives or limit has passed. It never extends an
+// existing deadline.
 func (c *conn) await(limit time.Duration) {
 	if end := c.loop.now.Add(limit); c.deadline.IsZero() || end.Before(c.deadline) {
 		c.deadline = end

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A connection is not idle once a request is in its socket. If it were closed, the client could not tell whether its
-// append has taken effect.
+// A connection is not idle once a request is in its socket. If it were closed, the client could not
+// tell whether its append has taken effect.
 func TestShutdownAnswersARequestThatTheLoopHasNotRead(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("no poller")

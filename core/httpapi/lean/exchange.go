@@ -7,8 +7,8 @@ import (
 	"ursula/core/httpapi/async"
 )
 
-// exchange is a request with its response. A loop reuses exchanges for all of its connections, which keeps them in the
-// CPU's cache, and keeps idle connections small.
+// exchange is a request with its response. A loop reuses exchanges for all of its connections,
+// which keeps them in the CPU's cache, and keeps idle connections small.
 type exchange struct {
 	conn         *conn
 	request      request
@@ -19,8 +19,9 @@ type exchange struct {
 	responder async.Responder // nil unless the async.Handler has accepted the request
 	completed bool
 
-	// private keeps the exchange with its connection once Options.Handler has seen it. A reference that outlives the
-	// handler, such as a reverse proxy's to the body, must never reach another client's request.
+	// private keeps the exchange with its connection once Options.Handler has seen it. A reference
+	// that outlives the handler, such as a reverse proxy's to the body, must never reach another
+	// client's request.
 	private bool
 }
 
@@ -56,8 +57,8 @@ func (x *exchange) parse(data []byte) (err error) {
 func (x *exchange) size() int    { return x.head + x.length }
 func (x *exchange) isPost() bool { return x.request.target.method == http.MethodPost }
 
-// serve passes the request at the start of the input to Options.Handler, and sends the response. It may block. It reports
-// whether another request may follow.
+// serve passes the request at the start of the input to Options.Handler, and sends the response. It
+// may block. It reports whether another request may follow.
 func (x *exchange) serve() (ok bool) {
 	defer x.recoverPanic()
 	c, r := x.conn, &x.request.current
@@ -69,7 +70,8 @@ func (x *exchange) serve() (ok bool) {
 	return x.response.finish() && x.body.drop()
 }
 
-// prepare offers the next buffered request to the loop's handler, and consumes its bytes if the handler accepts it.
+// prepare offers the next buffered request to the loop's handler, and consumes its bytes if the
+// handler accepts it.
 func (x *exchange) prepare(pipelined bool) (ok bool) {
 	defer x.recoverPanic()
 	c := x.conn
@@ -86,7 +88,8 @@ func (x *exchange) prepare(pipelined bool) (ok bool) {
 // Complete implements async.Completion.
 func (x *exchange) Complete() { x.conn.loop.post(message{kind: completed, conn: x.conn, exchange: x}) }
 
-// respond adds the response of a completed request to the output. It reports whether another response may follow.
+// respond adds the response of a completed request to the output. It reports whether another
+// response may follow.
 func (x *exchange) respond(last bool) (ok bool) {
 	defer x.recoverPanic()
 	responder := x.responder
@@ -96,7 +99,8 @@ func (x *exchange) respond(last bool) (ok bool) {
 	return x.response.finish()
 }
 
-// recoverPanic recovers from a handler's panic, and logs it unless it is http.ErrAbortHandler. It must be deferred.
+// recoverPanic recovers from a handler's panic, and logs it unless it is http.ErrAbortHandler. It
+// must be deferred.
 func (x *exchange) recoverPanic() {
 	reason := recover()
 	if reason == nil || reason == http.ErrAbortHandler {

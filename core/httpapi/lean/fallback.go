@@ -12,9 +12,10 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// Reclaim wraps the handler of the net/http server behind Fallback. When a POST that qualifies for the fast path
-// arrives, the wrapper returns its connection to s. A load balancer shares its connections between all clients, so
-// without this, live reads would soon have moved all of them to net/http.
+// Reclaim wraps the handler of the net/http server behind Fallback. When a POST that qualifies for
+// the fast path arrives, the wrapper returns its connection to s. A load balancer shares its
+// connections between all clients, so without this, live reads would soon have moved all of them to
+// net/http.
 //
 // It works only for a server that accepts through writev.Listener and uses writev.Context.
 func (s *Server) Reclaim(next http.Handler) http.Handler {
@@ -31,7 +32,8 @@ func (s *Server) reclaim(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	from, rest := unreplay(out.Conn)
-	// A request without a body stays with net/http, which has already started a background read on the connection.
+	// A request without a body stays with net/http, which has already started a background read on
+	// the connection.
 	if from == nil || r.ContentLength <= 0 || len(*rest) > 0 {
 		return false
 	}
@@ -54,8 +56,8 @@ func (s *Server) reclaim(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// fastHead encodes the head of a POST that net/http has parsed. It returns nil unless this package's parser accepts the
-// result, and agrees on the length of the body.
+// fastHead encodes the head of a POST that net/http has parsed. It returns nil unless this
+// package's parser accepts the result, and agrees on the length of the body.
 func fastHead(r *http.Request) []byte {
 	if r.Method != http.MethodPost || r.Close || r.TransferEncoding != nil || r.ContentLength > maxBody {
 		return nil
@@ -95,9 +97,10 @@ func unreplay(conn net.Conn) (trackedConn, *unread) {
 	return nil, nil
 }
 
-// replayed is a connection that is handed to net/http after this package has already read some bytes from it. Read
-// returns those bytes (rest) first. All other methods are those of the TCP connection, so writev and sendfile still
-// work. Do not read through SyscallConn or File, because that would skip rest.
+// replayed is a connection that is handed to net/http after this package has already read some
+// bytes from it. Read returns those bytes (rest) first. All other methods are those of the TCP
+// connection, so writev and sendfile still work. Do not read through SyscallConn or File, because
+// that would skip rest.
 type replayed struct {
 	*conns.Conn
 	rest unread

@@ -11,15 +11,17 @@ import (
 	"ursula/core/base/socket"
 )
 
-// A large block fits the largest fast-path request, or many pipelined ones, so that one read is enough. Most are released in the
-// same loop iteration. Once a loop's connections hold maxLargeBlocks, the others read into small blocks.
+// A large block fits the largest fast-path request, or many pipelined ones, so that one read is
+// enough. Most are released in the same loop iteration. Once a loop's connections hold
+// maxLargeBlocks, the others read into small blocks.
 const (
 	largeBlockSize = 128 << 10
 	maxLargeBlocks = 64
 )
 
-// input buffers the bytes that arrive on a connection. It takes a buffer (in.block) from the pool when the kernel
-// reports bytes to read. It puts the buffer back once all bytes are consumed, so an idle connection holds no buffer.
+// input buffers the bytes that arrive on a connection. It takes a buffer (in.block) from the pool
+// when the kernel reports bytes to read. It puts the buffer back once all bytes are consumed, so an
+// idle connection holds no buffer.
 type input struct {
 	conn trackedConn
 	raw  syscall.RawConn // nil without a socket
@@ -39,7 +41,8 @@ func (in *input) open(conn trackedConn, raw syscall.RawConn, l *loop) {
 	in.try = func(fd uintptr) { in.receive(fd) }
 }
 
-// preload initializes the buffer with bytes that net/http has already read. len(data) must be less than largeBlockSize.
+// preload initializes the buffer with bytes that net/http has already read. len(data) must be less
+// than largeBlockSize.
 func (in *input) preload(data []byte) { in.block, in.end = data, len(data) }
 
 // bytes returns the unconsumed bytes. They are valid until the next call of any method.
@@ -62,7 +65,8 @@ func (in *input) takeRequest(n int, post bool) {
 	in.take(n)
 }
 
-// skipLineEnds skips the line ends that old clients send after the body of a POST, as net/http does.
+// skipLineEnds skips the line ends that old clients send after the body of a POST, as net/http
+// does.
 func (in *input) skipLineEnds() {
 	if data := in.bytes(); len(data) > 0 && data[0] <= '\r' {
 		n := min(in.lineEnds, len(data)-len(bytes.TrimLeft(data, "\r\n")))

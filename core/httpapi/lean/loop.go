@@ -12,8 +12,9 @@ import (
 	"ursula/core/httpapi/async"
 )
 
-// loop is an event loop. In each iteration it reads the sockets with new input, submits their appends together, and writes the
-// responses of those that have completed. Other goroutines use only its mailbox, conns, largeBlocks and exchanges.
+// loop is an event loop. In each iteration it reads the sockets with new input, submits their
+// appends together, and writes the responses of those that have completed. Other goroutines use
+// only its mailbox, conns, largeBlocks and exchanges.
 type loop struct {
 	mailbox
 	server  *Server
@@ -38,7 +39,8 @@ func newLoop(s *Server) *loop {
 	return l
 }
 
-// start starts the loop's goroutine. sockets says whether its connections will have sockets to poll.
+// start starts the loop's goroutine. sockets says whether its connections will have sockets to
+// poll.
 func (l *loop) start(sockets bool) {
 	if sockets {
 		var err error
@@ -49,8 +51,9 @@ func (l *loop) start(sockets bool) {
 	go l.run()
 }
 
-// yieldEvery is how often a loop yields its processor. If all loops are busy, the goroutines that they have woken would
-// otherwise wait for preemption. Yielding in every iteration would wake a thread each time.
+// yieldEvery is how often a loop yields its processor. If all loops are busy, the goroutines that
+// they have woken would otherwise wait for preemption. Yielding in every iteration would wake a
+// thread each time.
 const yieldEvery = 2 * time.Millisecond
 
 func (l *loop) run() {

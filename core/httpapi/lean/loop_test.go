@@ -17,7 +17,8 @@ import (
 
 const getRoot = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
-// visitLoops returns when each loop has served a new connection, and so has had time for all earlier input.
+// visitLoops returns when each loop has served a new connection, and so has had time for all
+// earlier input.
 func (b *bench) visitLoops() {
 	for range runtime.GOMAXPROCS(0) {
 		c := b.dial()
@@ -27,8 +28,8 @@ func (b *bench) visitLoops() {
 	}
 }
 
-// awaitHandOvers returns when the server has no connection left. It forgets one only after net/http has accepted it, and
-// a shutdown before that closes it if it is idle.
+// awaitHandOvers returns when the server has no connection left. It forgets one only after net/http
+// has accepted it, and a shutdown before that closes it if it is idle.
 func (b *bench) awaitHandOvers() {
 	for left := 1; left > 0; time.Sleep(time.Millisecond) {
 		b.lean.mu.Lock()
@@ -109,7 +110,8 @@ func TestPipelinesAreLimited(t *testing.T) {
 	}
 }
 
-// Requests of all sizes cross the ends of buffers, and move between the loop, its workers and net/http.
+// Requests of all sizes cross the ends of buffers, and move between the loop, its workers and
+// net/http.
 func TestLongPipelinesStayInOrder(t *testing.T) {
 	const count = 600
 	body := func(i int) string { return fmt.Sprint(i, strings.Repeat("x", (maxBody+10)>>(i%17))) }
@@ -130,7 +132,8 @@ func TestLongPipelinesStayInOrder(t *testing.T) {
 	})
 }
 
-// Which handler gets a request that arrives in two parts depends on the pause. The next one is on the loop again.
+// Which handler gets a request that arrives in two parts depends on the pause. The next one is on
+// the loop again.
 func TestARequestInTwoParts(t *testing.T) {
 	inEachMode(t, func(t *testing.T, mode ioMode) {
 		c := loopSetup{mode: mode, handler: echo, submit: round.complete}.start(t).dial()

@@ -31,7 +31,8 @@ func inEachMode(t *testing.T, test func(t *testing.T, mode ioMode)) {
 	}
 }
 
-// wrappedListener hides the type of a TCP listener, and for withoutSocket also that of its connections.
+// wrappedListener hides the type of a TCP listener, and for withoutSocket also that of its
+// connections.
 type wrappedListener struct {
 	net.Listener
 	mode ioMode
@@ -80,7 +81,8 @@ func (s loopSetup) start(t testing.TB) *bench {
 	return b
 }
 
-// startManual starts an echo server whose test completes the requests. The loop declines the body "decline".
+// startManual starts an echo server whose test completes the requests. The loop declines the body
+// "decline".
 func startManual(t *testing.T, mode ioMode) (*bench, <-chan round) {
 	rounds := make(chan round, 2*maxPipelined)
 	return loopSetup{

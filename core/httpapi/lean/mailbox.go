@@ -26,8 +26,8 @@ const (
 	stopped                      // the server has no connections left, and accepts none
 )
 
-// mailbox is where a loop waits for messages and for input on its sockets. It holds at most a few messages for each
-// connection, and one for each request in progress.
+// mailbox is where a loop waits for messages and for input on its sockets. It holds at most a few
+// messages for each connection, and one for each request in progress.
 type mailbox struct {
 	poller *socket.Poller // nil if sockets cannot be polled
 	wake   chan struct{}  // used instead of poller.Wake if poller is nil

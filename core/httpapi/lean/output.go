@@ -10,7 +10,8 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// output buffers a connection's unsent responses. It holds at most one pipeline's, because the next request is not read until they are sent.
+// output buffers a connection's unsent responses. It holds at most one pipeline's, because the next
+// request is not read until they are sent.
 type output struct {
 	conn   *writev.Conn
 	queued []byte // nil, or from the server's pool

@@ -10,16 +10,18 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// Limits on the requests that this package serves itself. A request that exceeds any of them goes to net/http.
+// Limits on the requests that this package serves itself. A request that exceeds any of them goes
+// to net/http.
 const (
-	// maxHead limits the bytes of request line and header fields; net/http accepts as many at the lowest --max-header-bytes.
+	// maxHead limits the bytes of request line and header fields; net/http accepts as many at the
+	// lowest --max-header-bytes.
 	maxHead   = 8 << 10
 	maxFields = 64
 	maxBody   = 64 << 10
 )
 
-// liveParameter is in the query of every live read. Such a request goes to net/http, because its handler must detect a
-// disconnect or hijack the connection, and this package supports neither.
+// liveParameter is in the query of every live read. Such a request goes to net/http, because its
+// handler must detect a disconnect or hijack the connection, and this package supports neither.
 const liveParameter = "live"
 
 var (
@@ -27,7 +29,8 @@ var (
 	errFallback   = errors.New("request needs net/http")
 )
 
-// target is a parsed request line. The other fields are substrings of line, so they need no allocation.
+// target is a parsed request line. The other fields are substrings of line, so they need no
+// allocation.
 type target struct {
 	line   string // request line without the trailing CRLF
 	method string
@@ -36,8 +39,9 @@ type target struct {
 	query  string
 }
 
-// parseTarget parses a request line. It returns false if the request needs net/http. That includes any path or query
-// that percent-decoding or path cleaning would change, because the fast path does neither.
+// parseTarget parses a request line. It returns false if the request needs net/http. That includes
+// any path or query that percent-decoding or path cleaning would change, because the fast path does
+// neither.
 func parseTarget(line []byte) (t target, ok bool) {
 	t.line = string(line)
 	method, rest, _ := strings.Cut(t.line, " ")
@@ -84,8 +88,8 @@ const (
 	length
 )
 
-// field is a parsed header line. name and value are substrings of line, so they need no allocation. The exception is a
-// name that had to be converted to canonical form.
+// field is a parsed header line. name and value are substrings of line, so they need no allocation.
+// The exception is a name that had to be converted to canonical form.
 type field struct {
 	line    string // header line without the trailing CRLF
 	name    string // canonical
@@ -94,8 +98,9 @@ type field struct {
 	length  int // body length, from Content-Length
 }
 
-// parseField parses a header line. It returns false if the line is malformed or needs net/http. Examples of the latter
-// are Transfer-Encoding, which changes how the body is framed, and Upgrade, which changes the protocol.
+// parseField parses a header line. It returns false if the line is malformed or needs net/http.
+// Examples of the latter are Transfer-Encoding, which changes how the body is framed, and Upgrade,
+// which changes the protocol.
 func parseField(line []byte) (f field, ok bool) {
 	f.line = string(line)
 	name, value, found := strings.Cut(f.line, ":")
@@ -107,8 +112,9 @@ func parseField(line []byte) (f field, ok bool) {
 	return f, f.interpret()
 }
 
-// interpret examines the headers that matter to the parser, such as Host and Content-Length, and sets f.purpose. It
-// returns false if the header's name or value means that net/http must serve the request.
+// interpret examines the headers that matter to the parser, such as Host and Content-Length, and
+// sets f.purpose. It returns false if the header's name or value means that net/http must serve the
+// request.
 func (f *field) interpret() (ok bool) {
 	value := f.value[0]
 	switch f.name {
@@ -129,16 +135,16 @@ func (f *field) interpret() (ok bool) {
 	return true
 }
 
-// parseLength parses the value of Content-Length. It returns false if the value exceeds maxBody, or is not a decimal
-// number without sign and leading zeros.
+// parseLength parses the value of Content-Length. It returns false if the value exceeds maxBody, or
+// is not a decimal number without sign and leading zeros.
 func parseLength(text string) (n int, ok bool) {
 	value, err := strconv.ParseUint(text, 10, 32)
 	return int(value), err == nil && value <= maxBody && (text == "0" || text[0] != '0')
 }
 
-// cutLine splits off the first line of a request head. It returns errFallback if the line ends with LF instead of CRLF,
-// so that net/http handles the request. cutLine does not look for a CR inside the line, because parseTarget and
-// parseField reject such a line.
+// cutLine splits off the first line of a request head. It returns errFallback if the line ends with
+// LF instead of CRLF, so that net/http handles the request. cutLine does not look for a CR inside
+// the line, because parseTarget and parseField reject such a line.
 func cutLine(head []byte) (line, rest []byte, err error) {
 	end := bytes.IndexByte(head, '\n')
 	switch {
@@ -165,7 +171,8 @@ func isAlphanumeric(c byte) bool {
 	return 'a' <= c|0x20 && c|0x20 <= 'z' || isDigit(c)
 }
 
-// isUnreserved reports whether c is an unreserved character (RFC 3986 2.3), which percent-encoding leaves unchanged.
+// isUnreserved reports whether c is an unreserved character (RFC 3986 2.3), which percent-encoding
+// leaves unchanged.
 func isUnreserved(c byte) bool {
 	return isAlphanumeric(c) || c == '-' || c == '.' || c == '_' || c == '~'
 }

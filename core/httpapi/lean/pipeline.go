@@ -1,6 +1,7 @@
 package lean
 
-// Limits on the requests that are in progress at the same time. Further ones wait in their connection's input.
+// Limits on the requests that are in progress at the same time. Further ones wait in their
+// connection's input.
 const (
 	maxPipeline  = 128  // limit per connection
 	maxPipelined = 4096 // limit per loop, not counting each connection's first request
@@ -8,8 +9,9 @@ const (
 
 // pipeline holds the requests of a connection that its loop's handler has prepared, in order.
 //
-// They all have the same path and were prepared in one loop iteration. A request for another path waits until they are
-// answered, because only appends to one stream are certain to share a log, and so to take effect in order.
+// They all have the same path and were prepared in one loop iteration. A request for another path
+// waits until they are answered, because only appends to one stream are certain to share a log, and
+// so to take effect in order.
 type pipeline struct {
 	exchanges []*exchange
 	answered  int // number of exchanges whose responses are written
@@ -17,8 +19,8 @@ type pipeline struct {
 
 func (p *pipeline) isEmpty() bool { return len(p.exchanges) == 0 }
 
-// prepare offers the first request of a connection's input to the handler, and then those that follow it. It returns
-// false if the first is declined.
+// prepare offers the first request of a connection's input to the handler, and then those that
+// follow it. It returns false if the first is declined.
 func (p *pipeline) prepare(first *exchange) bool {
 	if !first.prepare(false) {
 		return false
@@ -37,7 +39,8 @@ func (p *pipeline) prepare(first *exchange) bool {
 	return true
 }
 
-// respond adds responses to the output, up to the first request that has not completed. It reports whether it added any.
+// respond adds responses to the output, up to the first request that has not completed. It reports
+// whether it added any.
 func (p *pipeline) respond(c *conn) (progress bool) {
 	for ; p.answered < len(p.exchanges) && p.exchanges[p.answered].completed; p.answered++ {
 		x := p.exchanges[p.answered]

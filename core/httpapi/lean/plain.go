@@ -8,7 +8,8 @@ import (
 	"ursula/core/base/fair"
 )
 
-// trackedConn is a connection that knows whether a request is in progress. The methods are those of conns.Conn.
+// trackedConn is a connection that knows whether a request is in progress. The methods are those of
+// conns.Conn.
 type trackedConn interface {
 	net.Conn
 	MarkIdle(now time.Time)
@@ -19,8 +20,8 @@ type trackedConn interface {
 	Client() string
 }
 
-// plainConn is the trackedConn for a connection that is not TCP, such as a simulated one. It has no socket to poll, so a
-// goroutine makes each read and write for the loop.
+// plainConn is the trackedConn for a connection that is not TCP, such as a simulated one. It has no
+// socket to poll, so a goroutine makes each read and write for the loop.
 type plainConn struct {
 	net.Conn
 	active atomic.Bool

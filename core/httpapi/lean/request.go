@@ -6,9 +6,9 @@ import (
 	"net/url"
 )
 
-// request parses request lines and headers into http.Requests. Clients repeat most
-// header lines from one request to the next. So if the n-th line equals the n-th line of the previous request, its
-// parsed form is reused.
+// request parses request lines and headers into http.Requests. Clients repeat most header lines
+// from one request to the next. So if the n-th line equals the n-th line of the previous request,
+// its parsed form is reused.
 type request struct {
 	ctx     context.Context
 	remote  string
@@ -16,16 +16,17 @@ type request struct {
 	header  http.Header
 	url     url.URL
 	target  target
-	// fields holds the parsed header lines of this request, then any further lines of earlier, longer requests.
+	// fields holds the parsed header lines of this request, then any further lines of earlier,
+	// longer requests.
 	fields []field
 }
 
 // start sets the context and the remote address of the requests that are parsed from now on.
 func (r *request) start(ctx context.Context, remote string) { r.ctx, r.remote = ctx, remote }
 
-// parse parses the request line and headers at the beginning of data. It returns their size in bytes, and the length of
-// the body that follows. It returns errIncomplete if it needs more bytes, and errFallback if the request must go to
-// net/http.
+// parse parses the request line and headers at the beginning of data. It returns their size in
+// bytes, and the length of the body that follows. It returns errIncomplete if it needs more bytes,
+// and errFallback if the request must go to net/http.
 func (r *request) parse(data []byte) (size, length int, err error) {
 	size, length, err = r.parseHead(data[:min(len(data), maxHead)])
 	if err == errIncomplete && len(data) >= maxHead {
@@ -73,8 +74,8 @@ func (r *request) reset() {
 	r.current = *fresh.WithContext(r.ctx) // inlined, so it does not allocate
 }
 
-// parseFields parses header lines, up to the empty line that ends them. It returns the bytes after that line, and the
-// value of Content-Length.
+// parseFields parses header lines, up to the empty line that ends them. It returns the bytes after
+// that line, and the value of Content-Length.
 func (r *request) parseFields(head []byte) (rest []byte, size int, err error) {
 	for i := 0; ; i++ {
 		var line []byte
@@ -98,8 +99,8 @@ func (r *request) parseFields(head []byte) (rest []byte, size int, err error) {
 	return head, size, nil
 }
 
-// field parses the i-th header line, or reuses the previous request's result if the line is the same. It returns nil
-// for a field that needs net/http.
+// field parses the i-th header line, or reuses the previous request's result if the line is the
+// same. It returns nil for a field that needs net/http.
 func (r *request) field(i int, line []byte) *field {
 	if i < len(r.fields) && string(line) == r.fields[i].line {
 		return &r.fields[i]
@@ -116,7 +117,8 @@ func (r *request) field(i int, line []byte) *field {
 	return &r.fields[i]
 }
 
-// add adds a header field to the request. It returns false if the request already has a field of that name.
+// add adds a header field to the request. It returns false if the request already has a field of
+// that name.
 func (r *request) add(f *field) bool {
 	if f.purpose == host {
 		first := r.current.Host == ""

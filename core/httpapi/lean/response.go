@@ -16,9 +16,9 @@ import (
 // unknown is the value of response.declared if the response has no Content-Length.
 const unknown = -1
 
-// response is the http.ResponseWriter of one request. It collects headers and body in pooled buffers, and sends them
-// with one write when the handler returns. If the body outgrows its buffer (blockSize), it is instead sent as the
-// handler writes it.
+// response is the http.ResponseWriter of one request. It collects headers and body in pooled
+// buffers, and sends them with one write when the handler returns. If the body outgrows its buffer
+// (blockSize), it is instead sent as the handler writes it.
 type response struct {
 	conn   *conn
 	header http.Header
@@ -26,7 +26,8 @@ type response struct {
 	upload *body // the request's body; nil on the loop, where it has arrived in full
 
 	queued bool // written on the loop, so writes are queued in conn.output
-	// followed is set if a later request of the connection has already been submitted, and needs its response too.
+	// followed is set if a later request of the connection has already been submitted, and needs
+	// its response too.
 	followed bool
 
 	status   int    // 0 before WriteHeader
@@ -69,8 +70,9 @@ func (w *response) WriteHeader(status int) {
 	w.encode()
 }
 
-// Write appends p to the response body. It returns http.ErrBodyNotAllowed if the status forbids a body, and
-// http.ErrContentLength if p would exceed the declared length. Any other error comes from the connection.
+// Write appends p to the response body. It returns http.ErrBodyNotAllowed if the status forbids a
+// body, and http.ErrContentLength if p would exceed the declared length. Any other error comes from
+// the connection.
 func (w *response) Write(p []byte) (int, error) {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
@@ -93,8 +95,8 @@ func (w *response) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// collect tries to add p to the buffered body, and reports whether it did. It fails if sending has already begun, or if
-// p does not fit into the buffer.
+// collect tries to add p to the buffered body, and reports whether it did. It fails if sending has
+// already begun, or if p does not fit into the buffer.
 func (w *response) collect(p []byte) bool {
 	if w.sent || len(w.body)+len(p) > blockSize {
 		return false
@@ -117,12 +119,13 @@ func (w *response) FlushError() error {
 	return w.err
 }
 
-// SetReadDeadline always returns http.ErrNotSupported, because package pace decides the deadlines of request bodies.
-// The method exists to save an allocation: without it, http.ResponseController would allocate an error for each call.
+// SetReadDeadline always returns http.ErrNotSupported, because package pace decides the deadlines
+// of request bodies. The method exists to save an allocation: without it, http.ResponseController
+// would allocate an error for each call.
 func (w *response) SetReadDeadline(time.Time) error { return http.ErrNotSupported }
 
-// SetWriteDeadline sets a deadline for later writes. Independently of this deadline, a write also fails if the client
-// reads too slowly (see package pace).
+// SetWriteDeadline sets a deadline for later writes. Independently of this deadline, a write also
+// fails if the client reads too slowly (see package pace).
 func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.output.conn.SetWriteDeadline(t) }
 
 // finish completes the response when the handler has returned. It reports whether another
@@ -147,8 +150,8 @@ func allowsBody(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
 }
 
-// encode writes the status line and the handler's headers to w.head. It omits Content-Length, Transfer-Encoding and
-// Connection, which encodeRest adds.
+// encode writes the status line and the handler's headers to w.head. It omits Content-Length,
+// Transfer-Encoding and Connection, which encodeRest adds.
 func (w *response) encode() {
 	w.head = w.conn.server.blocks.Get(blockSize)
 	w.head = appendStatusLine(w.head, w.status)
@@ -190,9 +193,9 @@ func (w *response) declare(values []string) {
 	w.declared = n
 }
 
-// encodeRest appends the remaining response headers to w.head, and the empty line that ends them. These are the headers
-// that depend on the body or on the connection. p holds the body bytes that follow w.body, and is needed only to detect
-// the content type.
+// encodeRest appends the remaining response headers to w.head, and the empty line that ends them.
+// These are the headers that depend on the body or on the connection. p holds the body bytes that
+// follow w.body, and is needed only to detect the content type.
 func (w *response) encodeRest(p []byte) {
 	switch {
 	case w.declared != unknown:
@@ -212,8 +215,8 @@ func (w *response) encodeRest(p []byte) {
 	w.head = append(w.head, "\r\n"...)
 }
 
-// sniff detects the content type from the first bytes of the body, and adds the Content-Type header. It does nothing if
-// the handler has set Content-Type or Content-Encoding.
+// sniff detects the content type from the first bytes of the body, and adds the Content-Type
+// header. It does nothing if the handler has set Content-Type or Content-Encoding.
 func (w *response) sniff(p []byte) {
 	const enough = 512
 	if w.hasType || w.written == 0 {
@@ -235,8 +238,9 @@ func appendStatusLine(b []byte, status int) []byte {
 	return append(b, "\r\n"...)
 }
 
-// appendField appends one header line to b for each value. It appends nothing if the name is invalid. It replaces CR
-// and LF in a value with spaces, so that a value cannot inject another header.
+// appendField appends one header line to b for each value. It appends nothing if the name is
+// invalid. It replaces CR and LF in a value with spaces, so that a value cannot inject another
+// header.
 func appendField(b []byte, name string, values []string) []byte {
 	if !httpguts.ValidHeaderFieldName(name) {
 		return b
@@ -278,8 +282,8 @@ func (d *date) line() string {
 
 const lastChunk = "0\r\n\r\n"
 
-// sendWhole sends a response whose entire body is in the buffer w.body. It copies the body to the end of the encoded
-// headers, because one small copy is cheaper than writing two buffers.
+// sendWhole sends a response whose entire body is in the buffer w.body. It copies the body to the
+// end of the encoded headers, because one small copy is cheaper than writing two buffers.
 func (w *response) sendWhole() {
 	if w.declared == unknown && allowsBody(w.status) && !(w.noBody && w.written == 0) {
 		w.declared = w.written
@@ -292,8 +296,9 @@ func (w *response) sendWhole() {
 	w.release()
 }
 
-// send writes the buffered body (w.body) and then p to the connection. The first call for a response writes the status
-// line and headers before them. After that call, Write sends its bytes at once instead of buffering them.
+// send writes the buffered body (w.body) and then p to the connection. The first call for a
+// response writes the status line and headers before them. After that call, Write sends its bytes
+// at once instead of buffering them.
 func (w *response) send(p []byte) {
 	if w.sent {
 		w.sendPart(p)
@@ -316,8 +321,9 @@ func (w *response) sendPart(p []byte) {
 	}
 }
 
-// frame returns the byte slices to write for a part of the body. With chunked transfer encoding, it adds a size line
-// and a final CRLF, so that all parts together form one chunk. Otherwise it returns parts unchanged.
+// frame returns the byte slices to write for a part of the body. With chunked transfer encoding, it
+// adds a size line and a final CRLF, so that all parts together form one chunk. Otherwise it
+// returns parts unchanged.
 func (w *response) frame(parts ...[]byte) [][]byte {
 	size := 0
 	for _, part := range parts {
@@ -330,15 +336,16 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 	return append(append([][]byte{head}, parts...), []byte("\r\n"))
 }
 
-// finishHead decides whether to close the connection after this response, and then completes the response headers. p
-// holds the body bytes that follow w.body, which encodeRest may need to detect the content type.
+// finishHead decides whether to close the connection after this response, and then completes the
+// response headers. p holds the body bytes that follow w.body, which encodeRest may need to detect
+// the content type.
 func (w *response) finishHead(p []byte) {
 	w.closeAfter = w.closeAfter || w.upload != nil && w.upload.isBroken() || w.conn.server.isDraining() && !w.followed
 	w.encodeRest(p)
 }
 
-// write writes the given byte slices to the connection. It does nothing after an error, or after a response that has
-// ended the connection.
+// write writes the given byte slices to the connection. It does nothing after an error, or after a
+// response that has ended the connection.
 func (w *response) write(head []byte, parts ...[]byte) {
 	if w.err != nil || w.conn.closing {
 		return

@@ -22,23 +22,25 @@ import (
 type Options struct {
 	Handler http.Handler
 
-	// Async is called once for each event loop. The loop offers each POST to the handler that it returns, and Handler
-	// serves those that are declined. If Async is nil, Handler serves all requests.
+	// Async is called once for each event loop. The loop offers each POST to the handler that it
+	// returns, and Handler serves those that are declined. If Async is nil, Handler serves all
+	// requests.
 	Async func() async.Handler
 
 	// IdleTimeout is how long a connection may wait for a request before it is closed.
 	// Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
-	// Pacer limits how slowly a request body may arrive if it does not come together with the headers. The default
-	// Pacer has the limits of pace.Default.
+	// Pacer limits how slowly a request body may arrive if it does not come together with the
+	// headers. The default Pacer has the limits of pace.Default.
 	Pacer *pace.Pacer
 
 	Log *slog.Logger // logs panics and misuse by handlers; nil discards
 }
 
-// Server accepts connections from a listener, and serves small HTTP/1.1 requests on them. When any other request
-// arrives, it passes the connection to net/http (see Server.Fallback). Its methods may be called concurrently.
+// Server accepts connections from a listener, and serves small HTTP/1.1 requests on them. When any
+// other request arrives, it passes the connection to net/http (see Server.Fallback). Its methods
+// may be called concurrently.
 type Server struct {
 	options  Options
 	log      *slog.Logger
@@ -58,22 +60,24 @@ type Server struct {
 	empty chan struct{} // created by Shutdown; closed when no connection is left
 }
 
-// blockSize is the size of this package's pooled buffers. One buffer is enough for the headers and small body of a
-// typical request, or for a response that is sent with one write.
+// blockSize is the size of this package's pooled buffers. One buffer is enough for the headers and
+// small body of a typical request, or for a response that is sent with one write.
 const blockSize = 4 << 10
 
-// MaxLoops is the maximum number of event loops. Below it, there is one per core. Each takes a file descriptor.
+// MaxLoops is the maximum number of event loops. Below it, there is one per core. Each takes a file
+// descriptor.
 const MaxLoops = 32
 
-// loopFill is how many connections a loop gets before the next loop is used. Spreading few connections over many loops
-// shrinks batches and log entries, which costs more than the parallelism gains.
+// loopFill is how many connections a loop gets before the next loop is used. Spreading few
+// connections over many loops shrinks batches and log entries, which costs more than the
+// parallelism gains.
 const loopFill = 64
 
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
 const DefaultIdleTimeout = 2 * time.Minute
 
-// New returns a server for the listener l. Call Serve to accept connections. The server closes l when it is shut down
-// or closed.
+// New returns a server for the listener l. Call Serve to accept connections. The server closes l
+// when it is shut down or closed.
 func New(l *conns.Listener, options Options) *Server {
 	options.IdleTimeout = cmp.Or(options.IdleTimeout, DefaultIdleTimeout)
 	options.Pacer = cmp.Or(options.Pacer, pace.New(pace.Default(), 0))
@@ -92,9 +96,10 @@ func New(l *conns.Listener, options Options) *Server {
 	return s
 }
 
-// Fallback returns the listener through which net/http receives connections; pass it to http.Server.Serve. Its Accept
-// returns each connection with a request that this server does not serve itself, positioned at the beginning of that
-// request. After this listener is closed, the server closes such connections instead.
+// Fallback returns the listener through which net/http receives connections; pass it to
+// http.Server.Serve. Its Accept returns each connection with a request that this server does not
+// serve itself, positioned at the beginning of that request. After this listener is closed, the
+// server closes such connections instead.
 func (s *Server) Fallback() net.Listener { return s.fallback }
 
 // Serve accepts connections until Shutdown or Close, and returns
@@ -141,7 +146,8 @@ func (s *Server) admit(accepted net.Conn) {
 	}
 }
 
-// register assigns a connection to the first loop that is below loopFill, or else to the least loaded. It returns nil if the server is draining.
+// register assigns a connection to the first loop that is below loopFill, or else to the least
+// loaded. It returns nil if the server is draining.
 func (s *Server) register(tracked trackedConn) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,9 +180,10 @@ func (s *Server) signalIfEmpty() {
 	}
 }
 
-// Shutdown stops accepting and closes each connection when it is idle. Responses in progress get "Connection: close".
-// It returns when all connections are closed, or with ctx's error. It neither closes the listener that Fallback returns
-// nor waits for the connections that were passed to net/http.
+// Shutdown stops accepting and closes each connection when it is idle. Responses in progress get
+// "Connection: close". It returns when all connections are closed, or with ctx's error. It neither
+// closes the listener that Fallback returns nor waits for the connections that were passed to
+// net/http.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	select {
@@ -187,8 +194,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close closes all connections at once, including those with requests in progress. It returns the error of closing the
-// listener.
+// Close closes all connections at once, including those with requests in progress. It returns the
+// error of closing the listener.
 func (s *Server) Close() error {
 	err := s.stop()
 	s.cancel()
@@ -209,7 +216,8 @@ func (s *Server) stop() error {
 	return s.listener.Close()
 }
 
-// drain closes the idle connections. It returns a channel that is closed once the server has no connections left.
+// drain closes the idle connections. It returns a channel that is closed once the server has no
+// connections left.
 func (s *Server) drain() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

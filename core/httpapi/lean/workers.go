@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// workers is the goroutine pool for requests that may block. Reusing a goroutine avoids growing a new stack.
+// workers is the goroutine pool for requests that may block. Reusing a goroutine avoids growing a
+// new stack.
 type workers struct {
 	idle    chan *exchange // unbuffered; closed when the server has stopped
 	waiting atomic.Int32
@@ -28,8 +29,9 @@ func (w *workers) run(x *exchange) {
 	}
 }
 
-// work serves a request, and returns the connection to its loop. Usually the next step is to wait for a request, which
-// is not worth waking the loop for: the request's arrival or the idle timer will do that.
+// work serves a request, and returns the connection to its loop. Usually the next step is to wait
+// for a request, which is not worth waking the loop for: the request's arrival or the idle timer
+// will do that.
 func work(x *exchange) {
 	c := x.conn
 	idle := serveOne(x)
@@ -58,8 +60,9 @@ func serveOne(x *exchange) (idle bool) {
 	return !c.server.isDraining()
 }
 
-// awaitNext waits for input on a connection that is not polled, and so needs a goroutine anyway. It returns true if it
-// has parsed a request other than a POST into x. The loop would pass such a request straight back to a worker.
+// awaitNext waits for input on a connection that is not polled, and so needs a goroutine anyway. It
+// returns true if it has parsed a request other than a POST into x. The loop would pass such a
+// request straight back to a worker.
 func awaitNext(x *exchange) bool {
 	c := x.conn
 	c.input.await(c.deadline)

@@ -1,8 +1,9 @@
-// Package origins matches the Origin header of a browser against the origins that an operator allows.
+// Package origins matches the Origin header of a browser against the origins that an operator
+// allows.
 //
-// An allowed origin is exact, such as https://app.example.com, or has a wildcard for subdomains of any depth, such as
-// https://*.example.com. Scheme and port always match exactly. The package only matches origins. Its callers decide
-// which permissions a match gives.
+// An allowed origin is exact, such as https://app.example.com, or has a wildcard for subdomains of
+// any depth, such as https://*.example.com. Scheme and port always match exactly. The package only
+// matches origins. Its callers decide which permissions a match gives.
 package origins
 
 import (
@@ -22,9 +23,10 @@ const wildcard = "*."
 // ErrSyntax is the error for text that is not of the form scheme://host[:port].
 var ErrSyntax = errors.New("not an origin")
 
-// Normalize converts a configured origin to the form in which browsers send it: in lower case and Punycode, without a
-// default port or a trailing slash. It returns ErrSyntax if text does not have the form of an origin. Any other error
-// means that the origin can never match, or is unsafe to allow.
+// Normalize converts a configured origin to the form in which browsers send it: in lower case and
+// Punycode, without a default port or a trailing slash. It returns ErrSyntax if text does not have
+// the form of an origin. Any other error means that the origin can never match, or is unsafe to
+// allow.
 func Normalize(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
@@ -75,7 +77,8 @@ func checkWildcard(domain string) error {
 		return errors.New("an IP address has no subdomains")
 	}
 	suffix, icann := publicsuffix.PublicSuffix(domain)
-	// PublicSuffix also returns a single label that is not on its list, such as "localhost" or "internal". Allow those.
+	// PublicSuffix also returns a single label that is not on its list, such as "localhost" or
+	// "internal". Allow those.
 	if listed := icann || strings.Contains(suffix, "."); listed && suffix == domain {
 		return fmt.Errorf("anybody can get a subdomain of %s: name your own domain", domain)
 	}
@@ -108,7 +111,8 @@ func NewSet(allowed ...string) Set {
 	return s
 }
 
-// Only returns the set's single origin. ok is false unless the set has exactly one origin and no wildcards.
+// Only returns the set's single origin. ok is false unless the set has exactly one origin and no
+// wildcards.
 func (s Set) Only() (origin string, ok bool) {
 	if len(s.exact) == 1 && len(s.patterns) == 0 {
 		for origin := range s.exact {
@@ -130,8 +134,8 @@ func (s Set) Contains(origin string) bool {
 	return s.exact[origin]
 }
 
-// isSubdomain reports whether text, the part of an origin that a wildcard matched, consists of DNS labels only. Other
-// characters, such as "/" or "@", could make the origin name a different host.
+// isSubdomain reports whether text, the part of an origin that a wildcard matched, consists of DNS
+// labels only. Other characters, such as "/" or "@", could make the origin name a different host.
 func isSubdomain(text string) bool {
 	for label := range strings.SplitSeq(text, ".") {
 		if label == "" || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {

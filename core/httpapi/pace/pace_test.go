@@ -162,7 +162,8 @@ func TestResponseAfterTheBody(t *testing.T) {
 	}
 }
 
-// A body is never taken for a request. The connection goes on after it, unless it is unread and may be large.
+// A body is never taken for a request. The connection goes on after it, unless it is unread and may
+// be large.
 func TestConnectionsAfterABody(t *testing.T) {
 	const hidden, next = "GET /hidden HTTP/1.1\r\nHost: x\r\n\r\n", "GET /next HTTP/1.1\r\nHost: x\r\n\r\n"
 	post := func(path string, length int) string {

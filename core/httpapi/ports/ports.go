@@ -1,8 +1,9 @@
 // Package ports opens the HTTP listeners of a server, and tells load balancers whether it is ready.
 //
-// A server has a public port for clients, an admin port, and optionally a port for health checks. The type Ports opens
-// them, and sets the timeouts and the connection limit of each. The type State tracks whether the server is starting,
-// ready or stopping, and answers /healthz and /readyz. The package does not know what the handlers do.
+// A server has a public port for clients, an admin port, and optionally a port for health checks.
+// The type Ports opens them, and sets the timeouts and the connection limit of each. The type State
+// tracks whether the server is starting, ready or stopping, and answers /healthz and /readyz. The
+// package does not know what the handlers do.
 package ports
 
 import (
@@ -30,18 +31,20 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = lean.DefaultIdleTimeout
 
-	// keepUsed is how long after a response an idle connection is protected. A port at its connection limit closes idle
-	// connections to make room for new ones, but not during this time. The client may be about to reuse the connection,
-	// and many clients do not retry a request that fails because the connection has just been closed.
+	// keepUsed is how long after a response an idle connection is protected. A port at its
+	// connection limit closes idle connections to make room for new ones, but not during this time.
+	// The client may be about to reuse the connection, and many clients do not retry a request that
+	// fails because the connection has just been closed.
 	keepUsed = 250 * time.Millisecond
 
-	// adminConnections is the connection limit of the admin port. The port for health checks has the same limit.
+	// adminConnections is the connection limit of the admin port. The port for health checks has
+	// the same limit.
 	adminConnections = 32
 
-	// ReservedDescriptors is the number of file descriptors to reserve on top of the public port's connection limit. It
-	// covers the connections of the admin and health ports. It also covers the few connections that each of the three
-	// ports accepts above its limit, for example to send them a refusal (see conns.MaxRefused), the event loops,
-	// and the pipes of large responses.
+	// ReservedDescriptors is the number of file descriptors to reserve on top of the public port's
+	// connection limit. It covers the connections of the admin and health ports. It also covers the
+	// few connections that each of the three ports accepts above its limit, for example to send
+	// them a refusal (see conns.MaxRefused), the event loops, and the pipes of large responses.
 	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused + lean.MaxLoops + 2*writev.MaxBursts
 )
 
@@ -57,8 +60,8 @@ func (p Ports) Admin(address string, h http.Handler) (*http.Server, error) {
 	return p.open("the administrator", address, &http.Server{Handler: pace.New(pace.Default(), 0).Handler(h), ReadHeaderTimeout: readHeaderTimeout})
 }
 
-// Health serves the port for health checks until the returned server is closed. Anybody may reach that port, so its
-// responses say only whether the server is ready, without a reason.
+// Health serves the port for health checks until the returned server is closed. Anybody may reach
+// that port, so its responses say only whether the server is ready, without a reason.
 func (p Ports) Health(address string, s *State) (*http.Server, error) {
 	mux := probes(func(w http.ResponseWriter, _ *http.Request) {
 		if s.Unready() != "" {
@@ -119,11 +122,11 @@ type PublicOptions struct {
 	Lean           bool  // serve small requests with package lean, unless there is TLS
 }
 
-// Public is the port for clients. It speaks HTTP/1.1 and HTTP/2. Without TLS, a client must start with HTTP/2 directly
-// ("prior knowledge"), and cannot upgrade from HTTP/1.1.
+// Public is the port for clients. It speaks HTTP/1.1 and HTTP/2. Without TLS, a client must start
+// with HTTP/2 directly ("prior knowledge"), and cannot upgrade from HTTP/1.1.
 type Public struct {
-	// Server is the net/http server. It serves every request that does not take the fast path for small requests
-	// (package lean).
+	// Server is the net/http server. It serves every request that does not take the fast path for
+	// small requests (package lean).
 	Server *http.Server
 
 	ports   Ports
@@ -140,8 +143,8 @@ func (p Ports) Public(o PublicOptions) *Public {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	// A client that sends its body slowly can hold a connection for minutes. So at most a quarter of the allowed
-	// connections may be waiting for the bytes of a body at the same time.
+	// A client that sends its body slowly can hold a connection for minutes. So at most a quarter
+	// of the allowed connections may be waiting for the bytes of a body at the same time.
 	pacer := pace.New(pace.Default(), max(o.Connections()/4, 1))
 	return &Public{ports: p, options: o, pacer: pacer, Server: &http.Server{
 		Handler:           conns.AllowHalfClose(pacer.Handler(o.Handler)),
@@ -200,11 +203,12 @@ func (p *Public) Stats() (conns.Stats, bool) {
 // Shed is conns.Listener.Shed. Call it only after Open.
 func (p *Public) Shed() int { return p.listener.Load().Shed() }
 
-// StopListening refuses new connections, and goes on serving the open ones. Call it only after Open.
+// StopListening refuses new connections, and goes on serving the open ones. Call it only after
+// Open.
 func (p *Public) StopListening() error { return p.listener.Load().Retire() }
 
-// Shutdown waits up to keepUsed for recently used connections to send a last request. It then stops listening, closes
-// idle connections, and waits for the requests in progress.
+// Shutdown waits up to keepUsed for recently used connections to send a last request. It then stops
+// listening, closes idle connections, and waits for the requests in progress.
 func (p *Public) Shutdown(ctx context.Context) (err error) {
 	if l := p.listener.Load(); l != nil {
 		l.WaitIdle(ctx)
@@ -223,14 +227,15 @@ func (p *Public) Close() (err error) {
 	return errors.Join(err, p.Server.Close())
 }
 
-// Late is an http.Handler whose real handler is set later, so that a port can be opened while the server is still
-// starting. The zero value is ready to use.
+// Late is an http.Handler whose real handler is set later, so that a port can be opened while the
+// server is still starting. The zero value is ready to use.
 type Late struct{ handler atomic.Pointer[http.Handler] }
 
 // Set passes all later requests to h.
 func (l *Late) Set(h http.Handler) { l.handler.Store(&h) }
 
-// ServeHTTP passes the request to the handler given to Set. Before Set is called, it responds with 503 and Retry-After.
+// ServeHTTP passes the request to the handler given to Set. Before Set is called, it responds with
+// 503 and Retry-After.
 func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h := l.handler.Load(); h != nil {
 		(*h).ServeHTTP(w, r)
@@ -240,8 +245,9 @@ func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
 }
 
-// Under returns a handler that sends requests with the given path prefix to the handler that was passed to l.Set. It
-// sends all other requests to rest. Until Set is called, it sends every request to rest.
+// Under returns a handler that sends requests with the given path prefix to the handler that was
+// passed to l.Set. It sends all other requests to rest. Until Set is called, it sends every request
+// to rest.
 func (l *Late) Under(prefix string, rest http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h := l.handler.Load(); h != nil && strings.HasPrefix(r.URL.Path, prefix) {

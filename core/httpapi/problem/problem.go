@@ -1,6 +1,7 @@
-// Package problem writes error responses. The body of each is an RFC 9457 problem document. The package also sets the
-// headers that all error responses share. Each API has a Table, which maps its Go errors to statuses and error codes.
-// A Tally counts the responses by their code, for the operator.
+// Package problem writes error responses. The body of each is an RFC 9457 problem document. The
+// package also sets the headers that all error responses share. Each API has a Table, which maps
+// its Go errors to statuses and error codes. A Tally counts the responses by their code, for the
+// operator.
 package problem
 
 import (
@@ -13,7 +14,8 @@ import (
 	"strconv"
 )
 
-// TypePrefix is the start of the "type" URI in a problem document. The rest of the URI is Problem.Code.
+// TypePrefix is the start of the "type" URI in a problem document. The rest of the URI is
+// Problem.Code.
 const TypePrefix = "urn:ursula:problem:"
 
 // Problem describes one error response.
@@ -28,9 +30,10 @@ type Problem struct {
 	Extra  map[string]any
 }
 
-// Write responds with p, and ignores write errors. It keeps the headers that the caller has set, except those that
-// describe a body. It replaces Content-Type, Content-Length and Cache-Control, and removes ETag, so that no cache
-// mistakes the error for the resource. A 412 response keeps its ETag, to tell the client the resource's current tag.
+// Write responds with p, and ignores write errors. It keeps the headers that the caller has set,
+// except those that describe a body. It replaces Content-Type, Content-Length and Cache-Control,
+// and removes ETag, so that no cache mistakes the error for the resource. A 412 response keeps its
+// ETag, to tell the client the resource's current tag.
 func Write(w http.ResponseWriter, p Problem) { write(w, errors.New(p.Detail), p) }
 
 func write(w http.ResponseWriter, cause error, p Problem) {
@@ -49,8 +52,8 @@ func write(w http.ResponseWriter, cause error, p Problem) {
 	_, _ = w.Write(body)
 }
 
-// Response returns a complete HTTP/1.1 response with p, for a connection that no http.Server handles. The caller closes
-// the connection after it.
+// Response returns a complete HTTP/1.1 response with p, for a connection that no http.Server
+// handles. The caller closes the connection after it.
 func (p Problem) Response(header http.Header) []byte {
 	body := p.encode()
 	header = header.Clone()
@@ -64,8 +67,8 @@ func (p Problem) Response(header http.Header) []byte {
 	return response.Bytes()
 }
 
-// encode returns the document. Keys are sorted, so equal problems have identical encodings. If a value in Extra cannot
-// be encoded as JSON, all of Extra is omitted.
+// encode returns the document. Keys are sorted, so equal problems have identical encodings. If a
+// value in Extra cannot be encoded as JSON, all of Extra is omitted.
 func (p Problem) encode() []byte {
 	document := make(map[string]any, 6)
 	maps.Copy(document, p.Extra)

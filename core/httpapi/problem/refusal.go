@@ -16,7 +16,8 @@ type Refusal struct {
 // Observer is an http.ResponseWriter that is notified of error responses.
 type Observer interface{ Refused(Refusal) }
 
-// Report passes a refusal to the first Observer among w and the writers that it wraps. Write and WriteError call it.
+// Report passes a refusal to the first Observer among w and the writers that it wraps. Write and
+// WriteError call it.
 func Report(w http.ResponseWriter, refusal Refusal) {
 	for {
 		switch next := w.(type) {
@@ -31,7 +32,8 @@ func Report(w http.ResponseWriter, refusal Refusal) {
 	}
 }
 
-// Relayed describes an error response that another server has written. Code is empty unless body is a problem document.
+// Relayed describes an error response that another server has written. Code is empty unless body is
+// a problem document.
 func Relayed(status int, body []byte) Refusal {
 	var document struct{ Code, Detail string }
 	if json.Unmarshal(body, &document) != nil {

@@ -17,7 +17,8 @@ type Rule struct {
 // On creates a rule that maps err to the given status and code.
 func On(err error, status int, code string) Rule { return Rule{err, status, code} }
 
-// Otherwise returns a rule that matches every error. Its Err is nil. It belongs at the end of a Table.
+// Otherwise returns a rule that matches every error. Its Err is nil. It belongs at the end of a
+// Table.
 func Otherwise(status int, code string) Rule { return Rule{nil, status, code} }
 
 // Table maps the errors of one API to responses. The first matching rule applies.
@@ -33,8 +34,9 @@ func (t Table) Match(err error) Rule {
 	return Otherwise(http.StatusInternalServerError, "internal")
 }
 
-// Access returns the rules for the errors of an access policy, which all APIs share, followed by the given rules.
-// access.ErrHidden has no rule, because each API reports it as its own "not found".
+// Access returns the rules for the errors of an access policy, which all APIs share, followed by
+// the given rules. access.ErrHidden has no rule, because each API reports it as its own "not
+// found".
 func Access(more ...Rule) Table {
 	return append(Table{
 		On(access.ErrDenied, http.StatusForbidden, "not-allowed"),
@@ -49,8 +51,9 @@ func (r Rule) Problem(detail string) Problem {
 	return Problem{Status: r.Status, Code: r.Code, Detail: detail}
 }
 
-// WriteError responds with p, which describes err. It adds WWW-Authenticate to a 401 and Retry-After to a 503. An error
-// from an access policy may carry other values for these headers, which take precedence (see access.Explain).
+// WriteError responds with p, which describes err. It adds WWW-Authenticate to a 401 and
+// Retry-After to a 503. An error from an access policy may carry other values for these headers,
+// which take precedence (see access.Explain).
 func WriteError(w http.ResponseWriter, err error, p Problem) {
 	switch p.Status {
 	case http.StatusUnauthorized:

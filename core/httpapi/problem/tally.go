@@ -11,11 +11,13 @@ import (
 )
 
 const (
-	// maxKinds limits the cardinality of a Tally, because a relayed response may have any code. Further kinds get the code
-	// "other", which adds at most one kind for each route and status class.
+	// maxKinds limits the cardinality of a Tally, because a relayed response may have any code.
+	// Further kinds get the code "other", which adds at most one kind for each route and status
+	// class.
 	maxKinds = 256
 
-	// Minimum intervals between log lines of one kind. Server errors are logged more often, because one code may have several causes.
+	// Minimum intervals between log lines of one kind. Server errors are logged more often, because
+	// one code may have several causes.
 	clientSamplePause = time.Minute
 	serverSamplePause = 10 * time.Second
 
@@ -50,7 +52,8 @@ func NewTally(log *slog.Logger) *Tally {
 	return &Tally{log: log, counts: make(map[Kind]int64), logged: make(map[Kind]sample)}
 }
 
-// Add counts the refusal of r, and may log it. The log omits the query, which may contain a credential.
+// Add counts the refusal of r, and may log it. The log omits the query, which may contain a
+// credential.
 func (t *Tally) Add(route string, r *http.Request, refusal Refusal) {
 	level, pause := slog.LevelInfo, clientSamplePause
 	if refusal.Status >= http.StatusInternalServerError {
@@ -69,7 +72,8 @@ func (t *Tally) Add(route string, r *http.Request, refusal Refusal) {
 		"method", r.Method, "path", shorten(r.URL.Path), "error", shorten(cause))
 }
 
-// count counts a refusal. If a sample is due, it returns the number of refusals since the last one, and otherwise 0.
+// count counts a refusal. If a sample is due, it returns the number of refusals since the last one,
+// and otherwise 0.
 func (t *Tally) count(kind Kind, pause time.Duration) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,16 +5,18 @@ import (
 	"strings"
 )
 
-// forwarded holds the values that proxies report about a request. Fields that they did not report are empty.
+// forwarded holds the values that proxies report about a request. Fields that they did not report
+// are empty.
 type forwarded struct {
-	// addresses holds the client's address, followed by those of the proxies that relayed the request.
+	// addresses holds the client's address, followed by those of the proxies that relayed the
+	// request.
 	addresses []string
 	scheme    string
 	host      string
 }
 
-// parseForwarded reads the headers. Forwarded is used only if no X-Forwarded header is present: a proxy that sets
-// X-Forwarded headers may pass on a Forwarded header that the client has forged.
+// parseForwarded reads the headers. Forwarded is used only if no X-Forwarded header is present: a
+// proxy that sets X-Forwarded headers may pass on a Forwarded header that the client has forged.
 func parseForwarded(head http.Header) forwarded {
 	f := forwarded{
 		addresses: list(head["X-Forwarded-For"]),

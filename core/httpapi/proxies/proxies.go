@@ -1,9 +1,11 @@
-// Package proxies restores the client's address, scheme and host in requests that came through trusted proxies.
+// Package proxies restores the client's address, scheme and host in requests that came through
+// trusted proxies.
 //
-// Proxies report these values in X-Forwarded-For, -Proto and -Host, or in Forwarded (RFC 7239). Anybody can send these
-// headers, so they count only if the connection comes from an address that the operator trusts. If several schemes or
-// hosts are reported, the last one is used, because the nearest proxy added it. If several addresses are reported, the
-// client's is the last one that does not belong to a trusted proxy.
+// Proxies report these values in X-Forwarded-For, -Proto and -Host, or in Forwarded (RFC 7239).
+// Anybody can send these headers, so they count only if the connection comes from an address that
+// the operator trusts. If several schemes or hosts are reported, the last one is used, because the
+// nearest proxy added it. If several addresses are reported, the client's is the last one that does
+// not belong to a trusted proxy.
 //
 // Handlers find the result in RemoteAddr, URL.Scheme and Host, and never read the headers.
 package proxies
@@ -42,8 +44,8 @@ func Parse(text string) (trusted Trusted, err error) {
 	return trusted, nil
 }
 
-// Handler wraps a handler so that requests from trusted proxies have the original client's address, scheme and host. If
-// no network is trusted, it returns the given handler unchanged.
+// Handler wraps a handler so that requests from trusted proxies have the original client's address,
+// scheme and host. If no network is trusted, it returns the given handler unchanged.
 func (t Trusted) Handler(next http.Handler) http.Handler {
 	if len(t) == 0 {
 		return next
@@ -89,8 +91,8 @@ func (t Trusted) contains(address netip.Addr) bool {
 	return slices.ContainsFunc(t, func(network netip.Prefix) bool { return network.Contains(address) })
 }
 
-// original returns a copy of r with the address, scheme and host that the proxies report. Values that they omit are
-// unchanged.
+// original returns a copy of r with the address, scheme and host that the proxies report. Values
+// that they omit are unchanged.
 func (t Trusted) original(r *http.Request) *http.Request {
 	from := parseForwarded(r.Header)
 	original := r.WithContext(r.Context())
@@ -112,9 +114,9 @@ func (t Trusted) original(r *http.Request) *http.Request {
 	return original
 }
 
-// client picks the client's address from a list of forwarded addresses. That is the last one that does not belong to a
-// trusted proxy, because the client can forge all earlier ones. The result is the zero address if there is no such
-// address, or if it is malformed.
+// client picks the client's address from a list of forwarded addresses. That is the last one that
+// does not belong to a trusted proxy, because the client can forge all earlier ones. The result is
+// the zero address if there is no such address, or if it is malformed.
 func (t Trusted) client(addresses []string) netip.Addr {
 	for _, text := range slices.Backward(addresses) {
 		address, err := netip.ParseAddr(text)

@@ -1,8 +1,9 @@
-// Package sse encodes stream bytes as Server-Sent Events (PROTOCOL.md 5.8). It writes the data events for each kind of
-// stream, and the control events. It also finds the places where UTF-8 text can be split safely.
+// Package sse encodes stream bytes as Server-Sent Events (PROTOCOL.md 5.8). It writes the data
+// events for each kind of stream, and the control events. It also finds the places where UTF-8 text
+// can be split safely.
 //
-// The encoding prevents injection: whatever bytes a stream contains, they cannot end an event or begin another one. The
-// package does not deal with connections or timing.
+// The encoding prevents injection: whatever bytes a stream contains, they cannot end an event or
+// begin another one. The package does not deal with connections or timing.
 package sse
 
 import (
@@ -41,9 +42,9 @@ const (
 	field        = "data:"
 )
 
-// AppendData appends an SSE data event with the bytes in parts to dst. next becomes the event's id, and must be the
-// stream offset after those bytes. With the JSON encoding, the bytes must be one or more whole messages, each followed
-// by ",\n".
+// AppendData appends an SSE data event with the bytes in parts to dst. next becomes the event's id,
+// and must be the stream offset after those bytes. With the JSON encoding, the bytes must be one or
+// more whole messages, each followed by ",\n".
 func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offset) []byte {
 	dst = AppendBegin(dst, next)
 	switch encoding {
@@ -58,14 +59,15 @@ func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offse
 	return append(dst, End...)
 }
 
-// AppendBegin appends the start of a data event to dst. The event's id is the given offset, which must be the offset
-// after its data.
+// AppendBegin appends the start of a data event to dst. The event's id is the given offset, which
+// must be the offset after its data.
 func AppendBegin(dst []byte, next stream.Offset) []byte {
 	return append(appendID(dst, next, "\n"), dataEvent+field...)
 }
 
-// AppendJSON appends the bytes of JSON messages to dst, and leaves out the newline that is stored after each message. A
-// newline would end the SSE data line. The caller supplies the brackets of the JSON array.
+// AppendJSON appends the bytes of JSON messages to dst, and leaves out the newline that is stored
+// after each message. A newline would end the SSE data line. The caller supplies the brackets of
+// the JSON array.
 func AppendJSON(dst []byte, parts [][]byte) []byte {
 	for _, part := range parts {
 		for line := range bytes.SplitSeq(part, []byte{'\n'}) {
@@ -78,8 +80,8 @@ func AppendJSON(dst []byte, parts [][]byte) []byte {
 // End ends every event.
 const End = "\n\n"
 
-// Control is the content of an SSE control event. That event tells the client the offset at which to resume, and
-// whether it has read up to the tail.
+// Control is the content of an SSE control event. That event tells the client the offset at which
+// to resume, and whether it has read up to the tail.
 type Control struct {
 	Next     stream.Offset // offset at which to resume
 	Cursor   uint64        // left out when Closed
@@ -88,7 +90,8 @@ type Control struct {
 	Records  *Records
 }
 
-// Records holds the record numbers that a control event includes if the client reads by record number.
+// Records holds the record numbers that a control event includes if the client reads by record
+// number.
 type Records struct {
 	First uint64 // first retained record
 	Next  uint64 // record at which to resume
@@ -118,8 +121,9 @@ func AppendControl(dst []byte, c Control) []byte {
 	return append(dst, "}\n\n"...)
 }
 
-// appendText appends an SSE data line for each line of text. SSE clients strip one space after "data:". So if a line
-// begins with a space, appendText adds a second space for the client to strip.
+// appendText appends an SSE data line for each line of text. SSE clients strip one space after
+// "data:". So if a line begins with a space, appendText adds a second space for the client to
+// strip.
 func appendText(dst []byte, parts [][]byte) []byte {
 	fresh, afterCR := true, false
 	for _, part := range parts {
@@ -152,7 +156,8 @@ const (
 	lineCR                  // ended by \r as the last byte; a \n may follow
 )
 
-// cutLine splits text into its first line and the rest, and reports how the line ends. text must not be empty.
+// cutLine splits text into its first line and the rest, and reports how the line ends. text must
+// not be empty.
 func cutLine(text []byte) (line, rest []byte, end lineEnd) {
 	line, rest, found := bytes.Cut(text, []byte{'\n'})
 	cr := bytes.IndexByte(line, '\r')
@@ -169,8 +174,8 @@ func cutLine(text []byte) (line, rest []byte, end lineEnd) {
 	return line[:cr], text[cr+1:], lineDone
 }
 
-// appendBase64 encodes parts as one text. Base64 encodes groups of three bytes, so leftover bytes at the end of one
-// part are carried over to the next.
+// appendBase64 encodes parts as one text. Base64 encodes groups of three bytes, so leftover bytes
+// at the end of one part are carried over to the next.
 func appendBase64(dst []byte, parts [][]byte) []byte {
 	var carry [3]byte
 	held := 0
@@ -191,31 +196,33 @@ func appendBase64(dst []byte, parts [][]byte) []byte {
 	return base64.StdEncoding.AppendEncode(dst, carry[:held])
 }
 
-// These constants are SSE retry fields. When a connection ends, a browser's EventSource waits for the number of
-// milliseconds in the last retry field. It then reconnects to its original URL, and sends the last event id that it
-// received in the Last-Event-ID header.
+// These constants are SSE retry fields. When a connection ends, a browser's EventSource waits for
+// the number of milliseconds in the last retry field. It then reconnects to its original URL, and
+// sends the last event id that it received in the Last-Event-ID header.
 const (
-	// First is sent before the first event of a connection. It sets the client's reconnect delay to one second. That
-	// delay applies if the connection breaks unexpectedly, for example because the node dies.
+	// First is sent before the first event of a connection. It sets the client's reconnect delay to
+	// one second. That delay applies if the connection breaks unexpectedly, for example because the
+	// node dies.
 	First = "retry:1000\n"
-	// Last is sent just before the server ends a connection on purpose. It tells the client to reconnect after only 100
-	// ms.
+	// Last is sent just before the server ends a connection on purpose. It tells the client to
+	// reconnect after only 100 ms.
 	Last = "retry:100\n"
-	// Later is a complete SSE block that only sets the reconnect delay. Send it as the whole body of a response to make
-	// an EventSource try again in one second.
+	// Later is a complete SSE block that only sets the reconnect delay. Send it as the whole body
+	// of a response to make an EventSource try again in one second.
 	Later = First + "\n"
 )
 
-// stillOpen is a suffix for SSE event ids. It means that when the id was sent, the client had not been told that the
-// stream is closed (see AppendOpenID).
+// stillOpen is a suffix for SSE event ids. It means that when the id was sent, the client had not
+// been told that the stream is closed (see AppendOpenID).
 const stillOpen = ":open"
 
-// AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no event. The id is the
-// given offset followed by ":open".
+// AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no
+// event. The id is the given offset followed by ":open".
 //
-// The suffix matters if the stream is later closed at that offset, and the client reconnects with this id. For an id
-// without the suffix, the server assumes that the client has seen the event that reports the closure. It responds with
-// 204, which stops an EventSource from reconnecting. For an id with the suffix, the server reports the closure.
+// The suffix matters if the stream is later closed at that offset, and the client reconnects with
+// this id. For an id without the suffix, the server assumes that the client has seen the event that
+// reports the closure. It responds with 204, which stops an EventSource from reconnecting. For an
+// id with the suffix, the server reports the closure.
 func AppendOpenID(dst []byte, next stream.Offset) []byte {
 	return appendID(dst, next, stillOpen+"\n\n")
 }
@@ -226,8 +233,8 @@ func appendID(dst []byte, next stream.Offset, end string) []byte {
 	return append(dst, end...)
 }
 
-// ParseID returns the offset in a Last-Event-ID, and whether the id has the suffix ":open", which means that the client
-// has not been told of a closure at that offset.
+// ParseID returns the offset in a Last-Event-ID, and whether the id has the suffix ":open", which
+// means that the client has not been told of a closure at that offset.
 func ParseID(id string) (next stream.Offset, open bool, err error) {
 	token, open := strings.CutSuffix(id, stillOpen)
 	next, err = stream.ParseOffset(token)

@@ -24,13 +24,16 @@ const (
 	burstWait = time.Second
 )
 
-// Bursts limits the number of bursts, and with it their kernel memory and file descriptors. The zero value is ready.
+// Bursts limits the number of bursts, and with it their kernel memory and file descriptors. The
+// zero value is ready.
 type Bursts struct{ active atomic.Int32 }
 
-// Burst sends a part of a large response to a fast client. It raises the send window (the kernel's limit on unsent
-// bytes), and uses zero-copy writes where package zerocopy allows. The two save CPU only in combination.
+// Burst sends a part of a large response to a fast client. It raises the send window (the kernel's
+// limit on unsent bytes), and uses zero-copy writes where package zerocopy allows. The two save CPU
+// only in combination.
 //
-// A burst counts against MaxBursts until the socket's queue is back within its usual limit, or Close abandons it.
+// A burst counts against MaxBursts until the socket's queue is back within its usual limit, or
+// Close abandons it.
 type Burst struct {
 	bursts *Bursts
 	conn   *Conn
@@ -41,8 +44,9 @@ type Burst struct {
 	run    []zerocopy.Shared
 }
 
-// Begin starts a burst on c, which may be nil. It returns nil if the limit is reached, or if the connection or the
-// system does not support bursts. The caller closes the Burst. check is passed to pace.Drain when the burst ends.
+// Begin starts a burst on c, which may be nil. It returns nil if the limit is reached, or if the
+// connection or the system does not support bursts. The caller closes the Burst. check is passed to
+// pace.Drain when the burst ends.
 func (s *Bursts) Begin(c *Conn, check func(sent int) error) *Burst {
 	if c == nil || c.direct == nil {
 		return nil
@@ -65,8 +69,9 @@ func (b *Burst) open() (err error) {
 	return err
 }
 
-// Send is like Conn.Send, but may pass the bytes that are stored in blocks by reference. If the client is slow or the
-// system refuses that, Send ends the burst and continues with ordinary writes.
+// Send is like Conn.Send, but may pass the bytes that are stored in blocks by reference. If the
+// client is slow or the system refuses that, Send ends the burst and continues with ordinary
+// writes.
 func (b *Burst) Send(w io.Writer, pieces [][]byte, blocks []*ring.Block) error {
 	if b.pipe == nil {
 		return b.conn.Send(w, pieces)
@@ -91,7 +96,8 @@ func (b *Burst) Send(w io.Writer, pieces [][]byte, blocks []*ring.Block) error {
 	return err
 }
 
-// write sends the parts in order. It batches adjacent parts that are sent the same way: by reference or by copy.
+// write sends the parts in order. It batches adjacent parts that are sent the same way: by
+// reference or by copy.
 func (b *Burst) write(parts net.Buffers, blocks []*ring.Block) (sent int, err error) {
 	var copied net.Buffers
 	flush := func() {
@@ -148,8 +154,9 @@ func (b *Burst) End() error {
 	return nil
 }
 
-// Close abandons a burst that has not ended. The caller must then close the connection, which resets it: after a normal
-// close, the kernel would keep the queue for as long as the client likes. b may be nil.
+// Close abandons a burst that has not ended. The caller must then close the connection, which
+// resets it: after a normal close, the kernel would keep the queue for as long as the client likes.
+// b may be nil.
 func (b *Burst) Close() {
 	if b != nil && b.pipe != nil {
 		b.conn.markPartial()

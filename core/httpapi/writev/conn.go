@@ -1,10 +1,12 @@
-// Package writev lets an HTTP handler send many byte slices with one system call. net/http makes a system call for each
-// slice, and each call wakes the client: for a page in slices of 64 KiB, that costs 50% more CPU time in the kernel.
+// Package writev lets an HTTP handler send many byte slices with one system call. net/http makes a
+// system call for each slice, and each call wakes the client: for a page in slices of 64 KiB, that
+// costs 50% more CPU time in the kernel.
 //
-// Listener returns connections that can buffer writes. A handler gets its request's connection from Of(r) and calls
-// Conn.Send. net/http frames the data as usual; the connection buffers net/http's writes, without copying the handler's
-// slices, and sends everything with one writev. The function Of returns nil for HTTP/2, where several requests write at
-// a time, and for TLS; a nil Conn does not buffer.
+// Listener returns connections that can buffer writes. A handler gets its request's connection from
+// Of(r) and calls Conn.Send. net/http frames the data as usual; the connection buffers net/http's
+// writes, without copying the handler's slices, and sends everything with one writev. The function
+// Of returns nil for HTTP/2, where several requests write at a time, and for TLS; a nil Conn does
+// not buffer.
 //
 // A Burst sends a large response with a larger socket send queue, and without copying.
 //
@@ -44,7 +46,8 @@ type Conn struct {
 	// piece is the slice that Send is passing to net/http; it does not change until Send returns.
 	piece    []byte
 	buffered net.Buffers
-	// partial means that the client may have received only part of a unit, such as an SSE event (see WriteWhole).
+	// partial means that the client may have received only part of a unit, such as an SSE event
+	// (see WriteWhole).
 	partial bool
 }
 
@@ -68,13 +71,14 @@ func Over(c net.Conn) *Conn {
 // NetConn returns the wrapped connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Direct returns the raw socket, so that the caller can write to it with socket.TryWrite and bypass c. The caller may
-// do so only while no other write on c is in progress. Direct returns nil if c does not write straight to a socket, as
-// with TLS.
+// Direct returns the raw socket, so that the caller can write to it with socket.TryWrite and bypass
+// c. The caller may do so only while no other write on c is in progress. Direct returns nil if c
+// does not write straight to a socket, as with TLS.
 func (c *Conn) Direct() syscall.RawConn { return c.direct }
 
-// Socket returns the raw socket below all wrappers, including TLS. The caller may watch it for a disconnect, but must
-// not read or write it. If the connection is not based on a socket, the error is errors.ErrUnsupported.
+// Socket returns the raw socket below all wrappers, including TLS. The caller may watch it for a
+// disconnect, but must not read or write it. If the connection is not based on a socket, the error
+// is errors.ErrUnsupported.
 func (c *Conn) Socket() (syscall.RawConn, error) {
 	if socket, ok := innermost(c.Conn).(syscall.Conn); ok {
 		return socket.SyscallConn()
@@ -92,8 +96,8 @@ func (c *Conn) CloseWrite() error {
 
 type key struct{}
 
-// Context returns a copy of ctx that holds the connection, so that the function Of can later find it from a request.
-// Call it from http.Server.ConnContext.
+// Context returns a copy of ctx that holds the connection, so that the function Of can later find
+// it from a request. Call it from http.Server.ConnContext.
 func Context(ctx context.Context, conn net.Conn) context.Context {
 	if c, ok := conn.(*Conn); ok {
 		return context.WithValue(ctx, key{}, c)
@@ -101,8 +105,8 @@ func Context(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// Of returns the Conn on which a request arrived. It returns nil if the request's writes cannot be buffered, as with
-// HTTP/2 or TLS.
+// Of returns the Conn on which a request arrived. It returns nil if the request's writes cannot be
+// buffered, as with HTTP/2 or TLS.
 func Of(r *http.Request) *Conn {
 	if r.ProtoMajor != 1 {
 		return nil
@@ -111,9 +115,9 @@ func Of(r *http.Request) *Conn {
 	return c
 }
 
-// Send writes the given byte slices to w, which must be the ResponseWriter of a request on c. It collects the resulting
-// writes of net/http, and passes them to the kernel together. If c is nil, Send just writes the slices to w. The caller
-// may modify the slices after Send returns.
+// Send writes the given byte slices to w, which must be the ResponseWriter of a request on c. It
+// collects the resulting writes of net/http, and passes them to the kernel together. If c is nil,
+// Send just writes the slices to w. The caller may modify the slices after Send returns.
 func (c *Conn) Send(w io.Writer, pieces [][]byte) error {
 	if c == nil {
 		return send(w, pieces, func([]byte) {})
@@ -146,10 +150,10 @@ func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
 
 // Write implements net.Conn. Normally it writes p at once.
 //
-// While Conn.Send is running, Write only queues p, and Send writes the whole queue before it returns. The caller of
-// Write is then net/http, and p is one of two things:
-//   - A slice that the handler passed to Send, or a suffix of it. It stays valid until Send returns, so Write need not
-//     copy it.
+// While Conn.Send is running, Write only queues p, and Send writes the whole queue before it
+// returns. The caller of Write is then net/http, and p is one of two things:
+//   - A slice that the handler passed to Send, or a suffix of it. It stays valid until Send
+//     returns, so Write need not copy it.
 //   - One of net/http's own buffers. net/http will reuse the buffer, so Write copies it.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
@@ -171,8 +175,8 @@ func (c *Conn) writeNow(p []byte) (n int, err error) {
 	return n + int(rest), err
 }
 
-// tryWrite makes one non-blocking write, and returns the number of bytes written, which is usually len(p). It writes
-// nothing if c has no direct access to a socket.
+// tryWrite makes one non-blocking write, and returns the number of bytes written, which is usually
+// len(p). It writes nothing if c has no direct access to a socket.
 func (c *Conn) tryWrite(p []byte) (int, error) {
 	if c.direct == nil {
 		return 0, nil
@@ -180,7 +184,8 @@ func (c *Conn) tryWrite(p []byte) (int, error) {
 	return socket.TryWrite(c.direct, p)
 }
 
-// isSuffix reports whether p is the last len(p) bytes of piece itself, at the same addresses, and not a copy of them.
+// isSuffix reports whether p is the last len(p) bytes of piece itself, at the same addresses, and
+// not a copy of them.
 func isSuffix(p, piece []byte) bool {
 	return len(p) > 0 && len(p) <= len(piece) && &p[len(p)-1] == &piece[len(piece)-1]
 }

@@ -11,14 +11,15 @@ import (
 
 const supported = true
 
-// detach drops the process's references to the memory pages. MADV_FREE would not do: a later write could still change
-// pages that a socket is sending.
+// detach drops the process's references to the memory pages. MADV_FREE would not do: a later write
+// could still change pages that a socket is sending.
 func detach(pages []byte) error { return unix.Madvise(pages, unix.MADV_DONTNEED) }
 
 // pipeBytes is the capacity that a Pipe asks for. A smaller one only takes more system calls.
 const pipeBytes = 512 << 10
 
-// Pipe splices memory pages to a socket. It takes two file descriptors, and is not safe for concurrent use.
+// Pipe splices memory pages to a socket. It takes two file descriptors, and is not safe for
+// concurrent use.
 type Pipe struct {
 	out, in int
 	vectors []unix.Iovec
@@ -40,8 +41,9 @@ func (p *Pipe) Close() {
 	_ = unix.Close(p.in)
 }
 
-// Send writes parts to a non-blocking socket, within its write deadline, and returns how many bytes the socket took.
-// It modifies the slice parts. After an error the Pipe must be closed; the caller may write the other bytes itself.
+// Send writes parts to a non-blocking socket, within its write deadline, and returns how many bytes
+// the socket took. It modifies the slice parts. After an error the Pipe must be closed; the caller
+// may write the other bytes itself.
 func (p *Pipe) Send(to syscall.RawConn, parts []Shared) (sent int, err error) {
 	for len(parts) > 0 {
 		n, err := p.fill(parts)
@@ -63,8 +65,8 @@ func (p *Pipe) Send(to syscall.RawConn, parts []Shared) (sent int, err error) {
 	return sent, nil
 }
 
-// fill puts as many bytes into the empty pipe as fit. The system calls here do not block, so they bypass the
-// scheduler, like those of package socket.
+// fill puts as many bytes into the empty pipe as fit. The system calls here do not block, so they
+// bypass the scheduler, like those of package socket.
 func (p *Pipe) fill(parts []Shared) (int, error) {
 	p.vectors = p.vectors[:0]
 	for _, part := range parts {

@@ -37,7 +37,8 @@ func connect(t *testing.T) (pipe *Pipe, server syscall.RawConn, client net.Conn)
 	return pipe, server, client
 }
 
-// share appends size random bytes to b, and reads them until they are shared. It also returns a copy.
+// share appends size random bytes to b, and reads them until they are shared. It also returns a
+// copy.
 func share(t *testing.T, b *ring.Buffer, size int) (Shared, []byte) {
 	if os.Getpagesize() > 8<<10 {
 		t.Skip("the system's pages are larger than the heap's")
@@ -92,7 +93,8 @@ func TestQueuedBytesSurviveTheReuseOfTheirMemory(t *testing.T) {
 	}
 }
 
-// overwrite fills other streams until one of them is stored at the address, and reports whether one is.
+// overwrite fills other streams until one of them is stored at the address, and reports whether one
+// is.
 func overwrite(address uintptr) bool {
 	other := bytes.Repeat([]byte{'!'}, 8<<10)
 	for range 5 {
@@ -125,7 +127,8 @@ func TestSendMoreThanPipeAndSocketHold(t *testing.T) {
 	<-read
 }
 
-// BenchmarkDetach measures what sharing adds to the reuse of memory, which is the reason for Copies.
+// BenchmarkDetach measures what sharing adds to the reuse of memory, which is the reason for
+// Copies.
 func BenchmarkDetach(b *testing.B) {
 	chunk := new(ring.Buffer).Append(make([]byte, ring.MaxChunk))
 	b.SetBytes(ring.MaxChunk)

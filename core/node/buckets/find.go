@@ -9,21 +9,22 @@ import (
 	"ursula/core/stream"
 )
 
-// Cached is like Of, but reports false if the result may lack a setting of feature.Applications, because the node has just started
-// or has not learned of the bucket yet.
+// Cached is like Of, but reports false if the result may lack a setting of feature.Applications,
+// because the node has just started or has not learned of the bucket yet.
 func (p *Policy) Cached(bucket string) (namespace.Settings, bool) {
 	known := p.known.Load()
 	return known.buckets[bucket].Settings, known.has(bucket) || !p.mayHaveApplications()
 }
 
-// mayHaveApplications reports whether the cluster may have reached feature.Applications. The member list can be missing or old,
-// as after a power loss, but every member records a version before the cluster decides on it.
+// mayHaveApplications reports whether the cluster may have reached feature.Applications. The member
+// list can be missing or old, as after a power loss, but every member records a version before the
+// cluster decides on it.
 func (p *Policy) mayHaveApplications() bool {
 	return p.o.Groups.FeatureVersion() >= feature.Applications || p.o.Recorded != nil && p.o.Recorded() >= feature.Applications
 }
 
-// Find returns the settings of a stream's bucket, for requests that must not miss them. It asks for them if they are not
-// Cached. A missing bucket has no settings.
+// Find returns the settings of a stream's bucket, for requests that must not miss them. It asks for
+// them if they are not Cached. A missing bucket has no settings.
 func (p *Policy) Find(ctx context.Context, name stream.Name) (namespace.Settings, error) {
 	if settings, ok := p.Cached(name.Bucket()); ok {
 		return settings, nil
@@ -38,7 +39,8 @@ func (p *Policy) Find(ctx context.Context, name stream.Name) (namespace.Settings
 	return b.Settings, err
 }
 
-// Reading returns the namespace.Reading of all buckets by name, or nil if the settings have not been read yet.
+// Reading returns the namespace.Reading of all buckets by name, or nil if the settings have not
+// been read yet.
 func (p *Policy) Reading() map[string]uint8 {
 	known := p.known.Load().buckets
 	if known == nil {

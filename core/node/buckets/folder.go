@@ -21,10 +21,11 @@ import (
 )
 
 const (
-	// minUnfolded is the fewest bytes after a fold that justify another one. A stream gets its first fold only if a change message
-	// begins within its first minUnfolded bytes.
+	// minUnfolded is the fewest bytes after a fold that justify another one. A stream gets its
+	// first fold only if a change message begins within its first minUnfolded bytes.
 	minUnfolded = 4 << 10
-	// catchUpAfter is the age of a fold from which retention advances it, however little was appended since.
+	// catchUpAfter is the age of a fold from which retention advances it, however little was
+	// appended since.
 	catchUpAfter = 23 * time.Hour
 	// maxPlain limits the cache of streams that are known not to be State streams.
 	maxPlain = 1 << 14
@@ -40,19 +41,21 @@ type FolderOptions struct {
 	Pacer    *pacer.Pacer
 	// MaxBytes is the largest fold that this node has the memory to compute. 0 means fold.MaxBytes.
 	MaxBytes int
-	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly to readers of the object store.
+	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly
+	// to readers of the object store.
 	Outdated func(group uint32, name stream.Name, id uint64)
 	Logger   *slog.Logger
 }
 
-// Folder compacts the State streams of buckets with the setting compact_state, in the groups that this node leads. Its methods
-// may be called concurrently.
+// Folder compacts the State streams of buckets with the setting compact_state, in the groups that
+// this node leads. Its methods may be called concurrently.
 type Folder struct {
 	foldWriter
 	plain *lru.Cache[plainStart, unitSize]
 
-	// Each queue computes one fold at a time, which bounds the memory. A stream is in the slow one if its last attempt was too
-	// large: the next must read all that follows the fold, which may take minutes.
+	// Each queue computes one fold at a time, which bounds the memory. A stream is in the slow one
+	// if its last attempt was too large: the next must read all that follows the fold, which may
+	// take minutes.
 	quick, slow *foldQueue
 
 	wanted  atomic.Pointer[map[string]bool] // foldLoop.buckets; nil while no bucket has the setting
@@ -62,7 +65,8 @@ type Folder struct {
 	losses atomic.Int64                           // rises when one is added
 }
 
-// plainStart identifies a stream, and its first retained position, near which no change message was found.
+// plainStart identifies a stream, and its first retained position, near which no change message was
+// found.
 type plainStart struct {
 	name      stream.Name
 	id, first uint64
@@ -85,7 +89,8 @@ func NewFolder(o FolderOptions) *Folder {
 	return f
 }
 
-// SetLost records which cold objects are missing or damaged. It does not block, and its calls must not overlap.
+// SetLost records which cold objects are missing or damaged. It does not block, and its calls must
+// not overlap.
 func (f *Folder) SetLost(objects map[coldobject.ID]bool) {
 	before := *f.lost.Swap(&objects)
 	for id := range objects {
@@ -119,8 +124,9 @@ func (f *Folder) foldable(info *stream.Info) bool {
 	return info.Foldable() && (info.Fold == nil || !info.Fold.TooLarge || f.o.Groups.FeatureVersion() >= feature.Recovery)
 }
 
-// due reports whether a stream needs a new fold. It does when a new reader gets more bytes after the fold than in it. So a
-// reader gets at most twice the fold, and all folds together are at most twice the bytes that were appended.
+// due reports whether a stream needs a new fold. It does when a new reader gets more bytes after
+// the fold than in it. So a reader gets at most twice the fold, and all folds together are at most
+// twice the bytes that were appended.
 func (f *Folder) due(info *stream.Info) bool {
 	if _, plain := f.plain.Get(plainStart{info.Name, info.ID, info.First}); plain && info.Fold == nil {
 		return false
@@ -129,8 +135,8 @@ func (f *Folder) due(info *stream.Info) bool {
 	return f.foldable(info) && (info.Tail-from >= max(size, minUnfolded) || info.Fold != nil && info.Fold.TooLarge)
 }
 
-// dueForTrim reports whether a stream needs a new fold so that it can be trimmed up to a position. Retention accepts the
-// same write amplification as due, and one more fold a day.
+// dueForTrim reports whether a stream needs a new fold so that it can be trimmed up to a position.
+// Retention accepts the same write amplification as due, and one more fold a day.
 func (f *Folder) dueForTrim(g *replica.Group, info *stream.Info, before uint64) bool {
 	from, size := unfolded(info)
 	if from >= before || !f.foldable(info) {
@@ -148,7 +154,8 @@ func unwanted(info *stream.Info, s namespace.Settings) bool {
 	return !bool(s.CompactState) && info.Fold != nil && !info.NeedsFold()
 }
 
-// hasWork reports whether update would change a stream's fold. Any replica replaces a lost one, since the leader may not know.
+// hasWork reports whether update would change a stream's fold. Any replica replaces a lost one,
+// since the leader may not know.
 func (f *Folder) hasWork(g *replica.Group, info *stream.Info) bool {
 	s := f.o.Policy.Of(info.Name.Bucket())
 	return g.Engine.Leads() && (unwanted(info, s) || bool(s.CompactState) && f.due(info)) || !info.NeedsFold() && f.isLost(g, info)
@@ -181,7 +188,8 @@ func (t *trimRequest) upTo(ctx context.Context, g *replica.Group, info *stream.I
 
 var errRowsLost = errors.New("the fold is lost, and has the only copy of trimmed rows; the rest of the stream is kept")
 
-// trim trims a stream as far as it can without losing a row. A trim that first needs work on the fold is queued, so retention never waits.
+// trim trims a stream as far as it can without losing a row. A trim that first needs work on the
+// fold is queued, so retention never waits.
 func (f *Folder) trim(ctx context.Context, g *replica.Group, info *stream.Info, t *trimRequest) error {
 	switch {
 	case t.needsNoFold(info):
@@ -289,7 +297,8 @@ func (f *Folder) prepareTrim(ctx context.Context, g *replica.Group, info *stream
 	return cmp.Or(err, t.upTo(ctx, g, info))
 }
 
-// freedBy returns how many of a stream's own bytes precede a position. A fork in its source's bucket owns no inherited ones.
+// freedBy returns how many of a stream's own bytes precede a position. A fork in its source's
+// bucket owns no inherited ones.
 func freedBy(info *stream.Info, before uint64) int64 {
 	from := info.First
 	if info.Fork != nil && !info.Fork.Copied() {

@@ -15,7 +15,8 @@ import (
 const (
 	// FoldEvery is the pause between two rounds of the Folder.
 	FoldEvery = time.Second
-	// maxWritten bounds the streams that wait for the next round. Beyond it, their buckets are scanned again.
+	// maxWritten bounds the streams that wait for the next round. Beyond it, their buckets are
+	// scanned again.
 	maxWritten = 1 << 16
 	// scanPages is how many pages of streams a round lists for the scans of one group.
 	scanPages = 16
@@ -63,8 +64,9 @@ func (f *Folder) Applied(g *replica.Group, events []stream.Event) {
 
 // foldLoop finds the streams that need a job.
 //
-// Writes identify the streams that may need a fold. The loop misses those that precede the setting or this node's leadership, so it
-// also scans the entries of a bucket's streams in a group, once for each scanReason.
+// Writes identify the streams that may need a fold. The loop misses those that precede the setting
+// or this node's leadership, so it also scans the entries of a bucket's streams in a group, once
+// for each scanReason.
 type foldLoop struct {
 	*Folder
 	buckets map[string]bool // the setting of each bucket that has had it while this node ran

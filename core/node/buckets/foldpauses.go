@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// The pause after a failed fold, which may have cost much, doubles from the first to the longest.
+	// The pause after a failed fold, which may have cost much, doubles from the first to the
+	// longest.
 	firstPause, longestPause = 2 * time.Second, 30 * time.Minute
 	// maxPaused bounds the streams that have a pause. Others are tried again when they are written.
 	maxPaused = 1 << 16
@@ -22,7 +23,8 @@ const (
 	forgetPause = 24 * time.Hour
 )
 
-// foldPauses tracks the retry backoff of streams whose fold has failed. Its methods may be called concurrently.
+// foldPauses tracks the retry backoff of streams whose fold has failed. Its methods may be called
+// concurrently.
 type foldPauses struct {
 	policy   *Policy
 	log      *slog.Logger
@@ -63,7 +65,8 @@ func (ps *foldPauses) fail(name stream.Name, err error) {
 	}
 }
 
-// tooLarge records that a fold was too large. tail is the stream's tail, or 0 if the fold covered only part of the history.
+// tooLarge records that a fold was too large. tail is the stream's tail, or 0 if the fold covered
+// only part of the history.
 func (ps *foldPauses) tooLarge(name stream.Name, tail uint64) {
 	ps.change(name, func(p *foldPause) { p.slow, p.tail = true, tail })
 }
@@ -85,7 +88,8 @@ func (ps *foldPauses) isSlow(name stream.Name) bool {
 	return ps.streams[name] != nil && ps.streams[name].slow
 }
 
-// mustWait reports whether a stream is still paused, given that retention would release freed bytes. If so, ended returns it later.
+// mustWait reports whether a stream is still paused, given that retention would release freed
+// bytes. If so, ended returns it later.
 func (ps *foldPauses) mustWait(info *stream.Info, freed int64) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -21,8 +21,9 @@ type foldJob struct {
 	trim *trimRequest // waits for the fold; may be nil
 }
 
-// foldQueue has the jobs of one worker. The next one is always of the bucket whose jobs have taken the least time, so a tenant
-// waits for one job of each other tenant at most. Its methods may be called concurrently.
+// foldQueue has the jobs of one worker. The next one is always of the bucket whose jobs have taken
+// the least time, so a tenant waits for one job of each other tenant at most. Its methods may be
+// called concurrently.
 type foldQueue struct {
 	wake chan struct{}
 

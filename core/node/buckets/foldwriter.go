@@ -17,7 +17,8 @@ import (
 	"ursula/core/stream/fold"
 )
 
-// turnFolds roughly limits the new bytes in one fold, as a multiple of the largest fold, so that a long history starves no other stream.
+// turnFolds roughly limits the new bytes in one fold, as a multiple of the largest fold, so that a
+// long history starves no other stream.
 const turnFolds = 4
 
 // foldWriter computes and stores folds. The Folder decides when.
@@ -31,8 +32,9 @@ var (
 	errNeedsAll = errors.New("a part of the history has too many rows, which the rest may delete")
 )
 
-// advance folds the next bytes of a stream into its fold, and records the result in info. If the fold is lost, it begins
-// again, unless the history is trimmed. freed is the space that retention can free afterwards.
+// advance folds the next bytes of a stream into its fold, and records the result in info. If the
+// fold is lost, it begins again, unless the history is trimmed. freed is the space that retention
+// can free afterwards.
 func (w foldWriter) advance(ctx context.Context, g *replica.Group, info *stream.Info, lost bool, freed int64) error {
 	if w.pauses.mustWait(info, freed) {
 		return errPaused
@@ -55,7 +57,8 @@ func (w foldWriter) advance(ctx context.Context, g *replica.Group, info *stream.
 	case err != nil && !tooLarge:
 		return err
 	case lost:
-		// Drop the fold only now: if the history is unreadable, restoring the lost object is the only remedy.
+		// Drop the fold only now: if the history is unreadable, restoring the lost object is the
+		// only remedy.
 		w.o.Logger.Warn("the fold of a State stream is lost, and is computed again from its history", "stream", info.Name)
 		if err := w.propose(ctx, g, info, nil, nil); err != nil {
 			return err
@@ -87,8 +90,9 @@ func (w foldWriter) refuse(ctx context.Context, g *replica.Group, info *stream.I
 	return fmt.Errorf("%w, which is %d MiB on this node; retention stops at the last fold", fold.ErrTooLarge, w.o.MaxBytes>>20)
 }
 
-// admit checks the bucket's quota for a fold that takes in inherited bytes. Other folds are smaller than what their streams
-// store, or have stored. The cached usage lags, so the last check asks the groups.
+// admit checks the bucket's quota for a fold that takes in inherited bytes. Other folds are smaller
+// than what their streams store, or have stored. The cached usage lags, so the last check asks the
+// groups.
 func (w foldWriter) admit(ctx context.Context, info *stream.Info, size uint64, freed int64, exact bool) error {
 	bucket := info.Name.Bucket()
 	settings, used := w.o.Policy.Of(bucket), w.o.Policy.Used(bucket)
@@ -171,7 +175,8 @@ func (w foldWriter) explain(ctx context.Context, info *stream.Info, err error) e
 	return err
 }
 
-// hasChange reports whether a change message begins in the retained bytes before a position. A message too large for any fold counts as one.
+// hasChange reports whether a change message begins in the retained bytes before a position. A
+// message too large for any fold counts as one.
 func (w foldWriter) hasChange(ctx context.Context, info *stream.Info, before uint64) (found bool, err error) {
 	var rest []byte
 	_, err = w.read(ctx, historyOf(info, info.First, info.Tail), before, func(part []byte) bool {
@@ -195,8 +200,8 @@ func (w foldWriter) fill(ctx context.Context, dst []byte, r page.Range) error {
 	return err
 }
 
-// read passes the bytes of a range to use, until that returns false or has got the messages that begin before a position. It
-// returns the position after those bytes. It renews no TTL.
+// read passes the bytes of a range to use, until that returns false or has got the messages that
+// begin before a position. It returns the position after those bytes. It renews no TTL.
 func (w foldWriter) read(ctx context.Context, r page.Range, before uint64, use func([]byte) bool) (uint64, error) {
 	for pages := w.o.Streams.Pages(); r.From < r.To; {
 		piece, err := pages.Piece(ctx, r)
@@ -222,7 +227,8 @@ func (w foldWriter) read(ctx context.Context, r page.Range, before uint64, use f
 	return r.From, nil
 }
 
-// propose changes a stream's fold, and records the result in info. It notifies readers of the object store as Retention.trim does.
+// propose changes a stream's fold, and records the result in info. It notifies readers of the
+// object store as Retention.trim does.
 func (w foldWriter) propose(ctx context.Context, g *replica.Group, info *stream.Info, next *stream.Fold, content []byte) error {
 	err := w.o.Proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpFold, Name: info.Name, ID: info.ID, Fold: next, Data: content})
 	if (err == nil || errors.Is(err, group.ErrUnknownOutcome)) && (info.Closed || !info.Fold.HasContent()) {

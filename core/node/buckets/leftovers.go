@@ -26,8 +26,9 @@ const (
 	// releaseWait is how long a deletion waits for deleted forks to release their sources.
 	releaseWait = 5 * time.Second
 	releasePoll = 20 * time.Millisecond
-	// searchWait is how long leftovers must stay before a deletion searches for forks in other buckets. The search reads
-	// the forks of all buckets, and is needed only for those that release 0.2 or earlier has created.
+	// searchWait is how long leftovers must stay before a deletion searches for forks in other
+	// buckets. The search reads the forks of all buckets, and is needed only for those that release
+	// 0.2 or earlier has created.
 	searchWait = time.Second
 )
 
@@ -40,7 +41,8 @@ type Forks interface {
 	Removed(group uint32)
 }
 
-// Leftovers implements namespace.Leftovers. It finds none while a member runs 0.2, which cannot detach forks.
+// Leftovers implements namespace.Leftovers. It finds none while a member runs 0.2, which cannot
+// detach forks.
 type Leftovers struct {
 	Groups   *replica.Set
 	Proposer Proposer

@@ -13,9 +13,10 @@ import (
 	"ursula/core/stream"
 )
 
-// Listing merges the lists of groups into one page. It works in rounds. The first asks each group for a little more than
-// its share of the page; later ones ask for twice as much, and only those groups that may still contribute. So a page
-// costs in proportion to its length, however many groups and streams there are.
+// Listing merges the lists of groups into one page. It works in rounds. The first asks each group
+// for a little more than its share of the page; later ones ask for twice as much, and only those
+// groups that may still contribute. So a page costs in proportion to its length, however many
+// groups and streams there are.
 type Listing struct {
 	groups *replica.Set
 	prefix string
@@ -68,7 +69,8 @@ func (l *Listing) Run(ctx context.Context) (found []stream.Info, more bool, err 
 	return found, len(l.found) > l.limit, nil
 }
 
-// begin returns the cursor of a group. Names are spread over groups by a hash, so the margin spares most groups a second round.
+// begin returns the cursor of a group. Names are spread over groups by a hash, so the margin spares
+// most groups a second round.
 func (l *Listing) begin(group uint32) *listCursor {
 	l.asked[group] = true
 	share := l.limit / l.groups.Map().Groups()
@@ -90,7 +92,8 @@ func (l *Listing) ask(ctx context.Context, round []*listCursor) error {
 	return all.Wait()
 }
 
-// merge adds the answers of a round. Of two streams with the same name, it keeps the later incarnation.
+// merge adds the answers of a round. Of two streams with the same name, it keeps the later
+// incarnation.
 func (l *Listing) merge(round []*listCursor) {
 	for _, c := range round {
 		l.Received += len(c.answer.Streams)
@@ -105,8 +108,8 @@ func (l *Listing) merge(round []*listCursor) {
 	l.found = l.found[:min(len(l.found), l.limit+1)]
 }
 
-// next returns the cursors of the next round. The children of a split join it: they have the streams that the
-// answer of their parent lacks.
+// next returns the cursors of the next round. The children of a split join it: they have the
+// streams that the answer of their parent lacks.
 func (l *Listing) next(ctx context.Context, round []*listCursor) (next []*listCursor, err error) {
 	for _, c := range round {
 		for _, to := range c.answer.Children {

@@ -18,14 +18,16 @@ import (
 
 // Record is the metadata entry ChangedKey.
 type Record interface {
-	// Next waits until the entry has a later version than the given one. It fails only when ctx ends.
+	// Next waits until the entry has a later version than the given one. It fails only when ctx
+	// ends.
 	Next(ctx context.Context, version uint64) (value []byte, now uint64, err error)
 }
 
 // PolicyOptions are the dependencies of a Policy.
 type PolicyOptions struct {
 	Groups *replica.Set
-	// Service returns the source of the settings. It is a function because a Local needs the Policy in turn.
+	// Service returns the source of the settings. It is a function because a Local needs the Policy
+	// in turn.
 	Service func() Service
 
 	// The other fields are zero on a standalone node.
@@ -34,15 +36,17 @@ type PolicyOptions struct {
 	Peers   func() []string
 	// Recorded returns the feature version in a member's data directory. It is nil at an edge.
 	Recorded func() uint64
-	// Count calls Policy.Count on another member. If it is nil, limits only count the groups that this node leads.
+	// Count calls Policy.Count on another member. If it is nil, limits only count the groups that
+	// this node leads.
 	Count func(ctx context.Context, member string, totals map[string]namespace.Used) (namespace.Count, error)
 }
 
-// Policy caches the settings of all buckets and the usage of those with limits, and applies them to commands. Its methods
-// may be called concurrently, and lookups take no lock.
+// Policy caches the settings of all buckets and the usage of those with limits, and applies them to
+// commands. Its methods may be called concurrently, and lookups take no lock.
 type Policy struct {
 	o PolicyOptions
-	// refreshing is a semaphore that serializes refreshes, so that old settings never replace newer ones.
+	// refreshing is a semaphore that serializes refreshes, so that old settings never replace newer
+	// ones.
 	refreshing chan struct{}
 	known      atomic.Pointer[settings]
 	// confirmed is when the last successful refresh began; nil before the first.
@@ -57,7 +61,8 @@ type settings struct {
 	replaced chan struct{}               // closed when there are newer ones
 }
 
-// has reports whether a bucket's settings are known. The built-in bucket has an entry only once it has settings.
+// has reports whether a bucket's settings are known. The built-in bucket has an entry only once it
+// has settings.
 func (s *settings) has(bucket string) bool {
 	_, ok := s.buckets[bucket]
 	return ok || bucket == stream.DefaultBucket && s.buckets != nil
@@ -114,8 +119,8 @@ func (p *Policy) Adopt(all map[string]namespace.Bucket) {
 
 const retryPause = 250 * time.Millisecond
 
-// pausePerBucket slows periodic work down when there are many buckets. With nine nodes and 10,000 buckets with limits, one
-// count costs the leader of group 0 about 200 ms of CPU time.
+// pausePerBucket slows periodic work down when there are many buckets. With nine nodes and 10,000
+// buckets with limits, one count costs the leader of group 0 about 200 ms of CPU time.
 const pausePerBucket = 100 * time.Microsecond
 
 // Follow reads the settings, and keeps them up to date until ctx ends.
@@ -132,8 +137,8 @@ func (p *Policy) Follow(ctx context.Context) {
 	}
 }
 
-// awaitChange waits until ChangedKey has a later version than known, and returns that. A standalone node makes all changes itself,
-// but does not learn of those whose outcome was unknown.
+// awaitChange waits until ChangedKey has a later version than known, and returns that. A standalone
+// node makes all changes itself, but does not learn of those whose outcome was unknown.
 func (p *Policy) awaitChange(ctx context.Context, known uint64) (version uint64) {
 	if p.o.Changes != nil {
 		_, version, _ = p.o.Changes.Next(ctx, known)
@@ -157,14 +162,16 @@ const (
 	confirmedFor = 10 * time.Second
 )
 
-// MayBeStale reports whether a bucket that IsPublic may have been made private without this node hearing of it. It needs Confirm.
+// MayBeStale reports whether a bucket that IsPublic may have been made private without this node
+// hearing of it. It needs Confirm.
 func (p *Policy) MayBeStale() bool {
 	last := p.confirmed.Load()
 	return last == nil || time.Since(*last) > confirmedFor
 }
 
-// Confirm polls the settings while any bucket is public, until ctx ends. Follow is not enough: it cannot distinguish the absence of
-// changes from lost notifications, which can occur even while reads succeed.
+// Confirm polls the settings while any bucket is public, until ctx ends. Follow is not enough: it
+// cannot distinguish the absence of changes from lost notifications, which can occur even while
+// reads succeed.
 func (p *Policy) Confirm(ctx context.Context) {
 	public := func(s namespace.Settings) bool { return bool(s.PublicRead) }
 	p.repeat(ctx, confirmEvery, public, func(map[string]namespace.Settings) {
@@ -172,14 +179,17 @@ func (p *Policy) Confirm(ctx context.Context) {
 	})
 }
 
-// Admit applies the settings of its bucket to a command. It first reads them if necessary. Before it refuses a command, it makes
-// sure that the replica has everything acknowledged: the command may be a repetition of one that another leader accepted.
-// Unless mayWait is set, it returns forward.ErrWaits instead of blocking.
+// Admit applies the settings of its bucket to a command. It first reads them if necessary. Before
+// it refuses a command, it makes sure that the replica has everything acknowledged: the command may
+// be a repetition of one that another leader accepted. Unless mayWait is set, it returns
+// forward.ErrWaits instead of blocking.
 //
-// A creation gets the expiry of an existing stream, so that it matches. If that is not the bucket's, Admit sets c.Confirm: the
-// command must not create a stream if the existing one is gone by then.
+// A creation gets the expiry of an existing stream, so that it matches. If that is not the
+// bucket's, Admit sets c.Confirm: the command must not create a stream if the existing one is gone
+// by then.
 //
-// Call it on the group's leader, before each attempt: only the leader knows which streams exist and which commands are repetitions.
+// Call it on the group's leader, before each attempt: only the leader knows which streams exist and
+// which commands are repetitions.
 func (p *Policy) Admit(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) (refused, err error) {
 	if err := p.catchUp(ctx, g, c, mayWait); err != nil {
 		return nil, err
@@ -200,8 +210,9 @@ func confirm(ctx context.Context, g *replica.Group, mayWait bool) error {
 	return g.Confirm(ctx)
 }
 
-// catchUp returns once the node knows the settings that a command for one of its replicas needs. It may lack them if it has just
-// started, or has not heard of a new bucket, whose creation fence an earlier leader may have lifted.
+// catchUp returns once the node knows the settings that a command for one of its replicas needs. It
+// may lack them if it has just started, or has not heard of a new bucket, whose creation fence an
+// earlier leader may have lifted.
 func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) error {
 	lacks := c.Op == stream.OpBucket && c.Fence == stream.FenceOpen || c.Op == stream.OpCreate && !p.known.Load().has(c.Name.Bucket())
 	if !lacks {
@@ -225,7 +236,8 @@ func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Comman
 	return p.refresh(ctx)
 }
 
-// builtInConfigured reports whether the built-in bucket may have settings. It does not need group 0.
+// builtInConfigured reports whether the built-in bucket may have settings. It does not need
+// group 0.
 func builtInConfigured(ctx context.Context, g *replica.Group) (bool, error) {
 	if err := g.Confirm(ctx); err != nil {
 		return false, err
@@ -240,8 +252,8 @@ func markedConfigured(g *replica.Group) bool {
 	return version != 0
 }
 
-// apply gives a new stream its bucket's TTL, and returns an error that wraps stream.ErrBucketFull if a command would
-// exceed a limit.
+// apply gives a new stream its bucket's TTL, and returns an error that wraps stream.ErrBucketFull
+// if a command would exceed a limit.
 func (p *Policy) apply(g *replica.Group, c *stream.Command) (err error) {
 	if !c.Op.HasQuota() {
 		return nil
@@ -280,14 +292,16 @@ func (p *Policy) apply(g *replica.Group, c *stream.Command) (err error) {
 	return err
 }
 
-// Nodes get each total with the request for the next count. So a limit may be exceeded by what is written within twice
-// CountEvery, or until group 0 has a new leader, and by somewhat more if thousands of buckets have limits.
+// Nodes get each total with the request for the next count. So a limit may be exceeded by what is
+// written within twice CountEvery, or until group 0 has a new leader, and by somewhat more if
+// thousands of buckets have limits.
 const (
 	CountEvery   = 250 * time.Millisecond
 	countTimeout = time.Second // timeout for the answers of members
 )
 
-// CountUsage counts the usage of buckets with limits whenever this node leads group 0, until ctx ends.
+// CountUsage counts the usage of buckets with limits whenever this node leads group 0, until ctx
+// ends.
 func (p *Policy) CountUsage(ctx context.Context) {
 	p.repeat(ctx, CountEvery, namespace.Settings.Limited, func(limited map[string]namespace.Settings) {
 		if p.o.Groups.Term(replica.MetadataGroup) == 0 {
@@ -308,7 +322,8 @@ func (p *Policy) CountUsage(ctx context.Context) {
 	})
 }
 
-// Count adopts the totals of all groups, and returns the usage of the same buckets in the groups that this node leads.
+// Count adopts the totals of all groups, and returns the usage of the same buckets in the groups
+// that this node leads.
 func (p *Policy) Count(totals map[string]namespace.Used) namespace.Count {
 	p.totals.Store(&totals)
 	count := namespace.Count{Used: make(map[string]namespace.Used)}

@@ -83,7 +83,8 @@ func TestAnEdgeDoubtsSettingsWhileItsMemberHasNoQuorum(t *testing.T) {
 	})
 }
 
-// A member without a replica of group 0 reads settings for an edge, but cannot report changes. The edge may reach no other.
+// A member without a replica of group 0 reads settings for an edge, but cannot report changes. The
+// edge may reach no other.
 func TestAnEdgeThatHearsOfNoChangesStopsTrustingPublicRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(member)
@@ -106,8 +107,8 @@ func TestLateSettingsAreAsOldAsTheirRequest(t *testing.T) {
 	})
 }
 
-// A member that starts without its member list knows too low a feature version. It used to conclude that no bucket has the
-// setting yjs, and closed a document when an editor left.
+// A member that starts without its member list knows too low a feature version. It used to conclude
+// that no bucket has the setting yjs, and closed a document when an editor left.
 func TestAMemberWithoutItsListLooksSettingsUp(t *testing.T) {
 	slots, err := routing.OpenTable(nil, 1)
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Edges may neither read nor write metadata, because the admin secret is there too. So an edge names a whole operation on
-// buckets, and any member carries it out as for a client of its own. The edge has consulted its access policy before.
+// Edges may neither read nor write metadata, because the admin secret is there too. So an edge
+// names a whole operation on buckets, and any member carries it out as for a client of its own. The
+// edge has consulted its access policy before.
 
 type operation string
 
@@ -62,7 +63,8 @@ type bucket struct {
 	Settings namespace.Settings `json:"settings,omitzero"`
 }
 
-// refusals maps wire codes to the errors that errors.Is still matches on the edge. After any other error, the outcome is unknown.
+// refusals maps wire codes to the errors that errors.Is still matches on the edge. After any other
+// error, the outcome is unknown.
 func refusals() map[string]error {
 	return map[string]error{
 		"bucket-not-found": stream.ErrNoBucket,
@@ -76,7 +78,8 @@ func refusals() map[string]error {
 
 const maxListedStreams = 1000
 
-// Answer executes the operation that the payload of a call names. After an error, the outcome is unknown.
+// Answer executes the operation that the payload of a call names. After an error, the outcome is
+// unknown.
 func Answer(ctx context.Context, b Service, payload []byte) ([]byte, error) {
 	var r request
 	if err := json.Unmarshal(payload, &r); err != nil {
@@ -130,7 +133,8 @@ func (r *request) execute(ctx context.Context, b Service) (a answer, err error) 
 	return a, err
 }
 
-// Client is the Service of an edge, and forwards operations to members. If an outcome is unknown, the error wraps store.ErrUnavailable.
+// Client is the Service of an edge, and forwards operations to members. If an outcome is unknown,
+// the error wraps store.ErrUnavailable.
 type Client struct {
 	members func() []string
 	leader  func() string
@@ -140,16 +144,18 @@ type Client struct {
 
 var _ Service = (*Client)(nil)
 
-// NewClient returns a client of the current members. It first asks the one that leader returns, if any: leaders are healthy, and the
-// leader of group 0 has the buckets' entries. call returns the result of Answer on that member, or rpc.ErrUnreachable.
+// NewClient returns a client of the current members. It first asks the one that leader returns, if
+// any: leaders are healthy, and the leader of group 0 has the buckets' entries. call returns the
+// result of Answer on that member, or rpc.ErrUnreachable.
 func NewClient(members func() []string, leader func() string, call func(ctx context.Context, member string, payload []byte) ([]byte, error)) *Client {
 	return &Client{members: members, leader: leader, call: call}
 }
 
 var errUnanswered = store.Unavailable("no node has confirmed the operation on buckets")
 
-// ask tries the members in turn until one answers. A create, configure or delete is delivered at most once: a retry could report a
-// conflict with its own first attempt, or undo another client's later change.
+// ask tries the members in turn until one answers. A create, configure or delete is delivered at
+// most once: a retry could report a conflict with its own first attempt, or undo another client's
+// later change.
 func (c *Client) ask(ctx context.Context, r request) (answer, error) {
 	payload, err := json.Marshal(&r)
 	if err != nil {
@@ -181,7 +187,8 @@ func (c *Client) ask(ctx context.Context, r request) (answer, error) {
 	return answers[i], refusals()[answers[i].Refusal]
 }
 
-// operationTimeout is longer than a member works on any operation: a deletion may wait for the copy of a fork.
+// operationTimeout is longer than a member works on any operation: a deletion may wait for the copy
+// of a fork.
 const operationTimeout = 50 * time.Second
 
 func (c *Client) askOne(ctx context.Context, member string, payload []byte) (a answer, err error) {

@@ -122,7 +122,8 @@ func TestEachOperationIsTheSameElsewhere(t *testing.T) {
 	}
 }
 
-// Another member is asked where that cannot make a wrong answer. The next operation goes there at once.
+// Another member is asked where that cannot make a wrong answer. The next operation goes there at
+// once.
 func TestAMemberThatFailsIsLeft(t *testing.T) {
 	for name, call := range operations(t.Context()) {
 		down, up := &here{err: errDown}, &here{}

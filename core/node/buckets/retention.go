@@ -21,15 +21,18 @@ import (
 )
 
 const (
-	// RetainEvery is the time between two rounds, in which passes over the streams of buckets with a retention setting may begin.
+	// RetainEvery is the time between two rounds, in which passes over the streams of buckets with
+	// a retention setting may begin.
 	RetainEvery = 30 * time.Second
-	// roundStreams is the number of streams for which a pass waits one round. Reading them takes about two seconds of CPU time.
+	// roundStreams is the number of streams for which a pass waits one round. Reading them takes
+	// about two seconds of CPU time.
 	roundStreams = 1_000_000
 	retainTurn   = 250 * time.Millisecond
 	trimAtOnce   = 16 // streams
 )
 
-// Retention trims streams as the settings of their buckets demand, in the groups that this node leads.
+// Retention trims streams as the settings of their buckets demand, in the groups that this node
+// leads.
 type Retention struct {
 	Groups   *replica.Set
 	Proposer Proposer
@@ -37,7 +40,8 @@ type Retention struct {
 	Folder   *Folder
 	// Trim trims a stream at the first message boundary that is not before a position.
 	Trim func(ctx context.Context, info *stream.Info, before uint64) error
-	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly to readers of the object store.
+	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly
+	// to readers of the object store.
 	Outdated func(group uint32, name stream.Name, id uint64)
 	Pacer    *pacer.Pacer // optional
 	Logger   *slog.Logger
@@ -59,7 +63,8 @@ func (p *Pass) fail(err error) {
 	p.failures, p.first = p.failures+1, cmp.Or(p.first, err)
 }
 
-// Run trims until ctx ends. Buckets take turns, and one whose pass is long does not delay the next pass of the others.
+// Run trims until ctx ends. Buckets take turns, and one whose pass is long does not delay the next
+// pass of the others.
 func (r Retention) Run(ctx context.Context) {
 	waited := make(schedule)
 	passes := make(map[string]*Pass)
@@ -78,8 +83,8 @@ func (r Retention) Run(ctx context.Context) {
 	})
 }
 
-// sizes returns the cost of a pass over each of the buckets, and the number of all streams on the node. A pass costs one for each
-// stream, and a page for each group.
+// sizes returns the cost of a pass over each of the buckets, and the number of all streams on the
+// node. A pass costs one for each stream, and a page for each group.
 func (r Retention) sizes(kept map[string]namespace.Settings) (costs map[string]int64, streams int64) {
 	costs = make(map[string]int64, len(kept))
 	for _, g := range r.Groups.All() {
@@ -96,10 +101,12 @@ func (r Retention) sizes(kept map[string]namespace.Settings) (costs map[string]i
 // schedule has the number of rounds for which each bucket has waited since its last pass was due.
 type schedule map[string]int64
 
-// round returns the buckets whose passes are due in the next round, given the results of Retention.sizes.
+// round returns the buckets whose passes are due in the next round, given the results of
+// Retention.sizes.
 //
-// Each bucket has an equal share of roundStreams, so a small one does not wait for the streams of others. No bucket waits longer
-// than all streams of the node would. So the passes read at most twice roundStreams a round, on average.
+// Each bucket has an equal share of roundStreams, so a small one does not wait for the streams of
+// others. No bucket waits longer than all streams of the node would. So the passes read at most
+// twice roundStreams a round, on average.
 func (s schedule) round(costs map[string]int64, streams int64) (due []string) {
 	maps.DeleteFunc(s, func(bucket string, _ int64) bool { return costs[bucket] == 0 })
 	for bucket, cost := range costs {
@@ -117,7 +124,8 @@ func (r Retention) report(ctx context.Context, bucket string, p *Pass) {
 	}
 }
 
-// Turn continues a pass over a bucket's streams for about retainTurn, and reports whether it is complete. The next pass retries failures.
+// Turn continues a pass over a bucket's streams for about retainTurn, and reports whether it is
+// complete. The next pass retries failures.
 func (r Retention) Turn(ctx context.Context, bucket string, s namespace.Settings, p *Pass) (complete bool) {
 	prefix, end := bucket+"/", time.Now().Add(retainTurn)
 	job := r.Pacer.Begin(pacer.Retention, 0, nil)
@@ -150,10 +158,12 @@ func (r Retention) Turn(ctx context.Context, bucket string, s namespace.Settings
 	return true
 }
 
-// trimDue trims the streams that are due, until the time end. It returns how many it has processed: at least one, if there are any.
+// trimDue trims the streams that are due, until the time end. It returns how many it has processed:
+// at least one, if there are any.
 //
-// This node may not know yet that the settings have changed, or that the bucket was recreated. So it reads the bucket's entry
-// after it has listed the streams, and before it deletes anything: what clients have written since is kept.
+// This node may not know yet that the settings have changed, or that the bucket was recreated. So
+// it reads the bucket's entry after it has listed the streams, and before it deletes anything: what
+// clients have written since is kept.
 func (r Retention) trimDue(ctx context.Context, g *replica.Group, streams []stream.Info, s namespace.Settings, p *Pass, end time.Time) (int, error) {
 	now := g.Now()
 	due := func(info stream.Info) bool {
@@ -199,14 +209,16 @@ func (r Retention) trimStream(ctx context.Context, g *replica.Group, info *strea
 	return nil
 }
 
-// changedMeanwhile reports whether background work has failed because its stream was deleted, trimmed or folded.
+// changedMeanwhile reports whether background work has failed because its stream was deleted,
+// trimmed or folded.
 func changedMeanwhile(err error) bool {
 	return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) || errors.Is(err, stream.ErrForeignOffset) ||
 		errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrStaleFold)
 }
 
-// trim trims a stream for its bucket's settings. Readers of the object store are notified of the first trim and of trims of closed
-// streams (store.ReadRequest.StartMayMove). Announcing each trim of a busy stream would send all of its readers to the nodes.
+// trim trims a stream for its bucket's settings. Readers of the object store are notified of the
+// first trim and of trims of closed streams (store.ReadRequest.StartMayMove). Announcing each trim
+// of a busy stream would send all of its readers to the nodes.
 func (r Retention) trim(ctx context.Context, g *replica.Group, info *stream.Info, before uint64) error {
 	err := r.Trim(ctx, info, before)
 	if info.First > 0 && !info.Closed {

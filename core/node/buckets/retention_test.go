@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A small bucket does not wait for the streams of others, and all passes together stay within their budget.
+// A small bucket does not wait for the streams of others, and all passes together stay within their
+// budget.
 func TestPassesFollowTheSizesOfTheirBuckets(t *testing.T) {
 	const streams, rounds = 365 * roundStreams, 365
 	for _, others := range []int64{1, 100} {

@@ -1,8 +1,8 @@
 // Package buckets implements tenants' buckets on top of a node's groups.
 //
-// A Service creates, configures, lists and deletes buckets: a member does so itself, and an edge asks a member (Client,
-// Answer). A Policy applies the buckets' settings to commands, and Retention trims their streams. Package namespace has
-// the rules; this package connects them to groups.
+// A Service creates, configures, lists and deletes buckets: a member does so itself, and an edge
+// asks a member (Client, Answer). A Policy applies the buckets' settings to commands, and Retention
+// trims their streams. Package namespace has the rules; this package connects them to groups.
 //
 // The package does not know how calls travel, or who may do what.
 package buckets
@@ -18,8 +18,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Service is the buckets of a cluster. Errors are those of namespace.Registry, or mean that the outcome is unknown. The
-// methods may be called concurrently.
+// Service is the buckets of a cluster. Errors are those of namespace.Registry, or mean that the
+// outcome is unknown. The methods may be called concurrently.
 type Service interface {
 	Create(ctx context.Context, bucket string, s namespace.Settings) error
 	// Configure changes the settings of a bucket by a JSON merge patch, and returns the result.
@@ -34,8 +34,9 @@ type Service interface {
 	Open(ctx context.Context, name stream.Name) error
 	// Usage sums what a bucket has in all groups. The groups are not asked at one instant.
 	Usage(ctx context.Context, bucket string) (stream.BucketUsage, error)
-	// Streams returns at most limit streams whose names begin with a prefix and come after a name, in order, and
-	// whether there are more. A stream that is created or deleted meanwhile may be missing; any other is listed once.
+	// Streams returns at most limit streams whose names begin with a prefix and come after a name,
+	// in order, and whether there are more. A stream that is created or deleted meanwhile may be
+	// missing; any other is listed once.
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 	// Charges is like Streams, but returns the selected streams, each with its Info.Charge. A page
 	// may end before limit, but is empty only if there are no more.
@@ -50,7 +51,8 @@ type Proposer interface {
 	Do(ctx context.Context, group uint32, c *stream.Command) error
 }
 
-// ChangedKey is the key of a metadata entry whose version rises with every change of a bucket's entry.
+// ChangedKey is the key of a metadata entry whose version rises with every change of a bucket's
+// entry.
 const ChangedKey = "buckets"
 
 // Cluster implements namespace.Cluster.
@@ -79,7 +81,8 @@ func (c Cluster) Entries(ctx context.Context, prefix string) (all []namespace.En
 	return all, err
 }
 
-// Replace implements namespace.Cluster. This node knows the new settings when it returns, and the others soon after.
+// Replace implements namespace.Cluster. This node knows the new settings when it returns, and the
+// others soon after.
 func (c Cluster) Replace(ctx context.Context, key string, version uint64, value []byte) error {
 	err := c.Proposer.Do(ctx, replica.MetadataGroup, &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: key, Version: version}},
@@ -115,7 +118,8 @@ func (c Cluster) Apply(ctx context.Context, command stream.Command) (epoch uint6
 type Local struct {
 	namespace.Registry
 	Groups *replica.Set
-	// Configurable reports whether all members support settings. Earlier versions would lose them. Nil means yes.
+	// Configurable reports whether all members support settings. Earlier versions would lose them.
+	// Nil means yes.
 	Configurable func() bool
 }
 
@@ -141,8 +145,8 @@ func (l Local) Configure(ctx context.Context, name string, patch []byte) (namesp
 	return l.Registry.Configure(ctx, name, patch)
 }
 
-// configureBuiltIn marks all groups before the built-in bucket gets its first settings. An unmarked group creates streams in
-// that bucket without asking group 0.
+// configureBuiltIn marks all groups before the built-in bucket gets its first settings. An unmarked
+// group creates streams in that bucket without asking group 0.
 func (l Local) configureBuiltIn(ctx context.Context, patch []byte) (namespace.Settings, error) {
 	return l.Change(ctx, stream.DefaultBucket, func(old namespace.Settings) (namespace.Settings, error) {
 		next, err := old.Merge(patch)
@@ -155,8 +159,8 @@ func (l Local) configureBuiltIn(ctx context.Context, patch []byte) (namespace.Se
 	})
 }
 
-// supported reports whether all members count a bucket's usage and honour its settings. Release 0.2 does neither for
-// the built-in bucket.
+// supported reports whether all members count a bucket's usage and honour its settings. Release 0.2
+// does neither for the built-in bucket.
 func (l Local) supported(name string) bool {
 	return name != stream.DefaultBucket || l.Groups.FeatureVersion() >= feature.Index
 }
@@ -181,7 +185,8 @@ func (l Local) Streams(ctx context.Context, prefix string, after stream.Name, li
 	return NewListing(l.Groups, prefix, after, limit).Run(ctx)
 }
 
-// askAll sends a query to all groups, including the children of concurrent splits. It calls add with one answer at a time.
+// askAll sends a query to all groups, including the children of concurrent splits. It calls add
+// with one answer at a time.
 func askAll(ctx context.Context, groups *replica.Set, query forward.List, add func(forward.Listed) error) error {
 	var mu sync.Mutex
 	return groups.Walk(ctx, func(ctx context.Context, id uint32) ([]uint32, error) {

@@ -1,12 +1,13 @@
-// Package datadir owns a node's data directory: its lock, its identity file, its layout, and the small files that other
-// packages keep in it (docs/internals/formats/README.md).
+// Package datadir owns a node's data directory: its lock, its identity file, its layout, and the
+// small files that other packages keep in it (docs/internals/formats/README.md).
 //
 // Invariants:
 //   - one process uses a directory at a time;
 //   - the engine, the node ID and the initial number of groups never change;
 //   - a node has a replica of a group if and only if the group's folder exists.
 //
-// The package does not read the journal or Raft snapshots, except to have package migrate convert those of release 0.1.
+// The package does not read the journal or Raft snapshots, except to have package migrate convert
+// those of release 0.1.
 package datadir
 
 import (
@@ -40,8 +41,8 @@ const (
 	journalDir   = "journal"
 	groupsDir    = "groups"
 
-	// RefusalFile marks a directory that must not serve again: its object store belongs to a restored cluster, or has a
-	// history that the directory lacks.
+	// RefusalFile marks a directory that must not serve again: its object store belongs to a
+	// restored cluster, or has a history that the directory lacks.
 	RefusalFile = "refused.json"
 )
 
@@ -53,7 +54,8 @@ var (
 	ErrRefused  = errors.New("this data directory must not serve") // a RefusalFile exists
 )
 
-// Options say which directory to claim, and for which node. FS, Dir, NodeID and Engine are required.
+// Options say which directory to claim, and for which node. FS, Dir, NodeID and Engine are
+// required.
 type Options struct {
 	FS     vfs.FS
 	Dir    string
@@ -67,7 +69,8 @@ type Options struct {
 	Seeding bool
 }
 
-// Directory is a data directory that this process has locked. Its methods may be called concurrently.
+// Directory is a data directory that this process has locked. Its methods may be called
+// concurrently.
 type Directory struct {
 	files vfs.FS
 	dir   string
@@ -77,8 +80,9 @@ type Directory struct {
 	updating iolock.Mutex // held while the identity is replaced
 }
 
-// Claim locks a directory and reads its identity, or creates one if the directory is new. It migrates a directory of
-// release 0.1. ErrInUse, ErrMismatch, ErrDamaged and ErrRefused say why a directory cannot be used.
+// Claim locks a directory and reads its identity, or creates one if the directory is new. It
+// migrates a directory of release 0.1. ErrInUse, ErrMismatch, ErrDamaged and ErrRefused say why a
+// directory cannot be used.
 func Claim(o Options) (*Directory, error) {
 	if err := o.FS.MkdirAll(o.Dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -100,8 +104,9 @@ func Claim(o Options) (*Directory, error) {
 	return d, nil
 }
 
-// syncExisting makes the directory's existing entries durable. An earlier process may have renamed a small file or created a group's
-// folder without a successful sync, and the groups vote and acknowledge entries before Begin.
+// syncExisting makes the directory's existing entries durable. An earlier process may have renamed
+// a small file or created a group's folder without a successful sync, and the groups vote and
+// acknowledge entries before Begin.
 func (d *Directory) syncExisting() error {
 	if err := d.SyncGroups(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -190,8 +195,9 @@ func (d *Directory) Form(cluster string, groups int, initialMembers []string) er
 	return d.update(func(id *NodeIdentity) { id.Cluster, id.Groups, id.InitialMembers = cluster, groups, initialMembers })
 }
 
-// Begin syncs the directories that the journal and the groups have created, and records that the node has served.
-// Call it before anything is acknowledged: a synced file is lost if a power failure removes its directory.
+// Begin syncs the directories that the journal and the groups have created, and records that the
+// node has served. Call it before anything is acknowledged: a synced file is lost if a power
+// failure removes its directory.
 func (d *Directory) Begin() error {
 	id := d.Identity()
 	dirs := []string{d.dir}
@@ -210,13 +216,15 @@ func (d *Directory) Begin() error {
 	return d.update(func(id *NodeIdentity) { id.Begun = true })
 }
 
-// AllowSplits raises the directory's version, so that programs without support for splits refuse it.
+// AllowSplits raises the directory's version, so that programs without support for splits refuse
+// it.
 func (d *Directory) AllowSplits() error { return d.raise(SplitVersion) }
 
 // FeatureVersion returns the recorded feature version, or 0. Releases up to 0.3 record none.
 func (d *Directory) FeatureVersion() uint64 { return d.Identity().FeatureVersion() }
 
-// RecordFeatureVersion raises the directory's version, so that programs without support for the feature version refuse it.
+// RecordFeatureVersion raises the directory's version, so that programs without support for the
+// feature version refuse it.
 func (d *Directory) RecordFeatureVersion(version uint64) error {
 	switch {
 	case version > feature.Newest:
@@ -297,8 +305,8 @@ func (d *Directory) SyncGroups() error {
 // maxSmallFile limits the bytes that Load reads.
 const maxSmallFile = 16 << 20
 
-// Save replaces a small file in the directory, atomically and durably. Calls for one file must not overlap. After an
-// error, Load may return content that is not durable.
+// Save replaces a small file in the directory, atomically and durably. Calls for one file must not
+// overlap. After an error, Load may return content that is not durable.
 func (d *Directory) Save(file string, content []byte) error {
 	if err := vfs.ReplaceFile(d.files, path.Join(d.dir, file), content); err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
@@ -309,8 +317,9 @@ func (d *Directory) Save(file string, content []byte) error {
 // probeFile is the scratch file that Probe writes.
 const probeFile = "probe"
 
-// Probe writes and syncs a byte, for a caller that measures the disk. It returns only errors of the device or the file
-// system. Others, such as a full disk or the file's permissions, need not keep the node from working.
+// Probe writes and syncs a byte, for a caller that measures the disk. It returns only errors of the
+// device or the file system. Others, such as a full disk or the file's permissions, need not keep
+// the node from working.
 func (d *Directory) Probe() error {
 	name := path.Join(d.dir, probeFile)
 	f, err := d.files.OpenReadWrite(name)

@@ -21,20 +21,21 @@ import (
 // Versions of node.json.
 const (
 	identityVersion = 2
-	// SplitVersion marks a directory whose cluster splits groups. A program without support for splits refuses it at
-	// startup, instead of at the first log entry that it cannot read.
+	// SplitVersion marks a directory whose cluster splits groups. A program without support for
+	// splits refuses it at startup, instead of at the first log entry that it cannot read.
 	SplitVersion = 3
 	// migratedVersion marks a directory of release 0.1 whose migration is committed.
 	migratedVersion = 4
-	// Later versions record a feature version, which is lower by featureOffset. They add no field, because earlier
-	// releases would take its effect on the checksum for damage.
+	// Later versions record a feature version, which is lower by featureOffset. They add no field,
+	// because earlier releases would take its effect on the checksum for damage.
 	featureOffset = 2
 	newestVersion = feature.Newest + featureOffset
 )
 
 const maxIdentityBytes = 16 << 10
 
-// NodeIdentity is the content of node.json (docs/internals/formats/node.md). Each field but Version is set once.
+// NodeIdentity is the content of node.json (docs/internals/formats/node.md). Each field but Version
+// is set once.
 type NodeIdentity struct {
 	Version int    `json:"version"`
 	NodeID  string `json:"node_id"`
@@ -61,7 +62,8 @@ func (id NodeIdentity) unused() bool { return !id.Begun && id.Cluster == "" }
 // DefaultGroups returns the number of groups for a node that is not configured with one.
 func DefaultGroups() int { return groupsFor(runtime.NumCPU()) }
 
-// groupsFor returns one group per core, rounded up to a multiple of three so that three nodes lead equally many.
+// groupsFor returns one group per core, rounded up to a multiple of three so that three nodes lead
+// equally many.
 func groupsFor(cores int) int { return (cores + 2) / 3 * 3 }
 
 // FeatureVersion returns the feature version that Version records, or 0.
@@ -72,7 +74,8 @@ func (id NodeIdentity) FeatureVersion() uint64 {
 	return 0
 }
 
-// versionIsDamaged reports whether the checksum matches with one of the known versions in the place of id.Version.
+// versionIsDamaged reports whether the checksum matches with one of the known versions in the place
+// of id.Version.
 func (id NodeIdentity) versionIsDamaged() bool {
 	for id.Version = identityVersion; id.Version <= newestVersion; id.Version++ {
 		if id.Checksum == id.sum() {
@@ -82,7 +85,8 @@ func (id NodeIdentity) versionIsDamaged() bool {
 	return false
 }
 
-// sum returns the checksum. Without it, a flipped bit in the number of groups would silently hide streams.
+// sum returns the checksum. Without it, a flipped bit in the number of groups would silently hide
+// streams.
 func (id NodeIdentity) sum() uint32 {
 	id.Checksum = 0
 	fields, err := json.Marshal(id)
@@ -111,8 +115,9 @@ func (id *NodeIdentity) checkOptions(o *Options) error {
 // IdentityPath returns the file with a directory's identity.
 func IdentityPath(dir string) string { return path.Join(dir, identityFile) }
 
-// Inspect reads a directory's identity, also while a process uses it. The error wraps fs.ErrNotExist if there is none
-// yet, ErrDamaged if it cannot be trusted, and formats.ErrNewer if a later release has used the directory.
+// Inspect reads a directory's identity, also while a process uses it. The error wraps
+// fs.ErrNotExist if there is none yet, ErrDamaged if it cannot be trusted, and formats.ErrNewer if
+// a later release has used the directory.
 func Inspect(files vfs.FS, dir string) (id NodeIdentity, err error) {
 	name := IdentityPath(dir)
 	encoded, err := vfs.ReadFile(files, name, maxIdentityBytes)
@@ -142,8 +147,9 @@ func damaged(name, why string) error {
 		ErrDamaged, name, why)
 }
 
-// checkJournal refuses a directory that has only one of identity and journal. Without the identity, another number of
-// groups would hide its streams. Without the journal, a voter would forget its vote and what it acknowledged.
+// checkJournal refuses a directory that has only one of identity and journal. Without the identity,
+// another number of groups would hide its streams. Without the journal, a voter would forget its
+// vote and what it acknowledged.
 func checkJournal(files vfs.FS, dir string, begun bool) error {
 	names, err := files.List(path.Join(dir, journalDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -163,8 +169,8 @@ func checkJournal(files vfs.FS, dir string, begun bool) error {
 	return nil
 }
 
-// LacksSegments reports whether a directory has a Raft snapshot, but no journal segment. A group stores its term in the journal
-// before it has a snapshot, so segments are missing then.
+// LacksSegments reports whether a directory has a Raft snapshot, but no journal segment. A group
+// stores its term in the journal before it has a snapshot, so segments are missing then.
 func LacksSegments(files vfs.FS, dir string) (bool, error) {
 	if found, err := hasFile(files, JournalPath(dir), ".seg"); found || err != nil {
 		return false, err

@@ -16,8 +16,8 @@ import (
 // seedingFile exists while a restore fills the directory (Options.Seeding).
 const seedingFile = "INCOMPLETE"
 
-// beginSeed marks the locked directory as incomplete, which lets DiscardSeed empty it. A node or another restore may have used
-// it since the caller asked FitForSeed.
+// beginSeed marks the locked directory as incomplete, which lets DiscardSeed empty it. A node or
+// another restore may have used it since the caller asked FitForSeed.
 func (d *Directory) beginSeed() error {
 	switch id, err := Inspect(d.files, d.dir); {
 	case errors.Is(err, fs.ErrNotExist) || UnfinishedSeed(d.files, d.dir):
@@ -34,14 +34,15 @@ func FinishSeed(files vfs.FS, dir string) error {
 	return errors.Join(files.Remove(path.Join(dir, seedingFile)), files.SyncDir(dir))
 }
 
-// UnfinishedSeed reports whether a directory was seeded without FinishSeed. No node has ever served from it.
+// UnfinishedSeed reports whether a directory was seeded without FinishSeed. No node has ever served
+// from it.
 func UnfinishedSeed(files vfs.FS, dir string) bool {
 	_, err := files.Stat(path.Join(dir, seedingFile))
 	return err == nil
 }
 
-// FitForSeed reports whether a directory with these files may be seeded. It may have what a failed seeding leaves, and the
-// identity of a node that has neither served nor found a cluster.
+// FitForSeed reports whether a directory with these files may be seeded. It may have what a failed
+// seeding leaves, and the identity of a node that has neither served nor found a cluster.
 func FitForSeed(files vfs.FS, dir string, names []string) bool {
 	return UnfinishedSeed(files, dir) || !slices.ContainsFunc(names, func(name string) bool {
 		if name == identityFile {
@@ -97,8 +98,8 @@ func checkSeeded(files vfs.FS, dir string) error {
 	return nil
 }
 
-// Survivor is the data directory of a stopped node, locked for recovery. Nothing in it is changed, and no node can
-// start on it until Close.
+// Survivor is the data directory of a stopped node, locked for recovery. Nothing in it is changed,
+// and no node can start on it until Close.
 type Survivor struct {
 	FS       vfs.FS
 	Dir      string
@@ -148,7 +149,8 @@ func (s *Survivor) Close() error {
 	return s.lock.Close()
 }
 
-// checkMigrated refuses a directory that must be migrated first, for a reader that may not change it.
+// checkMigrated refuses a directory that must be migrated first, for a reader that may not change
+// it.
 func checkMigrated(files vfs.FS, dir string) error {
 	pending, err := migrate.Pending(files, dir)
 	if pending {

@@ -9,8 +9,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// A restore looks at its directory, and claims it only after it has read the store and asked the operator. A node that was
-// waiting for its peers may have served by then.
+// A restore looks at its directory, and claims it only after it has read the store and asked the
+// operator. A node that was waiting for its peers may have served by then.
 func TestADirectoryThatWasUsedMeanwhileIsNotSeeded(t *testing.T) {
 	o := datadir.Options{FS: vfs.OS{}, Dir: t.TempDir(), NodeID: "1", Engine: setup.RaftWAL}
 	d, err := datadir.Claim(o)

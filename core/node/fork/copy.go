@@ -17,18 +17,19 @@ import (
 const (
 	// CopyChunk is the size of one OpCopy, unless a single record is larger.
 	CopyChunk = 1 << 20
-	// CopyTimeout limits a turn that waits for the object store, and a request that waits for a copy. It is below the
-	// idle timeout of common load balancers.
+	// CopyTimeout limits a turn that waits for the object store, and a request that waits for a
+	// copy. It is below the idle timeout of common load balancers.
 	CopyTimeout = 25 * time.Second
-	// copyTurn is how long a driver copies before it yields to other forks and to the background work.
+	// copyTurn is how long a driver copies before it yields to other forks and to the background
+	// work.
 	copyTurn = 250 * time.Millisecond
 	copyPoll = 20 * time.Millisecond
 )
 
 var errCopying = store.Unavailable("the fork is still copying its source from another bucket; repeat the request")
 
-// copier gives a fork its own copy of a source in another bucket. It runs on the leader of the fork's group, and keeps
-// no state between turns.
+// copier gives a fork its own copy of a source in another bucket. It runs on the leader of the
+// fork's group, and keeps no state between turns.
 type copier struct {
 	*Options
 	driver *Driver
@@ -37,8 +38,8 @@ type copier struct {
 	fork   *stream.Fork
 }
 
-// turn copies for a while. It returns nil if the fork can be detached, and stream.ErrPending if there is more to copy.
-// A pending fork is abandoned if its bucket is full.
+// turn copies for a while. It returns nil if the fork can be detached, and stream.ErrPending if
+// there is more to copy. A pending fork is abandoned if its bucket is full.
 func (c copier) turn(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, CopyTimeout)
 	defer cancel()
@@ -56,7 +57,8 @@ func (c copier) turn(ctx context.Context) error {
 	if err := c.group.Engine.Replica().Err(); err != nil { // the fork may only seem to be gone
 		return replica.Unavailable(err)
 	}
-	// Until the object store has the whole copy, a restore needs the old source of a fork that clients already use.
+	// Until the object store has the whole copy, a restore needs the old source of a fork that
+	// clients already use.
 	if needed && !progress.Pending && !c.AwaitCheckpoint(ctx, c.group) {
 		return errCopying
 	}
@@ -68,7 +70,8 @@ func (c copier) progress() (progress stream.Copying, needed bool) {
 	return progress, needed
 }
 
-// copyNext copies one chunk. It pauses instead if memory is scarce, so that a copy never causes appends to be refused.
+// copyNext copies one chunk. It pauses instead if memory is scarce, so that a copy never causes
+// appends to be refused.
 func (c copier) copyNext(ctx context.Context, progress stream.Copying) error {
 	if c.Memory.Scarce() {
 		return backoff.Sleep(ctx, copyPoll)

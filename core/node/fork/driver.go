@@ -1,8 +1,9 @@
 // Package fork creates and releases forks whose source may be in another group.
 //
-// A fork takes three commands: create in the fork's group, retain in the source's group, and activate in the fork's group.
-// A fork in another bucket copies its source instead of activating. The fork's group stores the whole intention first, and
-// every step can be repeated, so any node that leads the group can complete it. See core/node/DESIGN.md.
+// A fork takes three commands: create in the fork's group, retain in the source's group, and
+// activate in the fork's group. A fork in another bucket copies its source instead of activating.
+// The fork's group stores the whole intention first, and every step can be repeated, so any node
+// that leads the group can complete it. See core/node/DESIGN.md.
 //
 // The package does not know how commands are admitted or how bytes are read.
 package fork
@@ -46,13 +47,15 @@ type Streams interface {
 	store.Seeker
 	// Pages returns a reader of byte ranges.
 	Pages() page.Reader
-	// SkipMessages returns the position after count JSON messages from at on. It refuses a position inside a message.
+	// SkipMessages returns the position after count JSON messages from at on. It refuses a position
+	// inside a message.
 	SkipMessages(ctx context.Context, info *stream.Info, at, count uint64) (uint64, error)
 }
 
 // Memory accounts for data that is on its way into a group.
 type Memory interface {
-	// Await reserves bytes until Release, or returns cold.ErrOverBudget. For a large amount, it waits briefly while memory is reclaimed.
+	// Await reserves bytes until Release, or returns cold.ErrOverBudget. For a large amount, it
+	// waits briefly while memory is reclaimed.
 	Await(ctx context.Context, bytes int64) error
 	Release(bytes int64)
 	// Scarce reports whether optional work should wait.
@@ -65,7 +68,8 @@ type Options struct {
 	Proposer Proposer
 	Streams  Streams
 	Memory   Memory
-	// AwaitCheckpoint waits until the object store has all that a replica has applied. It returns false if it gives up.
+	// AwaitCheckpoint waits until the object store has all that a replica has applied. It returns
+	// false if it gives up.
 	AwaitCheckpoint func(ctx context.Context, g *replica.Group) bool
 	// Activated is called with the expiry of a fork that has become visible. It must not block.
 	Activated func(stream.Expiry)
@@ -74,23 +78,27 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// Driver completes pending forks, for requests and in the background, and releases the references of deleted forks. Its methods may
-// be called concurrently.
+// Driver completes pending forks, for requests and in the background, and releases the references
+// of deleted forks. Its methods may be called concurrently.
 type Driver struct {
 	o         Options
 	dirty     *dirty.Set[uint32]            // groups that may have work left
 	scheduled [stream.MaxGroups]atomic.Bool // by group: wakeLater has started a timer
 
-	// driving lets one goroutine at a time drive a fork. Otherwise a slow one could retain the source after the fork has
-	// been completed and deleted, and nobody would release that reference.
+	// driving lets one goroutine at a time drive a fork. Otherwise a slow one could retain the
+	// source after the fork has been completed and deleted, and nobody would release that
+	// reference.
 	driving keyed.Mutex[stream.Name]
-	// retaining orders the retain and the release of a reference, because a pending fork can be cancelled at any time.
+	// retaining orders the retain and the release of a reference, because a pending fork can be
+	// cancelled at any time.
 	retaining keyed.Mutex[string]
-	// abandoned records, by reference, why recent forks were abandoned. Run may abandon a fork before its request returns.
+	// abandoned records, by reference, why recent forks were abandoned. Run may abandon a fork
+	// before its request returns.
 	abandoned *lru.Cache[string, reason]
 }
 
-// maxAbandoned limits Driver.abandoned. A request whose fork is no longer there reports an unknown outcome.
+// maxAbandoned limits Driver.abandoned. A request whose fork is no longer there reports an unknown
+// outcome.
 const maxAbandoned = 1024
 
 type reason struct{ error }
@@ -106,8 +114,8 @@ func NewDriver(o Options) *Driver {
 // A creation waits for a leader as long as any other write does, and asks at this interval.
 const leaderTimeout, leaderPause = 10 * time.Second, 25 * time.Millisecond
 
-// Complete drives a fork until it needs no more copying, for at most CopyTimeout and one turn. The fork's group may change its
-// leader or split meanwhile.
+// Complete drives a fork until it needs no more copying, for at most CopyTimeout and one turn. The
+// fork's group may change its leader or split meanwhile.
 func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	for began := time.Now(); time.Since(began) < CopyTimeout; {
 		result, err := d.Drive(ctx, name, f)
@@ -119,11 +127,13 @@ func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork)
 	return stream.Result{}, errCopying
 }
 
-// Drive activates a pending fork, or abandons it if the source refuses. This is done by the leader of the fork's group,
-// so that one process at a time drives it. Drive returns stream.ErrPending if a fork across buckets has more to copy.
+// Drive activates a pending fork, or abandons it if the source refuses. This is done by the leader
+// of the fork's group, so that one process at a time drives it. Drive returns stream.ErrPending if
+// a fork across buckets has more to copy.
 //
-// stream.ErrNotFound means that another driver or request has completed or removed the fork, so clients may have seen it. After any
-// other refusal, a pending fork never becomes visible. stream.ErrTrimmed means that the source no longer has the bytes to inherit.
+// stream.ErrNotFound means that another driver or request has completed or removed the fork, so
+// clients may have seen it. After any other refusal, a pending fork never becomes visible.
+// stream.ErrTrimmed means that the source no longer has the bytes to inherit.
 func (d *Driver) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return replica.Find(ctx, d.o.Groups, d.o.Groups.CurrentGroup(name), func(g *replica.Group) (stream.Result, error) {
 		if g.Remote != nil {
@@ -179,8 +189,9 @@ func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, 
 
 var errSourceGone = fmt.Errorf("%w: the source of the fork is gone", stream.ErrTrimmed)
 
-// abandon removes a pending fork, and returns cause. If the fork was no longer pending, cause says nothing about it: another
-// leader may have completed it long before. abandon then returns stream.ErrNotFound.
+// abandon removes a pending fork, and returns cause. If the fork was no longer pending, cause says
+// nothing about it: another leader may have completed it long before. abandon then returns
+// stream.ErrNotFound.
 func (d *Driver) abandon(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork, cause error) error {
 	result, err := replica.Answer(d.o.Proposer.Propose(ctx, g.ID, &stream.Command{Op: stream.OpAbandon, Name: name, Ref: f.Ref}))
 	switch {
@@ -195,7 +206,8 @@ func (d *Driver) abandon(ctx context.Context, g *replica.Group, name stream.Name
 	return cause
 }
 
-// retain asks the source for a reference. A fork that is no longer pending has its reference, or has released it.
+// retain asks the source for a reference. A fork that is no longer pending has its reference, or
+// has released it.
 func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	if err := d.retaining.Lock(ctx, f.Ref); err != nil {
 		return stream.Result{}, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
@@ -218,8 +230,8 @@ func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name,
 	})
 }
 
-// detach ends a copy. It releases the old source itself, so that the owner is free when the fork's creator gets its
-// response, and because a late driver may have retained it again.
+// detach ends a copy. It releases the old source itself, so that the owner is free when the fork's
+// creator gets its response, and because a late driver may have retained it again.
 func (d *Driver) detach(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	result, err := replica.Answer(d.o.Proposer.Propose(ctx, g.ID, &stream.Command{Op: stream.OpDetach, Name: name, Ref: f.Ref}))
 	if err != nil && !errors.Is(err, stream.ErrNotFound) {
@@ -249,14 +261,16 @@ func (d *Driver) release(ctx context.Context, f *stream.Fork) error {
 // Wake makes Run examine a group. It does not block.
 func (d *Driver) Wake(group uint32) { d.dirty.Mark(group) }
 
-// Removed is called when a stream of a group may be gone, leaving a fork's reference to release or garbage objects. It does not block.
+// Removed is called when a stream of a group may be gone, leaving a fork's reference to release or
+// garbage objects. It does not block.
 func (d *Driver) Removed(group uint32) {
 	d.Wake(group)
 	d.o.Collect()
 }
 
-// Applied is called after a replica has applied an entry. References are released at once. A pending fork is examined a little
-// later, because the request that created it normally completes it.
+// Applied is called after a replica has applied an entry. References are released at once. A
+// pending fork is examined a little later, because the request that created it normally completes
+// it.
 func (d *Driver) Applied(g *replica.Group) {
 	if !g.Leads() || !g.IsOpen() {
 		return
@@ -283,7 +297,8 @@ func (d *Driver) wakeLater(group uint32) {
 	}
 }
 
-// Run completes interrupted forks and empties the outboxes of the groups that this node leads, until ctx ends.
+// Run completes interrupted forks and empties the outboxes of the groups that this node leads,
+// until ctx ends.
 func (d *Driver) Run(ctx context.Context) {
 	for _, g := range d.o.Groups.All() { // a crash may have left work in any of them
 		d.Wake(g.ID)
@@ -318,7 +333,8 @@ func (d *Driver) reconcile(ctx context.Context, id uint32) error {
 			pending, releases = m.PendingForks(), m.Releases()
 		}
 	})
-	// A group that fails is not asked again in this round, since each attempt may wait for a timeout.
+	// A group that fails is not asked again in this round, since each attempt may wait for a
+	// timeout.
 	failed := make(map[uint32]error)
 	try := func(f *stream.Fork, step func() error) {
 		if source := d.o.Groups.GroupOf(f.Source); failed[source] == nil && g.Engine.Leads() {
@@ -344,8 +360,9 @@ func (d *Driver) reconcile(ctx context.Context, id uint32) error {
 	return errors.Join(append(slices.Collect(maps.Values(failed)), d.copyOne(ctx, id, copies, pending))...)
 }
 
-// copyOne gives a turn to one of the forks that copy their source, so that long copies do not delay other work. It draws a
-// bucket first, so that a tenant with many forks gets no more turns than others.
+// copyOne gives a turn to one of the forks that copy their source, so that long copies do not delay
+// other work. It draws a bucket first, so that a tenant with many forks gets no more turns than
+// others.
 func (d *Driver) copyOne(ctx context.Context, group uint32, copies map[string][]stream.Name, pending map[stream.Name]*stream.Fork) error {
 	if len(copies) == 0 {
 		return nil
@@ -359,8 +376,8 @@ func (d *Driver) copyOne(ctx context.Context, group uint32, copies map[string][]
 	return err
 }
 
-// resume drives a pending fork. It returns only errors after which the fork is still pending; an unfinished copy wakes the
-// group again.
+// resume drives a pending fork. It returns only errors after which the fork is still pending; an
+// unfinished copy wakes the group again.
 func (d *Driver) resume(ctx context.Context, name stream.Name, f *stream.Fork) error {
 	switch _, err := d.Drive(ctx, name, f); {
 	case errors.Is(err, store.ErrUnavailable):

@@ -14,8 +14,9 @@ import (
 // maxReleased limits the references that a node remembers as released. They take about 3 MiB.
 const maxReleased = 16 << 10
 
-// References keeps a late OpRetain from following the OpRelease of its reference, on the leader of the source's group. Nobody would
-// release it again: the sender may be a former leader of the fork's group that has died, or has given up on the command.
+// References keeps a late OpRetain from following the OpRelease of its reference, on the leader of
+// the source's group. Nobody would release it again: the sender may be a former leader of the
+// fork's group that has died, or has given up on the command.
 //
 // Its methods may be called concurrently.
 type References struct {
@@ -41,8 +42,9 @@ func NewReferences() *References {
 // Orders reports whether commands with an operation must go through Propose.
 func (*References) Orders(op stream.Op) bool { return op == stream.OpRetain || op == stream.OpRelease }
 
-// Propose proposes an OpRetain or OpRelease to the local replica e. It refuses to retain a reference whose release it has seen,
-// whatever the outcome of that: a reference is released only when its fork no longer needs it.
+// Propose proposes an OpRetain or OpRelease to the local replica e. It refuses to retain a
+// reference whose release it has seen, whatever the outcome of that: a reference is released only
+// when its fork no longer needs it.
 func (r *References) Propose(ctx context.Context, e group.Engine, c *stream.Command) (stream.Result, error) {
 	key := reference{c.ID, strings.Clone(c.Ref)}
 	if err := r.proposing.Lock(ctx, key); err != nil {

@@ -16,12 +16,12 @@ import (
 	"ursula/core/stream"
 )
 
-// MaxBytes limits the data of a new fork in a cluster, including the stream snapshot and the fold that it inherits.
-// Nodes cannot send each other more.
+// MaxBytes limits the data of a new fork in a cluster, including the stream snapshot and the fold
+// that it inherits. Nodes cannot send each other more.
 const MaxBytes = 47 << 20
 
-// ErrSourceChanged says that the source was trimmed, or got another snapshot or fold, while the fork was being created.
-// A retry starts from what the source has then.
+// ErrSourceChanged says that the source was trimmed, or got another snapshot or fold, while the
+// fork was being created. A retry starts from what the source has then.
 var ErrSourceChanged = store.Unavailable("the source of the fork was cut meanwhile")
 
 // Resolver completes the command that creates a fork with what depends on the source.
@@ -32,14 +32,16 @@ type Resolver struct {
 	Clustered bool // MaxBytes applies
 }
 
-// Resolve completes c, unless it creates no fork or the name is taken, so that it can only confirm a stream. It returns the
-// size of the inherited snapshot and fold, which stays reserved in Memory until the caller releases it.
+// Resolve completes c, unless it creates no fork or the name is taken, so that it can only confirm
+// a stream. It returns the size of the inherited snapshot and fold, which stays reserved in Memory
+// until the caller releases it.
 func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int64, err error) {
 	if c.Fork == nil {
 		return 0, nil
 	}
-	// The name may be free again when c arrives, so every attempt can leave a pending fork. If two had the same reference, a late
-	// driver of the first would activate the second without asking the source.
+	// The name may be free again when c arrives, so every attempt can leave a pending fork. If two
+	// had the same reference, a late driver of the first would activate the second without asking
+	// the source.
 	c.Fork.Ref = rand.Text()
 	switch _, err := r.Streams.Head(ctx, c.Name); {
 	case err == nil, errors.Is(err, stream.ErrGone), errors.Is(err, stream.ErrIncompleteFork):
@@ -63,7 +65,8 @@ func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int6
 	return reserved + fold, nil
 }
 
-// followSource fills in the content type, the expiry and the fork's position from the source, and returns the source.
+// followSource fills in the content type, the expiry and the fork's position from the source, and
+// returns the source.
 func (r Resolver) followSource(ctx context.Context, c *stream.Command) (source stream.Info, err error) {
 	source, err = r.Streams.Head(ctx, c.Fork.Source)
 	switch {
@@ -111,9 +114,10 @@ func (r Resolver) countBefore(ctx context.Context, c *stream.Command, source *st
 	return err
 }
 
-// divergence returns the position at which a fork begins: the requested offset or the source's tail, advanced by the
-// sub-offset. A sub-offset counts messages of a JSON source, and bytes within the next append of any other
-// (PROTOCOL.md 4.2). Bytes below the tail never change, so they can be read before the command is proposed.
+// divergence returns the position at which a fork begins: the requested offset or the source's
+// tail, advanced by the sub-offset. A sub-offset counts messages of a JSON source, and bytes within
+// the next append of any other (PROTOCOL.md 4.2). Bytes below the tail never change, so they can be
+// read before the command is proposed.
 func (r Resolver) divergence(ctx context.Context, f *stream.Fork, source stream.Info) (uint64, error) {
 	at := source.Resolve(f.Requested).Position
 	if at == stream.CurrentTail {
@@ -140,8 +144,8 @@ func (r Resolver) divergence(ctx context.Context, f *stream.Fork, source stream.
 	return at + f.Sub, nil
 }
 
-// InheritSnapshot gives a fork the snapshot of its source, if that may have content that the inherited bytes lack. It
-// returns the bytes that it has reserved.
+// InheritSnapshot gives a fork the snapshot of its source, if that may have content that the
+// inherited bytes lack. It returns the bytes that it has reserved.
 func (r Resolver) InheritSnapshot(ctx context.Context, c *stream.Command, source *stream.Info) (size int64, err error) {
 	c.Inherit(nil, nil)
 	p, err := r.neededSnapshot(ctx, source, c.Fork.At)
@@ -156,8 +160,8 @@ func (r Resolver) InheritSnapshot(ctx context.Context, c *stream.Command, source
 	return int64(p.Size), nil
 }
 
-// neededSnapshot is Info.Inherited, for a fork at a position. A Yjs document passes on any snapshot up to there, because
-// that may have replaced one at position 0, whose content is in no update.
+// neededSnapshot is Info.Inherited, for a fork at a position. A Yjs document passes on any snapshot
+// up to there, because that may have replaced one at position 0, whose content is in no update.
 func (r Resolver) neededSnapshot(ctx context.Context, source *stream.Info, at uint64) (*stream.Published, error) {
 	if p := source.Inherited(); p != nil || source.Snapshot == nil || source.Snapshot.At > at || !namespace.IsDocument(source.ContentType) {
 		return p, nil
@@ -168,8 +172,8 @@ func (r Resolver) neededSnapshot(ctx context.Context, source *stream.Info, at ui
 	return source.Snapshot, nil
 }
 
-// inheritFold gives a fork the fold of its source, if the bytes before it may be gone. It returns the bytes that it has
-// reserved.
+// inheritFold gives a fork the fold of its source, if the bytes before it may be gone. It returns
+// the bytes that it has reserved.
 func (r Resolver) inheritFold(ctx context.Context, c *stream.Command, source *stream.Info) (size int64, err error) {
 	if !source.NeedsFold() {
 		return 0, nil
@@ -183,7 +187,8 @@ func (r Resolver) inheritFold(ctx context.Context, c *stream.Command, source *st
 	return int64(f.Size), nil
 }
 
-// reserveAndRead returns the content of an internal stream that c is to carry. Its size stays reserved unless there is an error.
+// reserveAndRead returns the content of an internal stream that c is to carry. Its size stays
+// reserved unless there is an error.
 func (r Resolver) reserveAndRead(ctx context.Context, c *stream.Command, name stream.Name, id, size uint64) ([]byte, error) {
 	if r.Clustered && size+uint64(len(c.Data)) > MaxBytes {
 		return nil, stream.ErrForkSize

@@ -47,7 +47,8 @@ func stageGroups(o *Options) (err error) {
 	return nil
 }
 
-// checkLogs refuses a snapshot of a group that the journal does not know. It would be removed unconverted.
+// checkLogs refuses a snapshot of a group that the journal does not know. It would be removed
+// unconverted.
 func checkLogs(o *Options, groups []uint32) error {
 	known := make(map[string]bool)
 	for _, id := range groups {
@@ -160,7 +161,8 @@ func (g *group) readBack(store *raftsnap.Store, id string) error {
 	return errors.Join(err, content.Close())
 }
 
-// stageLog translates the entries after the snapshot. Earlier ones are dropped: the state before them is unknown.
+// stageLog translates the entries after the snapshot. Earlier ones are dropped: the state before
+// them is unknown.
 func (g *group) stageLog() error {
 	last, err := g.lastIndex()
 	if err != nil {

@@ -60,8 +60,8 @@ func encoded(t *testing.T, m *stream.Machine) []byte {
 	return out.Bytes()
 }
 
-// Members have their snapshots at different indexes. Each must translate an entry to the same bytes,
-// and reach the state that 0.1 had after it.
+// Members have their snapshots at different indexes. Each must translate an entry to the same
+// bytes, and reach the state that 0.1 had after it.
 func TestMembersAgreeWhereverTheirSnapshotIs(t *testing.T) {
 	for seed, history := range histories(t) {
 		translated := make(map[int][]byte)

@@ -4,9 +4,9 @@
 // and the rules by which that release applied its log.
 //
 // Invariants:
-//   - Each log entry keeps its index and term, and its translation depends only on the entries before
-//     it. So the members of a cluster migrate without talking to each other, their replicas stay equal,
-//     and Raft still decides which entries are committed.
+//   - Each log entry keeps its index and term, and its translation depends only on the entries
+//     before it. So the members of a cluster migrate without talking to each other, their replicas
+//     stay equal, and Raft still decides which entries are committed.
 //   - Until Options.Commit is called, 0.1 can open the directory. Afterwards a crash at any
 //     point leaves work that Finish completes.
 //
@@ -89,7 +89,8 @@ func Finish(o Options) error {
 	return nil
 }
 
-// Pending reports whether the directory needs Start or Finish before today's code may read it. It only reads.
+// Pending reports whether the directory needs Start or Finish before today's code may read it. It
+// only reads.
 func Pending(files vfs.FS, dir string) (bool, error) {
 	if _, err := files.Stat(path.Join(dir, phaseFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err == nil, err
@@ -195,7 +196,8 @@ func (r *stickyReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// snapshotVersionIn reads a snapshot file up to the version of its content (docs/internals/formats/snapshot.md).
+// snapshotVersionIn reads a snapshot file up to the version of its content
+// (docs/internals/formats/snapshot.md).
 func snapshotVersionIn(r *bufio.Reader) byte {
 	const header, sum, blockHeader, index = 16, 4, 8, 8
 	head, err := r.Peek(header)
@@ -211,7 +213,8 @@ func snapshotVersionIn(r *bufio.Reader) byte {
 	return content[len(snapshotMagic)]
 }
 
-// batchVersionIn reads a segment up to its first entry with commands (docs/internals/formats/journal.md).
+// batchVersionIn reads a segment up to its first entry with commands
+// (docs/internals/formats/journal.md).
 func batchVersionIn(r *bufio.Reader) byte {
 	const segmentHeader, frameHeader, recordHeader, entryHeader = 64, 32, 16, 32
 	const kindEntry, kindMoved, typeCommand = 1, 2, 0
@@ -245,8 +248,8 @@ func batchVersionIn(r *bufio.Reader) byte {
 	}
 }
 
-// convertMetadata returns today's value of a metadata entry. Only the links of subscriptions changed:
-// version 2 adds the incarnation of the cursor (docs/internals/formats/subscription.md).
+// convertMetadata returns today's value of a metadata entry. Only the links of subscriptions
+// changed: version 2 adds the incarnation of the cursor (docs/internals/formats/subscription.md).
 func convertMetadata(key string, value []byte) []byte {
 	const oldSize, oldVersion, version = 18, 1, 2
 	if !strings.HasPrefix(key, "link/") || len(value) != oldSize || value[0] != oldVersion {

@@ -34,7 +34,8 @@ const (
 	snapIndex = 60
 )
 
-// oldDirectory has a group with two snapshots, a log that overlaps the newer one, a cold object and a member list.
+// oldDirectory has a group with two snapshots, a log that overlaps the newer one, a cold object and
+// a member list.
 func oldDirectory(t *testing.T, history []step) *faultfs.FS {
 	t.Helper()
 	files := faultfs.New()

@@ -11,8 +11,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// The layout that cold objects 1 and 2 share (docs/internals/formats/cold-object.md). They differ in the
-// headers of blocks and in the footer, so an object keeps its size, which the state records.
+// The layout that cold objects 1 and 2 share (docs/internals/formats/cold-object.md). They differ
+// in the headers of blocks and in the footer, so an object keeps its size, which the state records.
 const (
 	objectVersion  = 2
 	blockHeader    = 8

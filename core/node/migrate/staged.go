@@ -76,7 +76,8 @@ func publishStaged(o *Options) error {
 	})
 }
 
-// eachStateFile calls change with the files of the journal and of the groups, and syncs their directories.
+// eachStateFile calls change with the files of the journal and of the groups, and syncs their
+// directories.
 func eachStateFile(o *Options, change func(name string) error) error {
 	dirs, err := numberedDirs(o.FS, path.Join(o.Dir, groupsDir), "")
 	if err != nil {

@@ -24,7 +24,8 @@ var (
 // NeedsUpgrade returns the refusal of an operation that some member does not support yet.
 func NeedsUpgrade() error { return refusal(ErrEarlierVersion, ErrEarlierVersion) }
 
-// Answer combines the error of a proposal and the refusal of its command into one error for clients.
+// Answer combines the error of a proposal and the refusal of its command into one error for
+// clients.
 func Answer(r stream.Result, err error) (stream.Result, error) {
 	if err != nil {
 		return r, Unavailable(err)
@@ -45,7 +46,8 @@ func Unavailable(err error) error {
 	return err
 }
 
-// refusal returns a store.ErrUnavailable that tells clients the reason, but not the files and addresses that the cause may name.
+// refusal returns a store.ErrUnavailable that tells clients the reason, but not the files and
+// addresses that the cause may name.
 func refusal(reason, cause error) error {
 	public := store.Unavailable(reason.Error())
 	if store.Public(cause).Error() == public.Error() {

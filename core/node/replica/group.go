@@ -1,9 +1,9 @@
-// Package replica is how the parts of a node reach a group: through the local replica while that serves, and otherwise
-// through the nodes that have one.
+// Package replica is how the parts of a node reach a group: through the local replica while that
+// serves, and otherwise through the nodes that have one.
 //
-// Replicas open and close while the node runs, and splits move slots. So a request looks its group up each time
-// (Set.At, Through, Find), and does not keep the result. Lookups take no lock. All access to a replica's state goes through
-// Group.View and Group.Maintain.
+// Replicas open and close while the node runs, and splits move slots. So a request looks its group
+// up each time (Set.At, Through, Find), and does not keep the result. Lookups take no lock. All
+// access to a replica's state goes through Group.View and Group.Maintain.
 //
 // The package does not open or close replicas, and does not propose commands.
 package replica
@@ -30,8 +30,9 @@ import (
 // ElectionTimeout is how long a request waits for a group that has no leader.
 const ElectionTimeout = 10 * time.Second
 
-// Group is either a local replica or a route to the nodes that have one. Only a route has Remote, and it has no Engine.
-// The fields do not change once the group is in a Set. Methods may be called concurrently.
+// Group is either a local replica or a route to the nodes that have one. Only a route has Remote,
+// and it has no Engine. The fields do not change once the group is in a Set. Methods may be called
+// concurrently.
 type Group struct {
 	ID        uint32
 	Engine    group.Engine      // forwards to the leader, if that is another node
@@ -41,7 +42,8 @@ type Group struct {
 	Remote    *forward.Remote
 
 	Leaving atomic.Bool // the replica will be dropped if the leader agrees
-	// Stuck means that the replica has stopped following its leader under disk pressure, and has not caught up since.
+	// Stuck means that the replica has stopped following its leader under disk pressure, and has
+	// not caught up since.
 	Stuck atomic.Bool
 
 	set   *Set
@@ -57,8 +59,8 @@ type Group struct {
 // View calls read with the replica's state, which it must not change or keep.
 func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read) }
 
-// Fetch reads a stream's entry from the index if it is not in memory, so that a View of it does not keep others waiting.
-// It gives up as awaitDisk does.
+// Fetch reads a stream's entry from the index if it is not in memory, so that a View of it does not
+// keep others waiting. It gives up as awaitDisk does.
 func (g *Group) Fetch(name stream.Name) error {
 	r := g.Engine.Replica()
 	return g.finishFetch(r, r.BeginFetch(name))
@@ -85,9 +87,9 @@ func (g *Group) finishFetch(r *group.Replica, f *stream.Fetch) error {
 	return err
 }
 
-// awaitDisk calls read, which reads the index, on another goroutine. It gives up after fetchTimeout, or as soon as the
-// node is suspended: Through then asks other nodes. After an error, read may still run if it has begun, so the caller must
-// not use what it writes.
+// awaitDisk calls read, which reads the index, on another goroutine. It gives up after
+// fetchTimeout, or as soon as the node is suspended: Through then asks other nodes. After an error,
+// read may still run if it has begun, so the caller must not use what it writes.
 func (g *Group) awaitDisk(read func() error) (begun bool, err error) {
 	poll := time.NewTicker(fetchPoll)
 	defer poll.Stop()
@@ -119,14 +121,16 @@ var errSuspended = fmt.Errorf("%w here: %w", group.ErrShutdown, ErrDiskStalled)
 const (
 	fetchTimeout = 10 * time.Second
 	fetchPoll    = 250 * time.Millisecond
-	// maxFetches bounds a node's reads of the index for requests. They go on after their requests have given up.
+	// maxFetches bounds a node's reads of the index for requests. They go on after their requests
+	// have given up.
 	maxFetches = 256
 )
 
 // Maintain calls change with the replica's state. It may only change what is not replicated.
 func (g *Group) Maintain(change func(*stream.Machine)) { g.Engine.Replica().Maintain(change) }
 
-// Leads returns the value last passed to SetLeads. Unlike Engine.Leads, it may be called on a route and while the engine opens.
+// Leads returns the value last passed to SetLeads. Unlike Engine.Leads, it may be called on a route
+// and while the engine opens.
 func (g *Group) Leads() bool { return g.leads.Load() }
 
 // SetLeads records that this node has begun or ceased to lead the group.
@@ -135,9 +139,10 @@ func (g *Group) SetLeads(leads bool) { g.leads.Store(leads) }
 // IsOpen reports whether g is one of the replicas in its Set.
 func (g *Group) IsOpen() bool { return g.set.Get(g.ID) == g }
 
-// Serves reports whether requests may go through this replica, and wait for it. They may while it votes, as far as it
-// knows: before that it has not caught up, and afterwards it gets no more entries. They may not while the node's disk is
-// stalled, or too full for the replica to follow its leader. New requests also avoid a replica that Lags.
+// Serves reports whether requests may go through this replica, and wait for it. They may while it
+// votes, as far as it knows: before that it has not caught up, and afterwards it gets no more
+// entries. They may not while the node's disk is stalled, or too full for the replica to follow its
+// leader. New requests also avoid a replica that Lags.
 func (g *Group) Serves() bool {
 	if !g.set.Clustered() {
 		return true
@@ -164,8 +169,8 @@ func (g *Group) FeatureVersion() uint64 {
 	return g.Engine.Replica().FeatureVersion()
 }
 
-// LimitWait limits the wait for an election on a standalone node; the engine of a member does so itself. It costs nothing
-// while this node leads.
+// LimitWait limits the wait for an election on a standalone node; the engine of a member does so
+// itself. It costs nothing while this node leads.
 func (g *Group) LimitWait(ctx context.Context) (context.Context, context.CancelFunc) {
 	if g.set.Clustered() || g.Engine.Leads() {
 		return ctx, func() {}
@@ -173,9 +178,9 @@ func (g *Group) LimitWait(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, ElectionTimeout)
 }
 
-// Confirm makes the next View linearizable. On a route it does nothing, because the node that is asked confirms. If the
-// replica lags, Confirm returns forward.ErrBehind, and Through asks the leader. Callers that need this very replica use
-// Engine.Confirm, which waits for it.
+// Confirm makes the next View linearizable. On a route it does nothing, because the node that is
+// asked confirms. If the replica lags, Confirm returns forward.ErrBehind, and Through asks the
+// leader. Callers that need this very replica use Engine.Confirm, which waits for it.
 func (g *Group) Confirm(ctx context.Context) error {
 	if g.Remote != nil {
 		return nil
@@ -197,7 +202,8 @@ func (g *Group) Confirm(ctx context.Context) error {
 	return err
 }
 
-// Current is Confirm for a member's reads that can do without a leader. It does not wait for an election.
+// Current is Confirm for a member's reads that can do without a leader. It does not wait for an
+// election.
 func (g *Group) Current(ctx context.Context) error {
 	e, ok := g.Engine.(*forward.Engine)
 	if !ok {
@@ -229,11 +235,12 @@ func (g *Group) traceConfirm(ctx context.Context) trace.Span {
 	return span
 }
 
-// MaxListed limits the streams in one answer of List, and so those that are examined under one lock.
+// MaxListed limits the streams in one answer of List, and so those that are examined under one
+// lock.
 const MaxListed = 256
 
-// List answers a query about streams, metadata entries or a bucket, linearizably. The error wraps stream.ErrMoved if the
-// metadata entries of q.Home are in another group.
+// List answers a query about streams, metadata entries or a bucket, linearizably. The error wraps
+// stream.ErrMoved if the metadata entries of q.Home are in another group.
 func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
 	if g.Remote != nil {
 		listed, err = g.Remote.List(ctx, q)
@@ -268,7 +275,8 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	return listed, err
 }
 
-// stamped answers a query for the streams with a prefix. A log in memory may begin again, so it has no valid stamps.
+// stamped answers a query for the streams with a prefix. A log in memory may begin again, so it has
+// no valid stamps.
 func (g *Group) stamped(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
 	var stamp uint64
 	if g.Log != nil {
@@ -298,7 +306,8 @@ func (g *Group) changed(q forward.List) (forward.Listed, error) {
 	return listed, nil
 }
 
-// entries returns the metadata entries that have one of the keys, or without keys those that have the prefix.
+// entries returns the metadata entries that have one of the keys, or without keys those that have
+// the prefix.
 func entries(m *stream.Machine, prefix string, keys []string) (found []forward.Entry) {
 	for _, key := range keys {
 		if value, version := m.Metadata(key); version != 0 {
@@ -314,8 +323,8 @@ func entries(m *stream.Machine, prefix string, keys []string) (found []forward.E
 	return found
 }
 
-// heads returns the state of each stream. Attributes are left out, or they would stay in memory after their entries
-// have moved to the index.
+// heads returns the state of each stream. Attributes are left out, or they would stay in memory
+// after their entries have moved to the index.
 func (g *Group) heads(names []stream.Name) ([]forward.Head, error) {
 	heads := make([]forward.Head, 0, len(names))
 	for some := range slices.Chunk(names, MaxListed) {
@@ -339,7 +348,8 @@ func (g *Group) heads(names []stream.Name) ([]forward.Head, error) {
 	return heads, nil
 }
 
-// search answers a query for Leftovers or ForksOf. That can take seconds, so it reads a snapshot while appends go on.
+// search answers a query for Leftovers or ForksOf. That can take seconds, so it reads a snapshot
+// while appends go on.
 func (g *Group) search(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
 	if q.Leftovers == "" { // all groups are asked at once, and would take all cores
 		select {
@@ -369,9 +379,10 @@ func errAbandoned(ctx context.Context) error {
 	return fmt.Errorf("%w (%w)", store.Unavailable("the listing has not finished in time"), context.Cause(ctx))
 }
 
-// Streams lists the replica's streams whose names begin with prefix, in order, from first on. It returns fewer than
-// limit only at the end. A limit outside of 1 to MaxListed means MaxListed. It gives up as awaitDisk does, or when
-// ctx ends: it may have to skip millions of deleted and expired streams.
+// Streams lists the replica's streams whose names begin with prefix, in order, from first on. It
+// returns fewer than limit only at the end. A limit outside of 1 to MaxListed means MaxListed. It
+// gives up as awaitDisk does, or when ctx ends: it may have to skip millions of deleted and expired
+// streams.
 func (g *Group) Streams(ctx context.Context, prefix string, first stream.Name, limit int) (forward.Listed, error) {
 	return g.collect(ctx, first, limit, func(m *stream.Machine, first stream.Name, step int) ([]stream.Info, stream.Name) {
 		return m.List(prefix, first, g.Now(), step)
@@ -427,7 +438,8 @@ func (g *Group) Unpin(id uint64) { g.Maintain(func(m *stream.Machine) { m.Unpin(
 // LeaseTime is how long a stream stays pinned for a reader on another node after its last call.
 const LeaseTime = time.Minute
 
-// Lease pins an incarnation for another LeaseTime. Readers on other nodes do not report when they are done.
+// Lease pins an incarnation for another LeaseTime. Readers on other nodes do not report when they
+// are done.
 func (g *Group) Lease(id uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -439,7 +451,8 @@ func (g *Group) Lease(id uint64) {
 	g.startLease(id)
 }
 
-// InheritLeases turns the pins that the child of a split has inherited into leases. Their readers began in the parent.
+// InheritLeases turns the pins that the child of a split has inherited into leases. Their readers
+// began in the parent.
 func (g *Group) InheritLeases() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

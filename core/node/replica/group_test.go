@@ -31,7 +31,8 @@ func (unobserved) Restored(int64) {}
 // late is a time at which the streams of withExpired have expired.
 const late = 1e6
 
-// withExpired returns a group with n expired streams, which are followed by the visible stream v1/z.
+// withExpired returns a group with n expired streams, which are followed by the visible stream
+// v1/z.
 func withExpired(t *testing.T, n int, now func() int64) *replica.Group {
 	m := stream.NewMachine(0)
 	apply := func(c stream.Command) {
@@ -63,7 +64,8 @@ func (w watched) Err() error {
 	return w.Context.Err()
 }
 
-// The searches for a deleted bucket may read millions of entries. They hold no lock, and end with their request.
+// The searches for a deleted bucket may read millions of entries. They hold no lock, and end with
+// their request.
 func TestSearchesLetTheGroupChange(t *testing.T) {
 	g := withExpired(t, 100, func() int64 { return late })
 	for _, q := range []forward.List{{Leftovers: "v1"}, {ForksOf: "docs"}} {
@@ -83,7 +85,8 @@ func TestSearchesLetTheGroupChange(t *testing.T) {
 	}
 }
 
-// A short page is no reason to skip hidden streams in short steps, and nothing is skipped for a caller that has left.
+// A short page is no reason to skip hidden streams in short steps, and nothing is skipped for a
+// caller that has left.
 func TestAListingSkipsHiddenStreamsInLargeSteps(t *testing.T) {
 	steps := 0 // each reads the clock
 	g := withExpired(t, 1000, func() int64 { steps++; return late })

@@ -38,8 +38,8 @@ type Options struct {
 	Excluded func() bool
 }
 
-// Set has a node's open replicas and its routes to other nodes, and finds the group of a request. Its methods may be
-// called concurrently.
+// Set has a node's open replicas and its routes to other nodes, and finds the group of a request.
+// Its methods may be called concurrently.
 type Set struct {
 	o         Options
 	fetching  chan struct{} // a semaphore for the reads of Group.awaitDisk
@@ -104,7 +104,8 @@ func (s *Set) Get(id uint32) *Group {
 	return nil
 }
 
-// At returns the replica of a group if it serves and does not lag, and otherwise the route to other nodes.
+// At returns the replica of a group if it serves and does not lag, and otherwise the route to other
+// nodes.
 func (s *Set) At(id uint32) *Group {
 	if g := s.Get(id); g != nil && g.Serves() && !g.Lags() {
 		return g
@@ -145,7 +146,8 @@ func (s *Set) Routes() []*Group { return *s.routes.Load() }
 // Clustered reports whether the node is a member or an edge of a cluster.
 func (s *Set) Clustered() bool { return s.o.Plans != nil }
 
-// FeatureVersion returns the highest feature version that all members support, at most that of this build.
+// FeatureVersion returns the highest feature version that all members support, at most that of this
+// build.
 func (s *Set) FeatureVersion() uint64 {
 	if s.o.FeatureVersion != nil {
 		return min(s.o.FeatureVersion(), feature.Newest)
@@ -156,7 +158,8 @@ func (s *Set) FeatureVersion() uint64 {
 // Map returns the slot map by which requests are routed.
 func (s *Set) Map() *routing.Map { return s.o.Slots.Map() }
 
-// Nodes returns a group's replica set. The child of a split uses that of its parent until the placement assigns one.
+// Nodes returns a group's replica set. The child of a split uses that of its parent until the
+// placement assigns one.
 func (s *Set) Nodes(group uint32) []string {
 	for m := s.Map(); ; group = m.At(group).From {
 		switch ids := s.o.Replicas(group); {
@@ -247,8 +250,8 @@ func (s *Set) LeaderOfHome(home string) (id string, here bool) {
 	return id, id == s.o.NodeID
 }
 
-// Through calls ask with s.At(id), and again if the local replica turns out to lag, or begins or ceases to serve
-// meanwhile. It does not repeat a command that may have taken effect.
+// Through calls ask with s.At(id), and again if the local replica turns out to lag, or begins or
+// ceases to serve meanwhile. It does not repeat a command that may have taken effect.
 func Through[T any](s *Set, id uint32, ask func(*Group) (T, error)) (T, error) {
 	for {
 		g := s.At(id)
@@ -278,11 +281,13 @@ func Find[T any](ctx context.Context, s *Set, id uint32, ask func(*Group) (T, er
 	}
 }
 
-// childWait is how long a request waits for the local replica of a child before it asks other nodes.
+// childWait is how long a request waits for the local replica of a child before it asks other
+// nodes.
 const childWait = 50 * time.Millisecond
 
-// Follow returns once requests can go to the child of a split. A node with a replica of the parent is about to open one
-// of the child. Once the split is in the shared map, the child may have moved to other nodes.
+// Follow returns once requests can go to the child of a split. A node with a replica of the parent
+// is about to open one of the child. Once the split is in the shared map, the child may have moved
+// to other nodes.
 func (s *Set) Follow(ctx context.Context, parent, child uint32) error {
 	ctx, cancel := context.WithTimeout(ctx, ElectionTimeout)
 	defer cancel()
@@ -336,8 +341,8 @@ func (s *Set) Entry(ctx context.Context, id uint32, home, key string) (forward.E
 // GroupsAtOnce limits the groups that one request asks concurrently.
 const GroupsAtOnce = 64
 
-// Walk visits the initial groups, and after each one the children that its visit returns, until a visit fails. All other
-// visits are concurrent.
+// Walk visits the initial groups, and after each one the children that its visit returns, until a
+// visit fails. All other visits are concurrent.
 func (s *Set) Walk(ctx context.Context, visit func(ctx context.Context, id uint32) (children []uint32, err error)) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(GroupsAtOnce)
@@ -369,8 +374,8 @@ func (s *Set) Walk(ctx context.Context, visit func(ctx context.Context, id uint3
 // NoName is the prefix of no stream and of no metadata entry.
 const NoName = "\xff"
 
-// ForAll calls do for all groups, concurrently. If a group splits meanwhile, either do is called for the child too, or the
-// split comes after the call for the parent.
+// ForAll calls do for all groups, concurrently. If a group splits meanwhile, either do is called
+// for the child too, or the split comes after the call for the parent.
 func (s *Set) ForAll(ctx context.Context, do func(ctx context.Context, id uint32) error) error {
 	return s.Walk(ctx, func(ctx context.Context, id uint32) ([]uint32, error) {
 		if err := do(ctx, id); err != nil {

@@ -1,4 +1,5 @@
-// Package setup defines a node's settings, for programs that parse them without running a node. Package node has aliases for them.
+// Package setup defines a node's settings, for programs that parse them without running a node.
+// Package node has aliases for them.
 package setup
 
 import (
@@ -26,11 +27,13 @@ const DefaultCacheStreams = 50_000
 // DefaultNodeID is the id of a node that has none configured.
 const DefaultNodeID = "1"
 
-// Room holds the watermarks of free disk space that a node needs to lead. Below Low it transfers its leaderships, and accepts none
-// until High is free. With a single watermark it would oscillate, because giving up leaderships frees space.
+// Room holds the watermarks of free disk space that a node needs to lead. Below Low it transfers
+// its leaderships, and accepts none until High is free. With a single watermark it would oscillate,
+// because giving up leaderships frees space.
 type Room struct{ Low, High int64 }
 
-// OrDefault fills in zero fields. The default Low covers the journal's reserve for compaction with a margin: four segments and the unflushed bytes.
+// OrDefault fills in zero fields. The default Low covers the journal's reserve for compaction with
+// a margin: four segments and the unflushed bytes.
 func (r Room) OrDefault(segment, unflushed int64) Room {
 	r.Low = cmp.Or(r.Low, 4*segment+unflushed)
 	r.High = cmp.Or(r.High, 2*r.Low)

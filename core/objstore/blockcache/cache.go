@@ -1,4 +1,5 @@
-// Package blockcache caches ranges of another store's objects in memory and on the local disk, to minimize requests to that store.
+// Package blockcache caches ranges of another store's objects in memory and on the local disk, to
+// minimize requests to that store.
 //
 // Objects must be immutable, and keys must never be reused. An object is divided into chunks. One
 // request loads a window of adjacent chunks. Windows stay in memory, and their chunks are written
@@ -8,11 +9,14 @@
 // Invariants:
 //   - readers of the same chunk share a request, which is canceled when the last of them gives up;
 //   - an error is returned unchanged to the waiting readers, and never cached;
-//   - memory and disk each have a budget. If memory is full, reads bypass the cache; if the disk fails, only memory is used;
-//   - data that was read once is evicted before data that was read repeatedly, so a scan does not displace the working set.
+//   - memory and disk each have a budget. If memory is full, reads bypass the cache; if the disk
+//     fails, only memory is used;
+//   - data that was read once is evicted before data that was read repeatedly, so a scan does not
+//     displace the working set.
 //
-// The package does not verify what it reads from the disk, because its callers do: every part of a cold object has a
-// checksum. A caller that finds damage calls Forget and reads again. DESIGN.md has the reasons.
+// The package does not verify what it reads from the disk, because its callers do: every part of a
+// cold object has a checksum. A caller that finds damage calls Forget and reads again. DESIGN.md
+// has the reasons.
 package blockcache
 
 import (
@@ -33,11 +37,12 @@ import (
 )
 
 const (
-	// chunkBytes is the unit of the cache: four uncompressed blocks of a cold object with their headers, so that most block
-	// reads touch only one chunk.
+	// chunkBytes is the unit of the cache: four uncompressed blocks of a cold object with their
+	// headers, so that most block reads touch only one chunk.
 	chunkBytes = 4 * 65_544
 
-	// maxWindow limits the chunks per request: 10 MiB, enough for a whole flushed object of 8 MiB and its index.
+	// maxWindow limits the chunks per request: 10 MiB, enough for a whole flushed object of 8 MiB
+	// and its index.
 	maxWindow = 40
 
 	// maxSizes limits the number of cached object sizes.
@@ -51,7 +56,8 @@ const DefaultMemory = 64 << 20
 type Options struct {
 	Memory int64 // bytes; 0 means DefaultMemory
 
-	// Disk is the budget of the disk cache in bytes, or 0 for none. Its file is in Dir, which must belong to this Cache alone.
+	// Disk is the budget of the disk cache in bytes, or 0 for none. Its file is in Dir, which must
+	// belong to this Cache alone.
 	FS   vfs.FS
 	Dir  string
 	Disk int64
@@ -86,7 +92,8 @@ type Cache struct {
 	// generation is incremented by Forget, so that a concurrent Stat does not cache a stale size.
 	generation uint64
 	triggers   map[chunk]trigger
-	// carried holds, by directory, the window size in chunks of a reader that reached the end of an object.
+	// carried holds, by directory, the window size in chunks of a reader that reached the end of an
+	// object.
 	carried map[string]int64
 }
 
@@ -136,7 +143,8 @@ func Open(store objstore.Store, o Options) (*Cache, error) {
 	return c, nil
 }
 
-// Close cancels background requests and removes the cache file. It must not be called concurrently with other methods.
+// Close cancels background requests and removes the cache file. It must not be called concurrently
+// with other methods.
 func (c *Cache) Close() {
 	c.mu.Lock()
 	c.closed = true
@@ -153,7 +161,8 @@ func (c *Cache) Close() {
 	}
 }
 
-// Put implements objstore.Store. It caches nothing: the writer still has the data in memory, and most of it is never read back.
+// Put implements objstore.Store. It caches nothing: the writer still has the data in memory, and
+// most of it is never read back.
 func (c *Cache) Put(ctx context.Context, key string, parts ...[]byte) error {
 	err := c.store.Put(ctx, key, parts...)
 	c.Forget(key)
@@ -186,7 +195,8 @@ func (c *Cache) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 	return c.store.List(ctx, prefix)
 }
 
-// Stat implements objstore.Store. It may return the cached size of an object that another node has deleted.
+// Stat implements objstore.Store. It may return the cached size of an object that another node has
+// deleted.
 func (c *Cache) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	if err := ctx.Err(); err != nil {
 		return objstore.Object{}, err
@@ -261,7 +271,8 @@ func (r *Reads) add(bytes int) {
 	r.Bytes.Add(int64(bytes))
 }
 
-// clearEvery bounds how long the cache keeps a copy. Other nodes delete objects without telling this one.
+// clearEvery bounds how long the cache keeps a copy. Other nodes delete objects without telling
+// this one.
 const clearEvery = 12 * time.Hour
 
 // Clear forgets all copies and empties the file on disk.
@@ -297,7 +308,8 @@ func (c *Cache) forgetAll() {
 	}
 }
 
-// ClearRegularly clears the cache twice a day until ctx ends. It must return before Close is called.
+// ClearRegularly clears the cache twice a day until ctx ends. It must return before Close is
+// called.
 func (c *Cache) ClearRegularly(ctx context.Context) {
 	for backoff.Sleep(ctx, clearEvery) == nil {
 		_ = c.Clear() // Stats counts the failure, and the next round tries again

@@ -12,7 +12,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// Another node deletes objects without telling this cache. Their bytes leave the file anyway, and the cache goes on working.
+// Another node deletes objects without telling this cache. Their bytes leave the file anyway, and
+// the cache goes on working.
 func TestCopiesLeaveTheFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newStore(), faultfs.New()
@@ -48,7 +49,8 @@ func TestCopiesLeaveTheFile(t *testing.T) {
 	})
 }
 
-// The file is written in whole pages, from buffers that are reused. What follows an object there is not a deleted one.
+// The file is written in whole pages, from buffers that are reused. What follows an object there is
+// not a deleted one.
 func TestAReusedBufferBringsNoDeletedBytesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newStore(), faultfs.New()

@@ -20,12 +20,14 @@ const (
 	pageBytes = 4096 // page size of the kernel's page cache
 )
 
-// disk is a file of fixed-size slots, each holding a chunk. No later process reads the file, so it needs no crash recovery.
+// disk is a file of fixed-size slots, each holding a chunk. No later process reads the file, so it
+// needs no crash recovery.
 type disk struct {
 	options Options
 	file    vfs.File
 	reads   *ask.Disk
-	// writing is held from the choice of a slot until its chunk is written, and by Clear. It is acquired before Cache.mu.
+	// writing is held from the choice of a slot until its chunk is written, and by Clear. It is
+	// acquired before Cache.mu.
 	writing iolock.Mutex
 
 	// The rest is guarded by Cache.mu.
@@ -139,8 +141,8 @@ func (d *disk) dequeue(w *window) {
 	}
 }
 
-// save writes the queued windows to the disk, unless another goroutine is doing so. A slow disk blocks no reader:
-// windows that are evicted in the meantime are not written.
+// save writes the queued windows to the disk, unless another goroutine is doing so. A slow disk
+// blocks no reader: windows that are evicted in the meantime are not written.
 func (c *Cache) save() {
 	if !c.beginSaving() {
 		return
@@ -161,7 +163,8 @@ func (c *Cache) beginSaving() bool {
 	return true
 }
 
-// nextUnsaved dequeues and pins a window; the caller must unpin it. If there is none, it clears disk.saving and returns nil.
+// nextUnsaved dequeues and pins a window; the caller must unpin it. If there is none, it clears
+// disk.saving and returns nil.
 func (c *Cache) nextUnsaved() *window {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -228,10 +231,12 @@ func (c *Cache) failed(err error) {
 	}
 }
 
-// readSlot reads up to the end of a slot. It returns 0 if the chunk was evicted, or if the disk fails or times out.
+// readSlot reads up to the end of a slot. It returns 0 if the chunk was evicted, or if the disk
+// fails or times out.
 func (c *Cache) readSlot(s *slot, dst []byte, offset int64) int {
 	dst = dst[:min(int64(len(dst)), s.length-offset)]
-	// Even a canceled read waits for the timeout, which is how later reads learn that the disk hangs.
+	// Even a canceled read waits for the timeout, which is how later reads learn that the disk
+	// hangs.
 	n, err := c.disk.reads.ReadAt(context.Background(), dst, s.number*slotBytes+offset, c.disk.file.ReadAt)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -251,8 +256,9 @@ func (c *Cache) readSlot(s *slot, dst []byte, offset int64) int {
 	return n
 }
 
-// slru is a segmented LRU list. Entries start in the probation segment, which is evicted first, and move to the protected segment when
-// they are read again. That segment is limited to four fifths of the budget; its least recently used entries overflow into probation.
+// slru is a segmented LRU list. Entries start in the probation segment, which is evicted first, and
+// move to the protected segment when they are read again. That segment is limited to four fifths of
+// the budget; its least recently used entries overflow into probation.
 type slru[T any] struct {
 	probation, protected *list.List // lists of *slruEntry[T], most recent first
 	budget               int64

@@ -31,7 +31,8 @@ func (c *Cache) Get(ctx context.Context, key string, dst []byte, offset int64) (
 	}
 }
 
-// readPart reads the part of a range that its first window or slot holds. It returns 0 and no error if the slot was lost; the caller then retries.
+// readPart reads the part of a range that its first window or slot holds. It returns 0 and no error
+// if the slot was lost; the caller then retries.
 func (c *Cache) readPart(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	w, s, err := c.find(ctx, key, offset, len(dst))
 	switch {
@@ -46,8 +47,8 @@ func (c *Cache) readPart(ctx context.Context, key string, dst []byte, offset int
 	return c.store.Get(ctx, key, dst, offset)
 }
 
-// find returns the window, possibly still loading, or the slot that holds an offset. The caller must unpin the window.
-// Both are nil if memory is full.
+// find returns the window, possibly still loading, or the slot that holds an offset. The caller
+// must unpin the window. Both are nil if memory is full.
 func (c *Cache) find(ctx context.Context, key string, offset int64, length int) (*window, *slot, error) {
 	at := chunk{key, offset / chunkBytes}
 	r, _ := ctx.Value(readerKey{c}).(*reader)
@@ -88,7 +89,8 @@ func (c *Cache) find(ctx context.Context, key string, offset int64, length int) 
 	return w, nil, nil
 }
 
-// isLoaded reports whether a chunk can be read without waiting for the store. The caller holds c.mu.
+// isLoaded reports whether a chunk can be read without waiting for the store. The caller holds
+// c.mu.
 func (c *Cache) isLoaded(at chunk) bool {
 	if w := c.windows[at]; w != nil {
 		return w.lru != nil

@@ -183,8 +183,8 @@ type recent struct {
 	last  time.Duration // latency of the last answered request, without the wait before a hedge
 }
 
-// delay counts a request, and returns how long to wait before hedging it: 1.5 times the 95th percentile. Without that
-// margin, the credit would be spent on responses that are about to arrive.
+// delay counts a request, and returns how long to wait before hedging it: 1.5 times the 95th
+// percentile. Without that margin, the credit would be spent on responses that are about to arrive.
 // Until there are enough samples, it returns a time that a healthy store hardly ever takes.
 func (h *hedges) delay(length int64) time.Duration {
 	h.mu.Lock()

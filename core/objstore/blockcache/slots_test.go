@@ -117,7 +117,8 @@ func TestTheDiskIsLeftToOthers(t *testing.T) {
 	})
 }
 
-// TestReadsGoPastAHungDisk lets only the first reader wait for the disk, which is used again afterwards.
+// TestReadsGoPastAHungDisk lets only the first reader wait for the disk, which is used again
+// afterwards.
 func TestReadsGoPastAHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, s := &interrupted{FS: faultfs.New()}, newStore()

@@ -21,7 +21,8 @@ type window struct {
 	cancel context.CancelFunc // ends the request
 	joined chan struct{}      // signals a new reader to the request
 
-	// loaded is closed once data and err are set. If data ends within a chunk, the object ends there.
+	// loaded is closed once data and err are set. If data ends within a chunk, the object ends
+	// there.
 	loaded chan struct{}
 	data   []byte
 	err    error
@@ -40,8 +41,8 @@ type window struct {
 
 func (w *window) start() int64 { return w.first.n * chunkBytes }
 
-// request starts loading up to the given number of chunks, stopping at the first that is cached or loading. It returns
-// nil if memory is full. The caller holds c.mu.
+// request starts loading up to the given number of chunks, stopping at the first that is cached or
+// loading. It returns nil if memory is full. The caller holds c.mu.
 func (c *Cache) request(ctx context.Context, first chunk, chunks int64, ahead bool) *window {
 	length := c.missing(first, min(chunks, c.window)) * chunkBytes
 	size, sized := c.sizes[first.key]
@@ -145,7 +146,8 @@ func (c *Cache) trim(w *window) {
 	}
 }
 
-// unpin releases a window after a read of n bytes at offset. It cancels a request for which no reader is waiting any more.
+// unpin releases a window after a read of n bytes at offset. It cancels a request for which no
+// reader is waiting any more.
 func (c *Cache) unpin(w *window, offset int64, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +175,8 @@ func (c *Cache) cancelUnwanted(w *window) {
 
 func (c *Cache) linked(w *window) bool { return c.windows[w.first] == w }
 
-// unlink removes a window from the cache. If it is still loading, its memory stays reserved until the request finishes.
+// unlink removes a window from the cache. If it is still loading, its memory stays reserved until
+// the request finishes.
 func (c *Cache) unlink(w *window) {
 	for n := range w.chunks {
 		delete(c.windows, w.first.plus(n))
@@ -211,13 +214,15 @@ type trigger struct {
 
 func middle(first chunk, chunks int64) chunk { return first.plus((chunks + 1) / 2) }
 
-// setTrigger makes a read of the chunk at load the window that follows the given one. The caller holds c.mu.
+// setTrigger makes a read of the chunk at load the window that follows the given one. The caller
+// holds c.mu.
 func (c *Cache) setTrigger(at, first chunk, chunks int64) {
 	putBounded(c.triggers, maxTriggers, at, trigger{next: first.n + chunks, chunks: min(chunks*growth, c.window)})
 }
 
-// begin loads a new reader's first window. If a reader has just finished another object in the same directory, begin
-// assumes that it is the same reader, and keeps its window size. The caller holds c.mu.
+// begin loads a new reader's first window. If a reader has just finished another object in the same
+// directory, begin assumes that it is the same reader, and keeps its window size. The caller holds
+// c.mu.
 func (c *Cache) begin(ctx context.Context, first chunk, chunks int64) *window {
 	if dir := path.Dir(first.key); first.n == 0 && c.carried[dir] > 0 {
 		chunks = max(chunks, c.carried[dir])
@@ -282,8 +287,9 @@ func (c *Cache) carryOver(key string, windowChunks int64) {
 	putBounded(c.carried, maxTriggers, path.Dir(key), windowChunks)
 }
 
-// adjustTrigger moves the trigger of a window that turned out shorter than planned, because the object ends there. If
-// the trigger has already fired, the reader is about to start the next object. The caller holds c.mu.
+// adjustTrigger moves the trigger of a window that turned out shorter than planned, because the
+// object ends there. If the trigger has already fired, the reader is about to start the next
+// object. The caller holds c.mu.
 func (c *Cache) adjustTrigger(first chunk, planned, chunks int64) {
 	for _, at := range []chunk{first, middle(first, planned), first.plus(planned)} {
 		if m, ok := c.triggers[at]; ok && m.next == first.n+planned {
@@ -295,10 +301,12 @@ func (c *Cache) adjustTrigger(first chunk, planned, chunks int64) {
 	c.carryOver(first.key, planned)
 }
 
-// padding is extra capacity after the data, so that whole pages can be written: a partial write may make the kernel read the page.
+// padding is extra capacity after the data, so that whole pages can be written: a partial write may
+// make the kernel read the page.
 const padding = pageBytes
 
-// buffers pools the buffers of the largest windows, because zeroing new memory takes longer than filling it.
+// buffers pools the buffers of the largest windows, because zeroing new memory takes longer than
+// filling it.
 type buffers struct {
 	largest int64
 	pool    sync.Pool // holds *byte: the start of a slice of the largest size

@@ -1,8 +1,11 @@
-// Package dirstore implements objstore.Store on a directory. Each object is a file, whose relative path is its key.
+// Package dirstore implements objstore.Store on a directory. Each object is a file, whose relative
+// path is its key.
 //
-// An object is written under a temporary name, synced, renamed into place, and its directory synced: a crash at any step leaves the
-// whole object or none. A read returns only durable objects, even during or after a failed Put. Temporary names contain a character
-// that keys cannot, so that Open can remove what a crash left behind. The caller must ensure that only one process owns a directory.
+// An object is written under a temporary name, synced, renamed into place, and its directory
+// synced: a crash at any step leaves the whole object or none. A read returns only durable objects,
+// even during or after a failed Put. Temporary names contain a character that keys cannot, so that
+// Open can remove what a crash left behind. The caller must ensure that only one process owns a
+// directory.
 //
 // A file that is missing is a missing object only while the store's directory is
 // still there: an unmounted volume makes the store unavailable.
@@ -41,7 +44,8 @@ type Options struct {
 
 	// Volatile makes Open remove what an earlier process put.
 	Volatile bool
-	// Reading opens a directory that another process is using. Open changes nothing, and the caller must only read.
+	// Reading opens a directory that another process is using. Open changes nothing, and the caller
+	// must only read.
 	Reading bool
 }
 
@@ -61,7 +65,8 @@ type Store struct {
 	durable map[string]bool // directories known to be durable
 }
 
-// Open opens the store in a directory, which it creates if necessary, and removes the temporary files of interrupted Puts.
+// Open opens the store in a directory, which it creates if necessary, and removes the temporary
+// files of interrupted Puts.
 func Open(o Options) (*Store, error) {
 	if o.MaxOpen <= 0 {
 		o.MaxOpen = DefaultMaxOpen
@@ -130,8 +135,8 @@ func (b *Store) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	return objstore.Object{Key: key, Size: size}, nil
 }
 
-// Delete implements objstore.Store. It does not sync the directory: the interface allows a crash to bring an object
-// back, and one sync per file would make garbage collection expensive.
+// Delete implements objstore.Store. It does not sync the directory: the interface allows a crash to
+// bring an object back, and one sync per file would make garbage collection expensive.
 func (b *Store) Delete(ctx context.Context, key string) error {
 	if err := check(ctx, key); err != nil {
 		return err
@@ -216,8 +221,9 @@ func (b *Store) prepare(dir string) error {
 	return nil
 }
 
-// ForgetDirectories makes later writes create their directories again. Until then, a write fails if its directory has
-// been removed, since the volume may not be mounted. A store that has become empty is still refused.
+// ForgetDirectories makes later writes create their directories again. Until then, a write fails if
+// its directory has been removed, since the volume may not be mounted. A store that has become
+// empty is still refused.
 func (b *Store) ForgetDirectories() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -230,8 +236,8 @@ func (b *Store) isDurable(dir string) bool {
 	return b.durable[dir]
 }
 
-// clean removes the temporary files, or all files. It makes the names of the others durable: a killed
-// process may have renamed one without that, and a caller that finds an object relies on it.
+// clean removes the temporary files, or all files. It makes the names of the others durable: a
+// killed process may have renamed one without that, and a caller that finds an object relies on it.
 func (b *Store) clean(all bool) error {
 	dirs := make(map[string]bool)
 	for file, err := range b.walk("", "") {
@@ -316,7 +322,8 @@ func (b *Store) visit(name, prefix string, yield func(string, error) bool) bool 
 	return true
 }
 
-// names lists a directory. It appends a slash to the names of subdirectories, so that the result sorts like full keys.
+// names lists a directory. It appends a slash to the names of subdirectories, so that the result
+// sorts like full keys.
 func (b *Store) names(dir string) ([]string, error) {
 	names, err := b.fs.List(b.path(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -334,7 +341,8 @@ func (b *Store) names(dir string) ([]string, error) {
 	return names, nil
 }
 
-// isTemporary reports whether a name has exactly the form of Put's temporary files. The directory may also hold unrelated files.
+// isTemporary reports whether a name has exactly the form of Put's temporary files. The directory
+// may also hold unrelated files.
 func isTemporary(file string) bool {
 	key, serial, _ := strings.Cut(file, temporary)
 	_, err := strconv.ParseUint(serial, 10, 64)

@@ -177,7 +177,8 @@ func content(t *testing.T, b objstore.Store, key string) string {
 	return string(dst)
 }
 
-// TestPowerLossAfterARestartFromAKill checks that an object which a start has found does not vanish.
+// TestPowerLossAfterARestartFromAKill checks that an object which a start has found does not
+// vanish.
 func TestPowerLossAfterARestartFromAKill(t *testing.T) {
 	disk := faultfs.New()
 	var killed *faultfs.FS

@@ -20,7 +20,8 @@ const temporary = "~"
 // writeSize is the size of the write buffer. Parts are often only a few hundred bytes each.
 const writeSize = 256 << 10
 
-// Put implements objstore.Store. It checks ctx between writes; a complete object is renamed into place regardless.
+// Put implements objstore.Store. It checks ctx between writes; a complete object is renamed into
+// place regardless.
 func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 	if err := check(ctx, key); err != nil {
 		return err
@@ -55,8 +56,9 @@ func (b *Store) publish(temp, name string) error {
 	return err
 }
 
-// ensureDurable syncs the directory of an object that a read has just found, if its Put has not. A caller that finds an object
-// relies on it: a member counts as one of its holders, and the writer of a root deletes what only the previous root references.
+// ensureDurable syncs the directory of an object that a read has just found, if its Put has not. A
+// caller that finds an object relies on it: a member counts as one of its holders, and the writer
+// of a root deletes what only the previous root references.
 func (b *Store) ensureDurable(op, key string) error {
 	if name := b.path(key); b.unsynced.has(name) {
 		return failed(op, key, b.fs.SyncDir(path.Dir(name)))
@@ -174,7 +176,8 @@ func (b *Store) writeIf(ctx context.Context, key string, parts [][]byte, allowed
 	return versionOf(parts...), b.Put(ctx, key, parts...)
 }
 
-// Read implements objstore.Conditional. It bypasses the cached handles, because the file may have been replaced.
+// Read implements objstore.Conditional. It bypasses the cached handles, because the file may have
+// been replaced.
 func (b *Store) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
 	if err := check(ctx, key); err != nil {
 		return nil, "", err

@@ -86,7 +86,8 @@ func TestAnUnmountedStoreIsUnavailable(t *testing.T) {
 	}
 }
 
-// An object in the mount point would be hidden by the next mount, and make all others look missing until then.
+// An object in the mount point would be hidden by the next mount, and make all others look missing
+// until then.
 func TestAnUnmountedStoreRefusesChanges(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cold")
 	b := open(t, dirstore.Options{FS: vfs.OS{}, Dir: dir})

@@ -2,8 +2,9 @@ package dirstore
 
 import "sync"
 
-// unsynced is the set of files that may be visible under a name that is not durable. It has one entry for each Put in
-// progress, and for each object whose directory could not be synced, until that object is deleted.
+// unsynced is the set of files that may be visible under a name that is not durable. It has one
+// entry for each Put in progress, and for each object whose directory could not be synced, until
+// that object is deleted.
 type unsynced struct {
 	mu      sync.Mutex
 	writers map[string]int

@@ -81,7 +81,8 @@ func testOneCreatorWins(t *testing.T, b objstore.Conditional) {
 	}
 }
 
-// testNoReplacementLost has several writers increment a counter, and checks that no acknowledged increment is lost.
+// testNoReplacementLost has several writers increment a counter, and checks that no acknowledged
+// increment is lost.
 func testNoReplacementLost(t *testing.T, b objstore.Conditional) {
 	const writers, steps = 4, 10
 	if _, err := b.Create(t.Context(), "sum.x", []byte("0")); err != nil {

@@ -8,8 +8,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Noisy is a store whose responses are damaged in transit. It flips a different bit in each of the first Flips
-// responses for every key.
+// Noisy is a store whose responses are damaged in transit. It flips a different bit in each of the
+// first Flips responses for every key.
 type Noisy struct {
 	objstore.Conditional
 	Flips int

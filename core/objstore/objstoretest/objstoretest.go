@@ -1,5 +1,5 @@
-// Package objstoretest is the acceptance suite for implementations of objstore.Store. It tests the interface's contract;
-// each implementation has its own tests for crashes and full disks.
+// Package objstoretest is the acceptance suite for implementations of objstore.Store. It tests the
+// interface's contract; each implementation has its own tests for crashes and full disks.
 package objstoretest
 
 import (

@@ -18,11 +18,12 @@ const (
 	trialPatience = 2 * time.Second  // how long a trial without an answer delays the next, at first
 )
 
-// breaker is a circuit breaker. It protects a store that fails or hangs, and the callers that would wait for it.
+// breaker is a circuit breaker. It protects a store that fails or hangs, and the callers that would
+// wait for it.
 //
-// While it is open, it rejects all calls except for a trial: the next call after a pause that grows to
-// maxTrialPause. The first trial that gets an answer closes it. A store that is down for five minutes
-// therefore gets fewer than 100 calls, however many readers there are.
+// While it is open, it rejects all calls except for a trial: the next call after a pause that grows
+// to maxTrialPause. The first trial that gets an answer closes it. A store that is down for five
+// minutes therefore gets fewer than 100 calls, however many readers there are.
 //
 // A trial that hangs delays the next by trialPatience, which doubles with each trial in flight, up
 // to maxTrialPause.
@@ -43,8 +44,9 @@ type breaker struct {
 	overdue   time.Time // when the latest trial stops delaying the next
 }
 
-// period is an interval in which the breaker stays open, or stays closed. An outcome counts only if its call began
-// in the current period, so that a late timeout from an earlier outage does not open the breaker again.
+// period is an interval in which the breaker stays open, or stays closed. An outcome counts only if
+// its call began in the current period, so that a late timeout from an earlier outage does not open
+// the breaker again.
 type period struct {
 	ended     chan struct{} // closed when the period ends
 	rejection error         // error for the calls still waiting for a slot when the period ends
@@ -68,7 +70,8 @@ func newBreaker(log *slog.Logger) *breaker {
 	}
 }
 
-// acquire waits until a call may be sent, or returns why it must not be. The permit must be released.
+// acquire waits until a call may be sent, or returns why it must not be. The permit must be
+// released.
 func (b *breaker) acquire(ctx context.Context) (permit, error) {
 	if err := ctx.Err(); err != nil {
 		return permit{}, err

@@ -20,7 +20,8 @@ type call struct {
 	span      trace.Span // nil if the request is not traced
 }
 
-// do runs send unless the breaker rejects the call. send returns the number of bytes that it transferred.
+// do runs send unless the breaker rejects the call. send returns the number of bytes that it
+// transferred.
 func (s *Store) do(ctx context.Context, op Operation, key string, send func() (int, error)) error {
 	c, err := s.begin(ctx, op, key)
 	if err != nil {
@@ -73,8 +74,9 @@ func (c *call) end(ctx context.Context, size int, err error) {
 
 var errSlow = errors.New("the store is too slow")
 
-// slowThreshold returns how long a call that transfers size bytes may take in a healthy store. A slower one counts against the store's
-// health even if it succeeds: a leader with such a store cannot keep up with checkpoints, and must transfer its groups to a node that can.
+// slowThreshold returns how long a call that transfers size bytes may take in a healthy store. A
+// slower one counts against the store's health even if it succeeds: a leader with such a store
+// cannot keep up with checkpoints, and must transfer its groups to a node that can.
 func slowThreshold(size int) time.Duration {
 	const forAny, forEachMiB = 5 * time.Second, time.Second
 	return forAny + time.Duration(size>>20)*forEachMiB
@@ -103,8 +105,8 @@ func (c *call) release(ctx context.Context, o outcome, err error) {
 	}
 }
 
-// recordHealth reports the outcome to the health state. The time spent waiting for the breaker counts as part of
-// the call. Listings are ignored, because neither appends nor reads need them.
+// recordHealth reports the outcome to the health state. The time spent waiting for the breaker
+// counts as part of the call. Listings are ignored, because neither appends nor reads need them.
 func (c *call) recordHealth(ctx context.Context, o outcome, err error) {
 	if c.op == List {
 		return

@@ -11,28 +11,29 @@ import (
 const (
 	// failAfter is how long calls of one kind must fail before the store is failing.
 	failAfter = 5 * time.Second
-	// verifiedFor is how long a successful write proves that the store works. It is shorter than failAfter, so in a
-	// cluster-wide outage no process is verified while another one is failing.
+	// verifiedFor is how long a successful write proves that the store works. It is shorter than
+	// failAfter, so in a cluster-wide outage no process is verified while another one is failing.
 	verifiedFor = 4 * time.Second
-	// proofTime is how long a store that has been failing must work without a failure. It is longer than the breaker's longest
-	// pause plus erraticFor, so after a cluster-wide outage no process is verified while another one is still failing.
+	// proofTime is how long a store that has been failing must work without a failure. It is longer
+	// than the breaker's longest pause plus erraticFor, so after a cluster-wide outage no process
+	// is verified while another one is still failing.
 	proofTime = 30 * time.Second
 )
 
 // Status describes the health of a store. The zero value says that no failure is known.
 //
-// Reads, writes and deletions are tracked separately, because a policy can deny one kind and allow the others. The
-// store is failing when one kind has failed for five seconds without a success, or when it is erratic (see lapses). A call
-// that is too slow counts as failed (see slowThreshold).
+// Reads, writes and deletions are tracked separately, because a policy can deny one kind and allow
+// the others. The store is failing when one kind has failed for five seconds without a success, or
+// when it is erratic (see lapses). A call that is too slow counts as failed (see slowThreshold).
 //
-// It is then recovering until a call succeeds after its probation, and after 30 seconds without a failure. The probation
-// lasts 30 seconds, and each relapse within an hour doubles it.
+// It is then recovering until a call succeeds after its probation, and after 30 seconds without a
+// failure. The probation lasts 30 seconds, and each relapse within an hour doubles it.
 type Status struct {
 	Failure    error     // the latest error if the store is failing, otherwise nil
 	Since      time.Time // when the store began to fail
 	Recovering bool      // the store works again, but not for long yet
-	// Verified says that it has just accepted a write, and that no failure is in doubt. A store that is recovering must also
-	// have worked for 30 seconds.
+	// Verified says that it has just accepted a write, and that no failure is in doubt. A store
+	// that is recovering must also have worked for 30 seconds.
 	Verified bool
 }
 
@@ -67,7 +68,8 @@ type streak struct {
 
 func (s streak) failing() bool { return s.err != nil && s.last.Sub(s.first) >= failAfter }
 
-// health derives a Status from the outcomes of calls. Only an outcome ends a failure or a recovery: silence proves nothing.
+// health derives a Status from the outcomes of calls. Only an outcome ends a failure or a recovery:
+// silence proves nothing.
 type health struct {
 	mu        sync.Mutex
 	streaks   [kinds]streak
@@ -108,8 +110,8 @@ func (h *health) record(k kind, began, now time.Time, err error, impatient bool)
 	}
 }
 
-// recordStreak updates the streak of a kind. Calls overlap: an outcome does not count if it contradicts
-// that of a call that began later. h.mu is held.
+// recordStreak updates the streak of a kind. Calls overlap: an outcome does not count if it
+// contradicts that of a call that began later. h.mu is held.
 func (h *health) recordStreak(k kind, began, now time.Time, err error) {
 	s := &h.streaks[k]
 	switch {

@@ -171,7 +171,8 @@ func TestRelapsesProlongRecovery(t *testing.T) {
 			if s := after(proofTime-time.Second, b); s != (Status{Recovering: true}) {
 				t.Fatalf("before every process has noticed the end of the outage: %+v", s)
 			}
-			// It can take over from a leader whose store still fails, however long its own probation is.
+			// It can take over from a leader whose store still fails, however long its own
+			// probation is.
 			if s := after(step.hold-proofTime, b); s != (Status{Recovering: true, Verified: step.hold > proofTime}) {
 				t.Fatalf("within %v: %+v", step.hold, s)
 			}
@@ -265,7 +266,8 @@ func keepBusy(t *testing.T, b *Store) {
 	}()
 }
 
-// TestAnErraticStoreIsFailing wants the verdict within a minute, and the store not to be trusted again while the fault lasts.
+// TestAnErraticStoreIsFailing wants the verdict within a minute, and the store not to be trusted
+// again while the fault lasts.
 func TestAnErraticStoreIsFailing(t *testing.T) {
 	for name, fault := range map[string]func(context.Context) error{"refusals": refuse, "delays": dawdle(6 * time.Second)} {
 		for _, busy := range []bool{false, true} {
@@ -288,7 +290,8 @@ func TestAnErraticStoreIsFailing(t *testing.T) {
 	}
 }
 
-// TestRareFailuresAndOneInterruptionAreNotErratic includes calls that time out one by one, long after the interruption.
+// TestRareFailuresAndOneInterruptionAreNotErratic includes calls that time out one by one, long
+// after the interruption.
 func TestRareFailuresAndOneInterruptionAreNotErratic(t *testing.T) {
 	interruption := &fake{fault: func(ctx context.Context, call int) error {
 		if call > 40 {
@@ -329,8 +332,8 @@ func TestLateTimeoutsAreNoRelapse(t *testing.T) {
 	})
 }
 
-// TestImpatientCallersProveNoFault has reads that would succeed in time, but whose callers give up after 2 s. Clients do
-// that, and so does a recovering node, which then asks its peers.
+// TestImpatientCallersProveNoFault has reads that would succeed in time, but whose callers give up
+// after 2 s. Clients do that, and so does a recovering node, which then asks its peers.
 func TestImpatientCallersProveNoFault(t *testing.T) {
 	type slow struct{}
 	for _, outage := range []time.Duration{0, 2 * failAfter} {

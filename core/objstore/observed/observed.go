@@ -2,10 +2,11 @@
 //
 //   - Statistics and traces, which cover the calls that reach the store.
 //   - The health state, which says whether the store works for this process (see Status).
-//   - An optional circuit breaker, which rejects calls while the store does not answer (see Options.Breaker).
+//   - An optional circuit breaker, which rejects calls while the store does not answer (see
+//     Options.Breaker).
 //
-// The outcome is classified once, in outcome.go. Objects and the store's errors pass unchanged, and no call is
-// retried. Put the wrapper below any cache, so that cache hits are not counted.
+// The outcome is classified once, in outcome.go. Objects and the store's errors pass unchanged, and
+// no call is retried. Put the wrapper below any cache, so that cache hits are not counted.
 package observed
 
 import (
@@ -22,16 +23,17 @@ import (
 type Options struct {
 	// Tracer gets a span for each call whose request is traced.
 	Tracer trace.Tracer
-	// Called is called after each call that reached the store. done is false if the call counts as failed.
+	// Called is called after each call that reached the store. done is false if the call counts as
+	// failed.
 	Called func(op Operation, took time.Duration, done bool)
 	// NotFound is called with each key that a read did not find.
 	NotFound func(key string)
 	// Conflict is called with the key of each conditional write that lost.
 	Conflict func(key string)
 
-	// Breaker turns the circuit breaker on. At most 64 calls are then in flight, and after three consecutive
-	// calls without an answer, calls fail at once until the store answers again. The error of a rejected call
-	// wraps objstore.ErrUnavailable, and says since when and why.
+	// Breaker turns the circuit breaker on. At most 64 calls are then in flight, and after three
+	// consecutive calls without an answer, calls fail at once until the store answers again. The
+	// error of a rejected call wraps objstore.ErrUnavailable, and says since when and why.
 	Breaker bool
 	// Log records when the breaker opens and closes.
 	Log *slog.Logger
@@ -95,7 +97,8 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 		}
 		var object objstore.Object
 		for object, err = range s.inner.List(ctx, prefix) {
-			// The first result frees the breaker's slot, because the caller's loop may call the store too.
+			// The first result frees the breaker's slot, because the caller's loop may call the
+			// store too.
 			c.release(ctx, classify(err), err)
 			if !yield(object, err) {
 				break

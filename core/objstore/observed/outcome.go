@@ -43,7 +43,8 @@ func classify(err error) outcome {
 	return otherError
 }
 
-// done reports whether statistics and traces show the call as carried out. A cancellation is not the store's failure.
+// done reports whether statistics and traces show the call as carried out. A cancellation is not
+// the store's failure.
 func (o outcome) done() bool {
 	return o == succeeded || o == notFound || o == conflict || o == canceled
 }
@@ -74,7 +75,8 @@ func (o outcome) forBreaker(abandoned bool) verdict {
 	return failure
 }
 
-// forHealth says whether the store worked. Unlike for the breaker, an unexpected error is a failure.
+// forHealth says whether the store worked. Unlike for the breaker, an unexpected error is a
+// failure.
 func (o outcome) forHealth(abandoned bool) verdict {
 	switch {
 	case o == succeeded, o == notFound, o == conflict, o == tooLarge:
@@ -85,7 +87,8 @@ func (o outcome) forHealth(abandoned bool) verdict {
 	return failure
 }
 
-// minWait is how long a caller must have waited for its timeout or cancellation to count against the store.
+// minWait is how long a caller must have waited for its timeout or cancellation to count against
+// the store.
 const minWait = time.Second
 
 // abandoned reports whether the caller gave up too soon after start for the store to be blamed.

@@ -12,7 +12,8 @@ import (
 	"ursula/core/objstore/observed"
 )
 
-// TestEachConsumerSeesTheOutcome repeats one error, and checks the statistics, the health state, the breaker and the hooks.
+// TestEachConsumerSeesTheOutcome repeats one error, and checks the statistics, the health state,
+// the breaker and the hooks.
 func TestEachConsumerSeesTheOutcome(t *testing.T) {
 	type effects struct{ counted, failing, opened, notFound, conflict bool }
 	for _, row := range []struct {

@@ -22,8 +22,8 @@ type Probes struct {
 	ReadKey string
 }
 
-// Probe calls the store while a failure is unresolved, while it recovers, and while proof is wanted, until ctx ends.
-// A store that works gets no additional requests.
+// Probe calls the store while a failure is unresolved, while it recovers, and while proof is
+// wanted, until ctx ends. A store that works gets no additional requests.
 func (s *Store) Probe(ctx context.Context, p Probes) {
 	tick := time.NewTicker(probeEvery)
 	defer tick.Stop()
@@ -39,8 +39,8 @@ func (s *Store) Probe(ctx context.Context, p Probes) {
 		}
 		if p.Writable() {
 			_ = within(ctx, func(ctx context.Context) error { return s.Put(ctx, scratch.Key(), []byte("probe")) })
-			// Some stores limit writes to one key. The key is kept if the object may still be there,
-			// so that denied deletions leave only one behind.
+			// Some stores limit writes to one key. The key is kept if the object may still be
+			// there, so that denied deletions leave only one behind.
 			if within(ctx, func(ctx context.Context) error { return scratch.Remove(ctx, s) }) == nil {
 				scratch = objstore.NewScratch()
 			}

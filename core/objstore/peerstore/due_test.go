@@ -72,7 +72,8 @@ type changingGroups struct {
 
 func (c *changingGroups) Prefixes() []string { return *c.prefixes.Load() }
 
-// While all members share a store the catalog shows no groups, so the node may drop one that was never checked.
+// While all members share a store the catalog shows no groups, so the node may drop one that was
+// never checked.
 func TestADroppedGroupLeavesTheMirrorWhole(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *cluster) {
 		groups := &changingGroups{Catalog: c.state}

@@ -13,7 +13,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// inventory caches the result of a group's last scan, so that the next scan asks the local store only about new objects.
+// inventory caches the result of a group's last scan, so that the next scan asks the local store
+// only about new objects.
 //
 // Invariants: no key is in both maps; every missing object is queued or being fetched.
 type inventory struct {
@@ -57,7 +58,8 @@ func (m *Mirror) scan(ctx context.Context) {
 	}
 }
 
-// scanGroup scans one group. If list is set, it lists the local store instead of trusting the cached inventory.
+// scanGroup scans one group. If list is set, it lists the local store instead of trusting the
+// cached inventory.
 func (m *Mirror) scanGroup(ctx context.Context, prefix string, list bool) error {
 	old := m.inventory(prefix)
 	if list {
@@ -151,8 +153,8 @@ func (m *Mirror) classify(ctx context.Context, key string, old, fresh *inventory
 	return nil
 }
 
-// removeForgotten deletes the local objects that the state has forgotten. An object that is merely unreferenced stays:
-// the leader will delete it as garbage, or a proposal is about to reference it.
+// removeForgotten deletes the local objects that the state has forgotten. An object that is merely
+// unreferenced stays: the leader will delete it as garbage, or a proposal is about to reference it.
 func (m *Mirror) removeForgotten(ctx context.Context, old, fresh *inventory) error {
 	var failed error
 	for key := range old.local {
@@ -195,8 +197,8 @@ func (m *Mirror) startFetches(ctx context.Context) {
 	}
 }
 
-// finishFetch records the result of a fetch. An object that lost its references meanwhile is recorded as local too, so
-// that a later scan deletes it once it is forgotten.
+// finishFetch records the result of a fetch. An object that lost its references meanwhile is
+// recorded as local too, so that a later scan deletes it once it is forgotten.
 func (m *Mirror) finishFetch(r fetchResult) {
 	m.inFlight--
 	h := m.inventory(r.prefix)
@@ -226,8 +228,8 @@ func (m *Mirror) clearMissing(h *inventory, key string) {
 	delete(h.missing, key)
 }
 
-// failed requeues an object after a failed fetch. The first finding that no peer has it does not count towards the
-// backoff, because the peers did respond.
+// failed requeues an object after a failed fetch. The first finding that no peer has it does not
+// count towards the backoff, because the peers did respond.
 func (m *Mirror) failed(h *inventory, r fetchResult) {
 	switch {
 	case r.nowhere && !slices.Contains(m.options.Catalog.Named(r.prefix), r.key):
@@ -245,8 +247,9 @@ func (m *Mirror) failed(h *inventory, r fetchResult) {
 	}
 }
 
-// Fetch gets a copy from a peer now, unless the local store has one. It may run in addition to MirrorOptions.Fetches.
-// If the object is deleted meanwhile, the copy stays until a scan lists the local store.
+// Fetch gets a copy from a peer now, unless the local store has one. It may run in addition to
+// MirrorOptions.Fetches. If the object is deleted meanwhile, the copy stays until a scan lists the
+// local store.
 func (m *Mirror) Fetch(ctx context.Context, key string) error {
 	r := m.fetch(ctx, want{key: key})
 	if r.err != nil {
@@ -283,7 +286,8 @@ func conclusive(err error) bool {
 	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errDamaged) || errors.Is(err, objstore.ErrTooLarge)
 }
 
-// download reads and verifies a whole object from a single peer, so that damage can be attributed to that peer's copy.
+// download reads and verifies a whole object from a single peer, so that damage can be attributed
+// to that peer's copy.
 func (m *Mirror) download(ctx context.Context, peer, key string) ([]byte, error) {
 	object, err := m.options.Remote.Stat(ctx, peer, key)
 	if err != nil {

@@ -17,14 +17,16 @@ import (
 const (
 	DefaultSettle = 2 * time.Second
 	DefaultEvery  = time.Hour
-	// DefaultMaxObject is the size in bytes of a cold object with the largest index and the payload of a flush.
+	// DefaultMaxObject is the size in bytes of a cold object with the largest index and the payload
+	// of a flush.
 	DefaultMaxObject = 80 << 20
 )
 
 // maxFetches is the default of MirrorOptions.Fetches.
 const maxFetches = 2
 
-// MirrorOptions configure a Mirror. Local, Remote, Peers and Catalog are required; the first three are as in Options.
+// MirrorOptions configure a Mirror. Local, Remote, Peers and Catalog are required; the first three
+// are as in Options.
 type MirrorOptions struct {
 	Local   objstore.Store
 	Remote  Remote
@@ -32,27 +34,34 @@ type MirrorOptions struct {
 	Catalog Catalog
 	Logger  *slog.Logger // nil discards
 
-	// CatchUp waits until the Catalog is up to date about an object. No object counts as lost before that. Optional.
+	// CatchUp waits until the Catalog is up to date about an object. No object counts as lost
+	// before that. Optional.
 	CatchUp func(ctx context.Context, key string) error
-	// Size returns the size of an object, or 0 if it is unknown. A copy with another size counts as missing. Optional.
+	// Size returns the size of an object, or 0 if it is unknown. A copy with another size counts as
+	// missing. Optional.
 	Size func(key string) int64
-	// Settle is the delay between a Kick and the scan, in which a push in flight may make a fetch unnecessary. 0 means DefaultSettle.
+	// Settle is the delay between a Kick and the scan, in which a push in flight may make a fetch
+	// unnecessary. 0 means DefaultSettle.
 	Settle time.Duration
-	// Pushed reports whether peers push new objects to this node. While they do not, Settle does not apply. Nil means that they do.
+	// Pushed reports whether peers push new objects to this node. While they do not, Settle does
+	// not apply. Nil means that they do.
 	Pushed func() bool
-	// Every is the interval between full scans, which list the local objects of all groups. 0 means DefaultEvery.
+	// Every is the interval between full scans, which list the local objects of all groups. 0 means
+	// DefaultEvery.
 	Every time.Duration
 	// MaxObject bounds the bytes of an object. 0 means DefaultMaxObject.
 	MaxObject int64
 	// Fetches limits concurrent fetches, and together with MaxObject their memory. 0 means 2.
 	Fetches int
 
-	// Lost is called when no member has a good copy of a referenced object. It must not block, and may be nil.
+	// Lost is called when no member has a good copy of a referenced object. It must not block, and
+	// may be nil.
 	Lost func(key string)
 }
 
-// Mirror reconciles the local store with the replicated state: it fetches referenced objects from peers, and deletes
-// those that the state has forgotten. Run does the work; the other methods may be called concurrently with it.
+// Mirror reconciles the local store with the replicated state: it fetches referenced objects from
+// peers, and deletes those that the state has forgotten. Run does the work; the other methods may
+// be called concurrently with it.
 type Mirror struct {
 	options MirrorOptions
 	sources sources
@@ -103,16 +112,18 @@ func NewMirror(o MirrorOptions) *Mirror {
 	return m
 }
 
-// Kick schedules a scan of a group. Call it when a replica has applied a flush or a sweep, or installed a snapshot. It never blocks.
+// Kick schedules a scan of a group. Call it when a replica has applied a flush or a sweep, or
+// installed a snapshot. It never blocks.
 func (m *Mirror) Kick(prefix string) { m.markDirty(false, prefix) }
 
-// KickAll is Kick for every group. It includes the groups that the node has dropped since the start,
-// because one that was never checked would otherwise count as Unseen forever.
+// KickAll is Kick for every group. It includes the groups that the node has dropped since the
+// start, because one that was never checked would otherwise count as Unseen forever.
 func (m *Mirror) KickAll() {
 	m.markDirty(false, slices.Concat(m.initial, m.options.Catalog.Prefixes())...)
 }
 
-// Rescan schedules a scan of every group that lists the local store, as the hourly one does. It never blocks.
+// Rescan schedules a scan of every group that lists the local store, as the hourly one does. It
+// never blocks.
 func (m *Mirror) Rescan() { m.markDirty(true, m.options.Catalog.Prefixes()...) }
 
 // markDirty schedules scans of the given groups. See scanGroup for list.
@@ -137,7 +148,8 @@ func (m *Mirror) takeDirty() map[string]bool {
 	return marked
 }
 
-// Retry ends the backoff after failed fetches. Call it when a peer is reachable again. It never blocks.
+// Retry ends the backoff after failed fetches. Call it when a peer is reachable again. It never
+// blocks.
 func (m *Mirror) Retry() { notify(m.retry) }
 
 // Run works until ctx is done. It may be called once.
@@ -200,20 +212,24 @@ func notify(c chan struct{}) {
 	}
 }
 
-// Catalog describes the objects known to this node's replicas. Its methods may be called concurrently, and must not wait for disk or network.
+// Catalog describes the objects known to this node's replicas. Its methods may be called
+// concurrently, and must not wait for disk or network.
 type Catalog interface {
 	// Prefixes returns each group's key prefix, which matches that group's objects only.
 	Prefixes() []string
 
-	// Named returns the keys under a prefix that a read may need. That excludes garbage and uncommitted objects.
+	// Named returns the keys under a prefix that a read may need. That excludes garbage and
+	// uncommitted objects.
 	Named(prefix string) []string
 
-	// Forgotten reports whether the state does not know an object, even as garbage, and will never reference it. When in doubt
-	// it returns false. If the state accepts only increasing object numbers, an unknown object qualifies once the state has
-	// seen its number or a higher one, because a pending proposal for it has no effect. This holds for a lagging replica too.
+	// Forgotten reports whether the state does not know an object, even as garbage, and will never
+	// reference it. When in doubt it returns false. If the state accepts only increasing object
+	// numbers, an unknown object qualifies once the state has seen its number or a higher one,
+	// because a pending proposal for it has no effect. This holds for a lagging replica too.
 	Forgotten(key string) bool
 
-	// Verify returns an error unless content is the intact object with the given key. It does not retain content.
+	// Verify returns an error unless content is the intact object with the given key. It does not
+	// retain content.
 	Verify(key string, content []byte) error
 }
 

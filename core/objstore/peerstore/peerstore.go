@@ -1,16 +1,18 @@
 // Package peerstore keeps a store's objects on the nodes of a cluster, for
 // clusters without an object store that all nodes share.
 //
-// Each node has a local store. Store.Put makes an object durable locally and on enough peers to form a majority. Reads
-// fall back to a peer if the local store lacks an object. The Mirror fetches every object that the replicated state
-// references, and deletes those that the state has forgotten.
+// Each node has a local store. Store.Put makes an object durable locally and on enough peers to
+// form a majority. Reads fall back to a peer if the local store lacks an object. The Mirror fetches
+// every object that the replicated state references, and deletes those that the state has
+// forgotten.
 //
-// Invariants: an acknowledged Put is durable on a majority of the members as of its start; an object received from a
-// peer is never forwarded; an object that the state references, or may reference later, is never deleted; the numbers of
-// background pushes, fetches and remote deletions are bounded.
+// Invariants: an acknowledged Put is durable on a majority of the members as of its start; an
+// object received from a peer is never forwarded; an object that the state references, or may
+// reference later, is never deleted; the numbers of background pushes, fetches and remote deletions
+// are bounded.
 //
-// The package does not know what objects contain, how peers are reached, or what a group is: it sees peers through
-// Remote and the state through Catalog. DESIGN.md has the reasons.
+// The package does not know what objects contain, how peers are reached, or what a group is: it
+// sees peers through Remote and the state through Catalog. DESIGN.md has the reasons.
 package peerstore
 
 import (
@@ -27,16 +29,19 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxBackground limits the operations whose requests to peers continue after the call has returned. Beyond it, Put and
-// Delete cancel their outstanding requests, and leave the rest to the peers' mirrors.
+// maxBackground limits the operations whose requests to peers continue after the call has returned.
+// Beyond it, Put and Delete cancel their outstanding requests, and leave the rest to the peers'
+// mirrors.
 const maxBackground = 8
 
 // Options configure a Store. All but Logger are required.
 type Options struct {
-	// Local holds this node's copies. Its reads must honor their context, or they delay a result that a peer has already delivered.
+	// Local holds this node's copies. Its reads must honor their context, or they delay a result
+	// that a peer has already delivered.
 	Local objstore.Store
-	// Distant says that Local is reached over a network. Put then sends the peers a copy from memory instead of reading
-	// the object back, because they would store a damaged response as their copy.
+	// Distant says that Local is reached over a network. Put then sends the peers a copy from
+	// memory instead of reading the object back, because they would store a damaged response as
+	// their copy.
 	Distant bool
 	// Remote reaches the peers' local stores.
 	Remote Remote
@@ -46,8 +51,8 @@ type Options struct {
 	Logger *slog.Logger // nil discards
 }
 
-// Store is an objstore.Store that replicates objects across the members of a cluster. An object must not be replaced
-// while a peer reads it; the cold tier never reuses a key.
+// Store is an objstore.Store that replicates objects across the members of a cluster. An object
+// must not be replaced while a peer reads it; the cold tier never reuses a key.
 type Store struct {
 	local   objstore.Store
 	distant bool
@@ -81,14 +86,16 @@ func New(o Options) *Store {
 	}
 }
 
-// Close cancels background work and waits for it. It must not be called concurrently with other methods.
+// Close cancels background work and waits for it. It must not be called concurrently with other
+// methods.
 func (b *Store) Close() {
 	b.locks.preemptAll()
 	b.workers.Wait()
 }
 
-// Get implements objstore.Store. If the local read fails or is slow, it reads from a peer. It stores no copy; that is the
-// Mirror's job. It fails with objstore.ErrNotFound only if all members do, and otherwise with objstore.ErrUnavailable.
+// Get implements objstore.Store. If the local read fails or is slow, it reads from a peer. It
+// stores no copy; that is the Mirror's job. It fails with objstore.ErrNotFound only if all members
+// do, and otherwise with objstore.ErrUnavailable.
 func (b *Store) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	return readAnywhere(ctx, b, key, dst,
 		func(ctx context.Context, dst []byte) (int, error) { return b.local.Get(ctx, key, dst, offset) },
@@ -106,8 +113,8 @@ func (b *Store) Stat(ctx context.Context, key string) (objstore.Object, error) {
 		})
 }
 
-// readAnywhere reads from the local store, and from peers if that fails or is late. A local copy that cannot be
-// read counts as unavailable, not as missing.
+// readAnywhere reads from the local store, and from peers if that fails or is late. A local copy
+// that cannot be read counts as unavailable, not as missing.
 func readAnywhere[T any](ctx context.Context, b *Store, key string, dst []byte,
 	here func(context.Context, []byte) (T, error), at func(context.Context, string, []byte) (T, error),
 ) (T, error) {
@@ -140,7 +147,8 @@ func readAnywhere[T any](ctx context.Context, b *Store, key string, dst []byte,
 
 func answered(err error) bool { return err == nil || err == io.EOF }
 
-// List implements objstore.Store for this node's objects only. The other members' mirrors delete their own surplus copies.
+// List implements objstore.Store for this node's objects only. The other members' mirrors delete
+// their own surplus copies.
 func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return b.local.List(ctx, prefix)
 }
@@ -148,8 +156,9 @@ func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 // ErrNoMajority means that too few members stored an object. Put can be retried.
 var ErrNoMajority = errors.New("no majority of the members has the object")
 
-// Remote gives access to the peers' local stores. Its methods are safe for concurrent use, return soon after ctx is done, and time out if a
-// peer makes no progress. They must detect corruption in transit. Keys, and the errors of a peer that responds, are as in objstore.Store.
+// Remote gives access to the peers' local stores. Its methods are safe for concurrent use, return
+// soon after ctx is done, and time out if a peer makes no progress. They must detect corruption in
+// transit. Keys, and the errors of a peer that responds, are as in objstore.Store.
 type Remote interface {
 	// Put stores size bytes, read from r, in the store of a peer, atomically.
 	// When it returns nil they are durable there.

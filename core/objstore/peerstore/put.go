@@ -14,9 +14,10 @@ import (
 	"ursula/core/objstore"
 )
 
-// Put implements objstore.Store. It stores the object locally, and then pushes it to the peers. It returns nil as soon
-// as a majority, including this node, has the object, and ErrNoMajority as soon as that is impossible. After a success,
-// pushes to slower peers may continue, but do not use parts. After an error, none continues.
+// Put implements objstore.Store. It stores the object locally, and then pushes it to the peers. It
+// returns nil as soon as a majority, including this node, has the object, and ErrNoMajority as soon
+// as that is impossible. After a success, pushes to slower peers may continue, but do not use
+// parts. After an error, none continues.
 func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 	l, err := b.locks.lock(ctx, key)
 	if err != nil {
@@ -75,8 +76,9 @@ type localReader struct {
 	sum, want uint32 // checksums of what was read, and of what was put
 }
 
-// Read implements io.Reader. An object that ends early was replaced or damaged. Read withholds the end of one that
-// differs from what was put, because one faulty disk would otherwise damage every copy.
+// Read implements io.Reader. An object that ends early was replaced or damaged. Read withholds the
+// end of one that differs from what was put, because one faulty disk would otherwise damage every
+// copy.
 func (r *localReader) Read(p []byte) (int, error) {
 	if r.left == 0 {
 		return 0, io.EOF
@@ -118,7 +120,8 @@ func (b *Store) broadcast(ctx context.Context, peers []string, request func(cont
 	return r
 }
 
-// await returns nil once need peers have succeeded, and an error once that is impossible or ctx is done.
+// await returns nil once need peers have succeeded, and an error once that is impossible or ctx is
+// done.
 func (r *round) await(ctx context.Context, need int) error {
 	var failures []error
 	for need > 0 {
@@ -166,8 +169,9 @@ func (r *round) drain(preempted <-chan struct{}) {
 	}
 }
 
-// detach finishes a round that its caller no longer waits for, and then unlocks the key. If wanted is set and maxBackground
-// allows, the outstanding requests continue in the background until they are preempted. Otherwise detach cancels them and waits.
+// detach finishes a round that its caller no longer waits for, and then unlocks the key. If wanted
+// is set and maxBackground allows, the outstanding requests continue in the background until they
+// are preempted. Otherwise detach cancels them and waits.
 func (b *Store) detach(l *keyLock, r *round, wanted bool) {
 	if wanted && r.left > 0 {
 		select {
@@ -186,8 +190,9 @@ func (b *Store) detach(l *keyLock, r *round, wanted bool) {
 	l.unlock()
 }
 
-// keyLocks serializes this node's changes to each object, on all members. Otherwise a background push could bring back
-// an object that a later Delete removed, or read a mix of two versions while a Put replaces the local copy.
+// keyLocks serializes this node's changes to each object, on all members. Otherwise a background
+// push could bring back an object that a later Delete removed, or read a mix of two versions while
+// a Put replaces the local copy.
 type keyLocks struct {
 	mu    sync.Mutex
 	byKey map[string]*keyLock
@@ -248,15 +253,17 @@ func (l *keyLock) unlock() {
 	close(l.done)
 }
 
-// Delete waits for the peers, so that the next read does not find the object on one of them. It waits up to deleteTimeout for a majority,
-// and for the rest as long as that took, plus stragglerGrace. Flushes are blocked meanwhile, so a slow peer must not cost more.
+// Delete waits for the peers, so that the next read does not find the object on one of them. It
+// waits up to deleteTimeout for a majority, and for the rest as long as that took, plus
+// stragglerGrace. Flushes are blocked meanwhile, so a slow peer must not cost more.
 const (
 	deleteTimeout  = time.Second
 	stragglerGrace = 10 * time.Millisecond
 )
 
-// Delete implements objstore.Store. It deletes the local copy, and then those of the peers, whose failures it ignores. A
-// peer that misses the request deletes its copy once its own state has forgotten the object.
+// Delete implements objstore.Store. It deletes the local copy, and then those of the peers, whose
+// failures it ignores. A peer that misses the request deletes its copy once its own state has
+// forgotten the object.
 func (b *Store) Delete(ctx context.Context, key string) error {
 	l, err := b.locks.lock(ctx, key)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 const (
 	// A read is slow if it takes more than 1/slowShare of the time after which it is hedged.
 	slowShare = 10
-	// trialEvery is how often one read asks the other peers before a slow one. They may be no faster, or hang.
+	// trialEvery is how often one read asks the other peers before a slow one. They may be no
+	// faster, or hang.
 	trialEvery = 10 * time.Second
 )
 
@@ -25,7 +26,8 @@ type source struct {
 	slow atomic.Bool // the last read was slow
 }
 
-// order returns the peers for a key. The one that served last is first, except in a trial, which begins after it.
+// order returns the peers for a key. The one that served last is first, except in a trial, which
+// begins after it.
 func (s *sources) order(key string, last *source) []string {
 	peers := s.peers(key)
 	if last == nil {
@@ -46,8 +48,8 @@ func (s *sources) beginTrial() bool {
 	return (before == nil || time.Since(*before) >= trialEvery) && s.trial.CompareAndSwap(before, new(time.Now()))
 }
 
-// served records the peer that answered a read, given the last one at the read's start. So a slow peer's reads in
-// flight do not undo a trial.
+// served records the peer that answered a read, given the last one at the read's start. So a slow
+// peer's reads in flight do not undo a trial.
 func (s *sources) served(last *source, id string, slow bool) {
 	if last != nil && last.id == id {
 		last.slow.Store(slow)

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// slowReads lets four readers read for half a minute from peers a and b, and counts the reads that take at least limit.
+// slowReads lets four readers read for half a minute from peers a and b, and counts the reads that
+// take at least limit.
 func slowReads(t *testing.T, a, b, limit time.Duration) int64 {
 	var slow atomic.Int64
 	synctest.Test(t, func(t *testing.T) {

@@ -166,7 +166,8 @@ func TestOneGroupSpeaksForAll(t *testing.T) {
 	})
 }
 
-// A member that has resigned is replaced after a short silence, and only in the groups in which it is silent.
+// A member that has resigned is replaced after a short silence, and only in the groups in which it
+// is silent.
 func TestAResignedLeaderIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resigned, kept := newReplica(0, "c", 600*time.Millisecond, "a", "b", "c"), newReplica(2, "c", 100*time.Millisecond, "a", "b", "c")

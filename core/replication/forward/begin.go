@@ -9,21 +9,21 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ErrWaits reports that a command was not executed because proposing it might block, for example to read the stream's
-// entry from disk. The caller proposes it again from a goroutine that can wait.
+// ErrWaits reports that a command was not executed because proposing it might block, for example to
+// read the stream's entry from disk. The caller proposes it again from a goroutine that can wait.
 var ErrWaits = errors.New("the command cannot be proposed without waiting")
 
-// Reply receives the response to a call. Answer is called first, with the response, and then Send. Each is called once,
-// and must not block.
+// Reply receives the response to a call. Answer is called first, with the response, and then Send.
+// Each is called once, and must not block.
 type Reply interface {
 	Answer(answer []byte)
 	// Send transmits the response, together with other responses that are ready.
 	Send()
 }
 
-// Begin is the asynchronous form of Propose. It returns at once, and the response is passed to reply. Begin takes
-// ownership of payload. In the following cases it does nothing and returns false, and the caller must use Propose
-// instead:
+// Begin is the asynchronous form of Propose. It returns at once, and the response is passed to
+// reply. Begin takes ownership of payload. In the following cases it does nothing and returns
+// false, and the caller must use Propose instead:
 //   - This node is not the leader.
 //   - The command is malformed or traced.
 //   - Proposing the command would block.
@@ -62,8 +62,8 @@ func (b *begunOne) Done() { b.Answer(encodeOutcome(&b.proposals[0].Result, b.pro
 // MaxProposals is the most commands in a call of rpc.ProposeAll.
 const MaxProposals = 1024
 
-// BeginAll is Begin for rpc.ProposeAll. If it returns false, no command was executed, and the caller must get the
-// response from Server.Answer.
+// BeginAll is Begin for rpc.ProposeAll. If it returns false, no command was executed, and the
+// caller must get the response from Server.Answer.
 func (s *Server) BeginAll(payload []byte, reply Reply) (ok bool) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > MaxProposals {

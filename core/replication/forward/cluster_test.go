@@ -35,7 +35,8 @@ type host struct {
 	engine       *forward.Engine
 	notices      *forward.Notices
 
-	// How long the replica pauses before it applies a committed entry, and after it has published the events.
+	// How long the replica pauses before it applies a committed entry, and after it has published
+	// the events.
 	beforeApply, afterApply atomic.Int64
 
 	mu    sync.Mutex

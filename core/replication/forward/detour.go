@@ -9,9 +9,10 @@ import (
 	"ursula/core/base/ask"
 )
 
-// leaderOrFollower returns the result of fromLeader, unless that is late and a follower answers first. Only the link
-// between this node and the leader may hang, and then no election ends the wait. A follower gets a read index before it
-// answers, so its answer is as current as the leader's.
+// leaderOrFollower returns the result of fromLeader, unless that is late and a follower answers
+// first. Only the link between this node and the leader may hang, and then no election ends the
+// wait. A follower gets a read index before it answers, so its answer is as current as the
+// leader's.
 //
 // The leader is always asked, and its failure is final: followers never make a query take longer.
 func leaderOrFollower[T any](
@@ -61,5 +62,6 @@ func askFollowers[T any](ctx context.Context, r *Remote, query func(ctx context.
 	return results[i], true
 }
 
-// definite reports whether a query has succeeded or was refused by the group's state, rather than failed at a node.
+// definite reports whether a query has succeeded or was refused by the group's state, rather than
+// failed at a node.
 func definite(err error) bool { return statusOf(err) == 0 && !errors.Is(err, errWire) }

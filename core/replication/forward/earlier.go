@@ -9,11 +9,13 @@ import (
 	"ursula/core/stream"
 )
 
-// ForEarlierEdges returns a variant of s that serves edges (servers without replicas) of releases 0.2 and 0.3. Those
-// edges cannot decode the StoredIdentity and the Fold of a stream, so this server omits them from results and plans.
+// ForEarlierEdges returns a variant of s that serves edges (servers without replicas) of releases
+// 0.2 and 0.3. Those edges cannot decode the StoredIdentity and the Fold of a stream, so this
+// server omits them from results and plans.
 //
-// Normally, a node does not use a new field until the feature version shows that all members support it. That does not
-// protect edges. They are not members, so the feature version can rise while old edges are still running.
+// Normally, a node does not use a new field until the feature version shows that all members
+// support it. That does not protect edges. They are not members, so the feature version can rise
+// while old edges are still running.
 func (s *Server) ForEarlierEdges() *Server {
 	return &Server{node: forEarlierEdges{s.node}, tracer: s.tracer}
 }
@@ -37,8 +39,9 @@ func (n forEarlierEdges) DriveHere(ctx context.Context, name stream.Name, f *str
 	return withoutIdentities(r), err
 }
 
-// errNeedsFold refuses to describe a stream to an earlier edge. It asks for that before it reads a trimmed stream from the
-// start, or forks it, and would then leave out the rows that only the fold has.
+// errNeedsFold refuses to describe a stream to an earlier edge. It asks for that before it reads a
+// trimmed stream from the start, or forks it, and would then leave out the rows that only the fold
+// has.
 var errNeedsFold = errors.New("the stream is compacted and trimmed, which needs a newer edge")
 
 // PlanHere implements Node.
@@ -64,8 +67,9 @@ func (e earlierReply) Done() {
 	e.Reply.Done()
 }
 
-// withoutIdentities returns a copy of r with all StoredIdentity fields cleared, for edges that cannot decode them. It
-// does not modify data that r points to, because other callers may share that data.
+// withoutIdentities returns a copy of r with all StoredIdentity fields cleared, for edges that
+// cannot decode them. It does not modify data that r points to, because other callers may share
+// that data.
 func withoutIdentities(r stream.Result) stream.Result {
 	if r.Info != nil && r.Info.StoredIdentity != "" {
 		info := *r.Info

@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// TestEdgesProposeWhatClientsAskFor counts the operations that an edge may propose: a new one needs a
-// decision.
+// TestEdgesProposeWhatClientsAskFor counts the operations that an edge may propose: a new one needs
+// a decision.
 func TestEdgesProposeWhatClientsAskFor(t *testing.T) {
 	for op := range stream.Op(255) {
 		n := forEdges{}

@@ -17,8 +17,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Engine is a group.Engine that forwards Propose and Confirm to the group's leader. The other methods of
-// group.Engine use this node's own replica.
+// Engine is a group.Engine that forwards Propose and Confirm to the group's leader. The other
+// methods of group.Engine use this node's own replica.
 type Engine struct {
 	Local
 	sender
@@ -33,12 +33,13 @@ func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadI
 	return &Engine{Local: local, sender: sender{id: id, calls: calls, counts: new(Stats)}, self: self, readIndex: readIndex, clock: clock}
 }
 
-// retryDelay is the wait before a request is resent, for example to a node that was unreachable or did not know yet
-// that it is the leader.
+// retryDelay is the wait before a request is resent, for example to a node that was unreachable or
+// did not know yet that it is the leader.
 const retryDelay = 25 * time.Millisecond
 
-// Propose implements group.Engine. If a resent command is refused, the error is group.ErrUnknownOutcome, and the result still
-// has the refusal, so that the caller can follow a split.
+// Propose implements group.Engine. If a resent command is refused, the error is
+// group.ErrUnknownOutcome, and the result still has the refusal, so that the caller can follow a
+// split.
 func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	var waited retries
 	var attempts Attempts
@@ -72,9 +73,9 @@ func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) 
 	return e.Local.Propose(ctx, c)
 }
 
-// await returns a context that ends after electionTimeout, to limit the wait for an election. If this node is already
-// the leader, there is no election to wait for. await then returns ctx unchanged, which saves a timer. An excluded
-// node waits for no election, and gets ErrExcluded.
+// await returns a context that ends after electionTimeout, to limit the wait for an election. If
+// this node is already the leader, there is no election to wait for. await then returns ctx
+// unchanged, which saves a timer. An excluded node waits for no election, and gets ErrExcluded.
 func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc, error) {
 	if e.Local.Leads() {
 		return ctx, func() {}, nil
@@ -86,8 +87,9 @@ func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc
 	return ctx, cancel, nil
 }
 
-// leader returns the node to send a request to, which is normally the group's leader. While no leader is known, it
-// returns this node. The request then goes to the local engine, which waits for the election.
+// leader returns the node to send a request to, which is normally the group's leader. While no
+// leader is known, it returns this node. The request then goes to the local engine, which waits for
+// the election.
 func (e *Engine) leader() (id string, changed <-chan struct{}) {
 	if e.Local.Leads() {
 		return e.self, nil
@@ -98,8 +100,9 @@ func (e *Engine) leader() (id string, changed <-chan struct{}) {
 	return id, changed
 }
 
-// mayRepeat reports whether it is safe to resend a command that failed with err. It is safe if the command was
-// certainly not executed, or if the group would recognize the resent command as a duplicate.
+// mayRepeat reports whether it is safe to resend a command that failed with err. It is safe if the
+// command was certainly not executed, or if the group would recognize the resent command as a
+// duplicate.
 func mayRepeat(c *stream.Command, err error) bool {
 	var remote *remoteError
 	switch {
@@ -114,14 +117,15 @@ func mayRepeat(c *stream.Command, err error) bool {
 	return false
 }
 
-// retries holds the deadline after which a request is no longer retried. If the deadline is zero, the first call of
-// pause sets it. That way, a request that succeeds at once never reads the clock.
+// retries holds the deadline after which a request is no longer retried. If the deadline is zero,
+// the first call of pause sets it. That way, a request that succeeds at once never reads the clock.
 type retries struct{ end time.Time }
 
 // retryTimeout is how long a request is retried.
 const retryTimeout = 10 * time.Second
 
-// pause waits for retryDelay or a change of leader. It reports whether the caller should make another attempt.
+// pause waits for retryDelay or a change of leader. It reports whether the caller should make
+// another attempt.
 func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	if r.end.IsZero() {
 		r.end = time.Now().Add(retryTimeout)
@@ -138,8 +142,9 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	return time.Now().Before(r.end)
 }
 
-// Drive asks the leader to finish creating a pending (not yet visible) fork. It does not retry, because this node may
-// be the next leader. Every new leader also finishes its group's pending forks by itself.
+// Drive asks the leader to finish creating a pending (not yet visible) fork. It does not retry,
+// because this node may be the next leader. Every new leader also finishes its group's pending
+// forks by itself.
 func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	leader, _ := e.leader()
 	if leader == e.self {
@@ -160,12 +165,14 @@ type sender struct {
 	excluded func() bool // set by GiveUpWhile; may be nil
 }
 
-// Leave registers the callback left, which reports whether the node has stopped using this sender for the group. That
-// happens, for example, when the node drops its replica and switches to a Remote. Requests that are waiting for a retry
-// in this sender then fail with group.ErrShutdown. Call Leave before the first request.
+// Leave registers the callback left, which reports whether the node has stopped using this sender
+// for the group. That happens, for example, when the node drops its replica and switches to a
+// Remote. Requests that are waiting for a retry in this sender then fail with group.ErrShutdown.
+// Call Leave before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
-// checkRoute returns errLeft if the node no longer uses this sender (see Leave), and otherwise the result of checkExcluded.
+// checkRoute returns errLeft if the node no longer uses this sender (see Leave), and otherwise the
+// result of checkExcluded.
 func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
@@ -175,12 +182,13 @@ func (s *sender) checkRoute() error {
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
-// ErrExcluded reports that a request has missed the leader, and that waiting for one is pointless. It wraps
-// group.ErrNoLeader, so whatever works without a leader goes on.
+// ErrExcluded reports that a request has missed the leader, and that waiting for one is pointless.
+// It wraps group.ErrNoLeader, so whatever works without a leader goes on.
 var ErrExcluded = fmt.Errorf("%w here: the other members refuse this node", group.ErrNoLeader)
 
-// GiveUpWhile registers the callback excluded, which reports whether the other members refuse this node. While they do,
-// a request fails with ErrExcluded instead of being retried. Call GiveUpWhile before the first request.
+// GiveUpWhile registers the callback excluded, which reports whether the other members refuse this
+// node. While they do, a request fails with ErrExcluded instead of being retried. Call GiveUpWhile
+// before the first request.
 func (s *sender) GiveUpWhile(excluded func() bool) { s.excluded = excluded }
 
 func (s *sender) checkExcluded() error {
@@ -192,9 +200,10 @@ func (s *sender) checkExcluded() error {
 
 // send sends a command to the leader and returns its result.
 //
-// The channel "replaced" is closed when another node becomes the leader. If that happens, send gives up at once,
-// provided that the command has not been sent yet or is safe to resend. Otherwise send keeps waiting, because only the
-// old leader's response can tell whether the command was executed.
+// The channel "replaced" is closed when another node becomes the leader. If that happens, send
+// gives up at once, provided that the command has not been sent yet or is safe to resend. Otherwise
+// send keeps waiting, because only the old leader's response can tell whether the command was
+// executed.
 func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
@@ -222,8 +231,8 @@ func (s *sender) sendWith(
 // commandOverhead estimates the encoded size of a command without its data, to size buffers.
 const commandOverhead = 512
 
-// callError classifies a call that got no response. If the node was busy or unreachable, the command was not executed.
-// Otherwise its outcome is unknown.
+// callError classifies a call that got no response. If the node was busy or unreachable, the
+// command was not executed. Otherwise its outcome is unknown.
 func callError(err error) error {
 	if errors.Is(err, rpc.ErrBusy) {
 		return fmt.Errorf("%w: %w", group.ErrOverloaded, err)
@@ -234,14 +243,16 @@ func callError(err error) error {
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 }
 
-// callWatch detects slow read-index calls. It is part of a requestQueue, which has one call in flight at a time, and
-// whose mutex guards all fields. Resetting a timer for each call would be costly, so one timer keeps running across
-// calls. Whenever it fires, onTimer checks how long the current call has taken.
+// callWatch detects slow read-index calls. It is part of a requestQueue, which has one call in
+// flight at a time, and whose mutex guards all fields. Resetting a timer for each call would be
+// costly, so one timer keeps running across calls. Whenever it fires, onTimer checks how long the
+// current call has taken.
 type callWatch struct {
 	current *batch    // the call in flight, or nil
 	began   time.Time // when the call in flight was sent
 	slow    bool      // the call in flight has taken longer than hedgeDelay
-	// silentSince is the start of the current series of unanswered calls. It is zero after a response, and while idle.
+	// silentSince is the start of the current series of unanswered calls. It is zero after a
+	// response, and while idle.
 	silentSince time.Time
 	timer       *time.Timer
 	armed       bool // the timer is running
@@ -251,17 +262,18 @@ type callWatch struct {
 }
 
 const (
-	// callTimeout is the longest wait for the response to a read-index call. Waiting longer would be pointless: a
-	// leader that cannot reach a majority steps down after its Raft lease timeout, which is typically shorter than
-	// this.
+	// callTimeout is the longest wait for the response to a read-index call. Waiting longer would
+	// be pointless: a leader that cannot reach a majority steps down after its Raft lease timeout,
+	// which is typically shorter than this.
 	callTimeout = 2 * time.Second
-	// hedgeDelay is the time after which the response to a read-index call counts as late. ReadIndex.Verify, for
-	// example, first asks only as many voters as it needs to confirm a leader's term. If one of their responses is
-	// late, it asks all voters.
+	// hedgeDelay is the time after which the response to a read-index call counts as late.
+	// ReadIndex.Verify, for example, first asks only as many voters as it needs to confirm a
+	// leader's term. If one of their responses is late, it asks all voters.
 	hedgeDelay = 20 * time.Millisecond
 )
 
-// startWatch starts timing the call that sends c (see onTimer), and returns the context for that call.
+// startWatch starts timing the call that sends c (see onTimer), and returns the context for that
+// call.
 func (b *requestQueue) startWatch(c *batch) context.Context {
 	b.current, b.began = c, time.Now()
 	if b.silentSince.IsZero() {
@@ -288,8 +300,9 @@ func (b *requestQueue) stopTimer() {
 }
 
 // onTimer checks how long the call in flight has taken.
-//   - After hedgeDelay, it marks the batch of requests in that call as late, which wakes the reads that wait for the
-//     batch. It marks the next batch as late too, because that one cannot be sent until this call ends.
+//   - After hedgeDelay, it marks the batch of requests in that call as late, which wakes the reads
+//     that wait for the batch. It marks the next batch as late too, because that one cannot be sent
+//     until this call ends.
 //   - After callTimeout, it cancels the call.
 func (b *requestQueue) onTimer() {
 	b.mu.Lock()
@@ -316,7 +329,8 @@ func (b *requestQueue) onTimer() {
 	}
 }
 
-// markLate records that the batch's response is overdue (see hedgeDelay), and wakes the reads that wait for it.
+// markLate records that the batch's response is overdue (see hedgeDelay), and wakes the reads that
+// wait for it.
 func (c *batch) markLate() {
 	if !c.late {
 		c.late = true
@@ -350,8 +364,8 @@ func (c *Stats) sent(err error) {
 // Stats returns the current counts. It may be called at any time.
 func (s *sender) Stats() Stats { return stats.Snapshot(s.counts) }
 
-// CountIn makes the sender count its commands in the given Stats, which other senders may share. Call it before the
-// first request.
+// CountIn makes the sender count its commands in the given Stats, which other senders may share.
+// Call it before the first request.
 func (s *sender) CountIn(total *Stats) { s.counts = total }
 
 // ReadIndexStats counts the read-index requests that a node has sent since it started.

@@ -123,8 +123,8 @@ func TestWhatIsSentAgain(t *testing.T) {
 	}
 }
 
-// The answer to an append is lost. Until it is sent again, the state has changed so that it is refused. Its client must not take it for
-// one that was not stored.
+// The answer to an append is lost. Until it is sent again, the state has changed so that it is
+// refused. Its client must not take it for one that was not stored.
 func TestARefusalOfARepetitionIsNoRefusal(t *testing.T) {
 	for _, refusal := range []error{stream.ErrStaleEpoch, stream.ErrPrecondition, stream.ErrMoved} {
 		synctest.Test(t, func(t *testing.T) {
@@ -156,8 +156,8 @@ func TestARefusalOfARepetitionIsNoRefusal(t *testing.T) {
 	}
 }
 
-// After an attempt that may have taken effect, the route closes or no leader is found. The caller must not start over as if
-// nothing had been sent.
+// After an attempt that may have taken effect, the route closes or no leader is found. The caller
+// must not start over as if nothing had been sent.
 func TestAFailedRepetitionKeepsTheOutcomeUnknown(t *testing.T) {
 	for _, left := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

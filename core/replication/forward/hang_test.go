@@ -65,7 +65,8 @@ func TestWhatWaitsForAHangingLeaderMovesOn(t *testing.T) {
 	}
 }
 
-// A node whose replica lags uses the route, and still learns of elections. An outdated replica holds nothing up.
+// A node whose replica lags uses the route, and still learns of elections. An outdated replica
+// holds nothing up.
 func TestARouteMovesOnFromAHangingLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _, c, calls := remote()

@@ -37,7 +37,8 @@ func TestLateTwice(t *testing.T) {
 	})
 }
 
-// A node that always answers late delays one read in a while, and not one after each of its answers.
+// A node that always answers late delays one read in a while, and not one after each of its
+// answers.
 func TestAlwaysLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := verifier(&fakeCalls{answer: func(_ context.Context, m message) ([]byte, error) {

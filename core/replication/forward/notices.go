@@ -12,9 +12,9 @@ import (
 	"ursula/core/base/rpc"
 )
 
-// Notices sends the leader's commit index to followers when no further log entry would carry it. Raft itself would send
-// it only after its commit timeout. That timeout is long, to keep idle groups cheap, so waiting for it would delay live
-// readers on followers.
+// Notices sends the leader's commit index to followers when no further log entry would carry it.
+// Raft itself would send it only after its commit timeout. That timeout is long, to keep idle
+// groups cheap, so waiting for it would delay live readers on followers.
 type Notices struct {
 	node  Node
 	calls rpc.Caller
@@ -24,7 +24,8 @@ type Notices struct {
 	shards [noticeShards]noticeShard
 }
 
-// noticeShards is the number of locks over which groups are spread, so that their commits do not contend for one.
+// noticeShards is the number of locks over which groups are spread, so that their commits do not
+// contend for one.
 const noticeShards = 16
 
 type noticeShard struct {
@@ -32,12 +33,13 @@ type noticeShard struct {
 	groups []uint32 // groups with a commit since the last notice, each once
 }
 
-// noticeDelay is how long a commit notice is held back, so that the notices of many groups share one message. If a
-// group replicates another log entry meanwhile, that entry carries the commit index, and the group needs no notice.
+// noticeDelay is how long a commit notice is held back, so that the notices of many groups share
+// one message. If a group replicates another log entry meanwhile, that entry carries the commit
+// index, and the group needs no notice.
 const noticeDelay = 2 * time.Millisecond
 
-// NewNotices returns the notice sender of node n. The nodes function returns the other nodes that have a replica of a
-// group.
+// NewNotices returns the notice sender of node n. The nodes function returns the other nodes that
+// have a replica of a group.
 func NewNotices(n Node, calls rpc.Caller, nodes func(group uint32) []string) *Notices {
 	return &Notices{node: n, calls: calls, nodes: nodes}
 }
@@ -74,8 +76,9 @@ func (n *Notices) take() (groups []uint32) {
 	return groups
 }
 
-// encode builds the message for each follower node, with the commit positions of the given groups. It omits a group
-// that is replicating another log entry or about to, because Raft sends the commit index along with that entry.
+// encode builds the message for each follower node, with the commit positions of the given groups.
+// It omits a group that is replicating another log entry or about to, because Raft sends the commit
+// index along with that entry.
 func (n *Notices) encode(groups []uint32) map[string][]byte {
 	payloads := make(map[string][]byte)
 	for _, id := range groups {
@@ -92,8 +95,8 @@ func (n *Notices) encode(groups []uint32) map[string][]byte {
 	return payloads
 }
 
-// Hears asks the given peer, for each of the groups, whether the peer is the group's leader or has heard from the
-// leader within the given duration.
+// Hears asks the given peer, for each of the groups, whether the peer is the group's leader or has
+// heard from the leader within the given duration.
 func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Duration, groups []uint32) ([]bool, error) {
 	payload := binary.LittleEndian.AppendUint32(nil, uint32(within.Milliseconds()))
 	for _, id := range groups {

@@ -15,10 +15,11 @@ import (
 	"ursula/core/stream"
 )
 
-// Plans sends queries about streams (see Query) to other nodes in batches. All queries that wait for the same node
-// share its next call, whatever their groups are, and identical queries share a response. For linearizability, a query
-// is answered only by a call that was sent after the client's read began. A call is canceled when the last of its
-// readers gives up. Methods may be called concurrently.
+// Plans sends queries about streams (see Query) to other nodes in batches. All queries that wait
+// for the same node share its next call, whatever their groups are, and identical queries share a
+// response. For linearizability, a query is answered only by a call that was sent after the
+// client's read began. A call is canceled when the last of its readers gives up. Methods may be
+// called concurrently.
 type Plans struct {
 	calls  rpc.Caller
 	method rpc.Method // rpc.Plan, or rpc.List
@@ -36,9 +37,10 @@ func NewPlans(calls rpc.Caller) *Plans {
 	return &Plans{calls: calls, method: rpc.Plan, lists: lists, peers: make(map[string]*planQueue)}
 }
 
-// ask sends a query to peer, and returns the response, which begins with a status byte. The size parameter estimates
-// the data bytes in the response. Other callers may share the returned slice. If sentAfter is not zero, ask may reuse
-// the response to an identical query that was sent after that time.
+// ask sends a query to peer, and returns the response, which begins with a status byte. The size
+// parameter estimates the data bytes in the response. Other callers may share the returned slice.
+// If sentAfter is not zero, ask may reuse the response to an identical query that was sent after
+// that time.
 func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, sentAfter time.Time) ([]byte, error) {
 	p.count.Queries.Add(1)
 	q := p.queueFor(peer)
@@ -61,8 +63,8 @@ func (p *Plans) queueFor(peer string) *planQueue {
 	return q
 }
 
-// call sends queries in one call. The returned slice always has one element for each query. After an error, all
-// elements are nil.
+// call sends queries in one call. The returned slice always has one element for each query. After
+// an error, all elements are nil.
 func (p *Plans) call(ctx context.Context, peer string, queries [][]byte) ([][]byte, error) {
 	p.count.Calls.Add(1)
 	answer, err := p.calls.Call(ctx, peer, p.method, joinParts(queries))
@@ -86,18 +88,19 @@ type PlanStats struct {
 func (p *Plans) Stats() PlanStats { return stats.Snapshot(&p.count) }
 
 const (
-	// A batch normally waits until the previous call to the same node has returned. Once that call has taken
-	// planOverlapDelay, the batch is sent anyway, and the two calls overlap.
+	// A batch normally waits until the previous call to the same node has returned. Once that call
+	// has taken planOverlapDelay, the batch is sent anyway, and the two calls overlap.
 	planOverlapDelay = 2 * time.Millisecond
-	// planTimeout is the longest wait for the response to a batch of queries. A healthy node responds sooner, even if
-	// it must first wait for an election.
+	// planTimeout is the longest wait for the response to a batch of queries. A healthy node
+	// responds sooner, even if it must first wait for an election.
 	planTimeout = 15 * time.Second
-	// planBytes limits the size of a batch. A batch is full once its queries together request this many bytes of stream
-	// data. The query that fills the batch may take the total above the limit.
+	// planBytes limits the size of a batch. A batch is full once its queries together request this
+	// many bytes of stream data. The query that fills the batch may take the total above the limit.
 	planBytes = 1 << 20
 	// maxQueries limits the number of queries in a call.
 	maxQueries = 1 << 10
-	// planYields limits how often planQueue.gather calls runtime.Gosched to let more queries join a batch.
+	// planYields limits how often planQueue.gather calls runtime.Gosched to let more queries join a
+	// batch.
 	planYields = 16
 )
 
@@ -132,8 +135,9 @@ type planBatch struct {
 
 // join adds a query to the next batch, and returns that batch and the query's index in it.
 //
-// If sentAfter is not zero, join first tries to reuse the batch that was sent last. It can do so if that batch was sent
-// after sentAfter and contains an identical query. join then adds nothing, and returns that batch instead.
+// If sentAfter is not zero, join first tries to reuse the batch that was sent last. It can do so if
+// that batch was sent after sentAfter and contains an identical query. join then adds nothing, and
+// returns that batch instead.
 func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, index int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -210,7 +214,8 @@ func (q *planQueue) wait(ctx context.Context, b *planBatch, index int) ([]byte, 
 	}
 }
 
-// leave records that a reader has given up on b. After the last one, the call is canceled or never sent.
+// leave records that a reader has given up on b. After the last one, the call is canceled or never
+// sent.
 func (q *planQueue) leave(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -226,10 +231,12 @@ func (q *planQueue) leave(b *planBatch) {
 	}
 }
 
-// retryAlone resends the query at index in b in a call of its own, because the server found it too slow (see sharedCallTimeout).
+// retryAlone resends the query at index in b in a call of its own, because the server found it too
+// slow (see sharedCallTimeout).
 //
-// It returns a new batch with only that query. Several callers may share the query, and each of them calls retryAlone.
-// Only the first call resends it, and all calls return the same batch, unless that was abandoned.
+// It returns a new batch with only that query. Several callers may share the query, and each of
+// them calls retryAlone. Only the first call resends it, and all calls return the same batch,
+// unless that was abandoned.
 func (q *planQueue) retryAlone(b *planBatch, index int) *planBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -246,9 +253,9 @@ func (q *planQueue) retryAlone(b *planBatch, index int) *planBatch {
 	return a
 }
 
-// gather lets more queries join the batch b, and then closes b to new queries. It yields the processor for as long as
-// queries keep joining, up to planYields times. One event often wakes many readers, and this lets all of them share one
-// call.
+// gather lets more queries join the batch b, and then closes b to new queries. It yields the
+// processor for as long as queries keep joining, up to planYields times. One event often wakes many
+// readers, and this lets all of them share one call.
 func (q *planQueue) gather(b *planBatch) {
 	for range planYields {
 		before := q.size(b)
@@ -271,9 +278,9 @@ func (q *planQueue) size(b *planBatch) int {
 	return b.joined
 }
 
-// sendNext starts sending the batch that is queued behind b, if there is one. It can be called twice for the same b:
-// when b's call returns, and when that call has taken planOverlapDelay. Whichever comes second does nothing, because b
-// is no longer q.active by then.
+// sendNext starts sending the batch that is queued behind b, if there is one. It can be called
+// twice for the same b: when b's call returns, and when that call has taken planOverlapDelay.
+// Whichever comes second does nothing, because b is no longer q.active by then.
 func (q *planQueue) sendNext(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -286,12 +293,13 @@ func (q *planQueue) sendNext(b *planBatch) {
 	}
 }
 
-// sharedCallTimeout limits how long a slow query may delay the other queries of the same call. After this time, the
-// server gives the slow query an empty response. The sending node then resends that query in a separate call.
+// sharedCallTimeout limits how long a slow query may delay the other queries of the same call.
+// After this time, the server gives the slow query an empty response. The sending node then resends
+// that query in a separate call.
 const sharedCallTimeout = 50 * time.Millisecond
 
-// Plan answers rpc.Plan, which carries one or more queries. A slow query delays the others by sharedCallTimeout at
-// most.
+// Plan answers rpc.Plan, which carries one or more queries. A slow query delays the others by
+// sharedCallTimeout at most.
 func (s *Server) Plan(ctx context.Context, payload []byte) ([]byte, error) {
 	queries, err := decodeQueries(payload)
 	if err != nil {

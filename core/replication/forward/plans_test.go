@@ -41,8 +41,8 @@ func asking(n *growing) (*forward.Remote, *forward.Plans) {
 	return forward.NewRemote(theGroup, func(uint32) []string { return []string{"b"} }, plans), plans
 }
 
-// TestEqualQueriesShareTheNextCall asks 500 times the same, and once something else, while a call is
-// under way.
+// TestEqualQueriesShareTheNextCall asks 500 times the same, and once something else, while a call
+// is under way.
 func TestEqualQueriesShareTheNextCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var arrived atomic.Int64
@@ -69,8 +69,8 @@ func TestEqualQueriesShareTheNextCall(t *testing.T) {
 	})
 }
 
-// TestNoQueryGetsAnEarlierView has a stream grow under many readers: each sees at least what was there
-// when it began to ask.
+// TestNoQueryGetsAnEarlierView has a stream grow under many readers: each sees at least what was
+// there when it began to ask.
 func TestNoQueryGetsAnEarlierView(t *testing.T) {
 	n := &growing{}
 	r, plans := asking(n)
@@ -91,8 +91,8 @@ func TestNoQueryGetsAnEarlierView(t *testing.T) {
 	}
 }
 
-// TestWhoWaitedLongerSharesTheLastCall has readers come one after the other who have waited since before the
-// first call, and then one who has not.
+// TestWhoWaitedLongerSharesTheLastCall has readers come one after the other who have waited since
+// before the first call, and then one who has not.
 func TestWhoWaitedLongerSharesTheLastCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &growing{}
@@ -139,8 +139,8 @@ func TestAFailureIsNotSharedAgain(t *testing.T) {
 	})
 }
 
-// TestReadersShareTheWaitForAnElection asks 100 times for a stream whose group has no leader, together with
-// another one.
+// TestReadersShareTheWaitForAnElection asks 100 times for a stream whose group has no leader,
+// together with another one.
 func TestReadersShareTheWaitForAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &growing{plan: func(ctx context.Context, q *forward.Query) {
@@ -171,8 +171,8 @@ func TestReadersShareTheWaitForAnElection(t *testing.T) {
 	})
 }
 
-// TestASlowQueryDelaysNobody asks for a stream of a group that waits for its election, together with
-// others.
+// TestASlowQueryDelaysNobody asks for a stream of a group that waits for its election, together
+// with others.
 func TestASlowQueryDelaysNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const election = 5 * time.Second
@@ -198,8 +198,8 @@ func TestASlowQueryDelaysNobody(t *testing.T) {
 	})
 }
 
-// TestLateAnswersCount has a busy node answer after the time that queries wait for each other. To ask it again would
-// keep it busy.
+// TestLateAnswersCount has a busy node answer after the time that queries wait for each other. To
+// ask it again would keep it busy.
 func TestLateAnswersCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &growing{late: true, plan: func(context.Context, *forward.Query) { time.Sleep(time.Second) }}

@@ -13,38 +13,44 @@ import (
 // Query asks a node that has a replica of a group about one of the group's streams.
 type Query struct {
 	Name stream.Name
-	// Max is the number of bytes for which the query requests a read plan, the list of their locations. The bytes start
-	// at From, or at the stream's tail if Now is set. If Max is 0, the query requests only the stream's metadata.
+	// Max is the number of bytes for which the query requests a read plan, the list of their
+	// locations. The bytes start at From, or at the stream's tail if Now is set. If Max is 0, the
+	// query requests only the stream's metadata.
 	Max  uint64
 	From stream.Offset
 	Now  bool
-	// ID selects an incarnation (one lifetime of the stream's name), even if the stream has since been deleted or its
-	// name reused. 0 selects the current incarnation.
+	// ID selects an incarnation (one lifetime of the stream's name), even if the stream has since
+	// been deleted or its name reused. 0 selects the current incarnation.
 	//
-	// If Renew is set, the query renews the TTL of the incarnation that ID selects. Set Renew when a client reads the
-	// stream itself. Do not set it when the query only fetches bytes that a fork inherits from the stream.
+	// If Renew is set, the query renews the TTL of the incarnation that ID selects. Set Renew when
+	// a client reads the stream itself. Do not set it when the query only fetches bytes that a fork
+	// inherits from the stream.
 	ID    uint64
 	Renew bool
-	// RecordEnd changes the query to a lookup: at which position does the record that contains the byte at From end?
-	// The response has that position in Plan.From.
+	// RecordEnd changes the query to a lookup: at which position does the record that contains the
+	// byte at From end? The response has that position in Plan.From.
 	RecordEnd bool
-	// Cold requests a read plan that lists only locations in cold objects, and carries no stream data. The plan ends
-	// before the first unflushed byte. There is one exception. If From is near the tail, the plan ends earlier: before
-	// the first byte that is in memory, even a flushed one. The answering node serves those few bytes faster than the
-	// object store does.
+	// Cold requests a read plan that lists only locations in cold objects, and carries no stream
+	// data. The plan ends before the first unflushed byte. There is one exception. If From is near
+	// the tail, the plan ends earlier: before the first byte that is in memory, even a flushed one.
+	// The answering node serves those few bytes faster than the object store does.
 	Cold bool
-	// Seek turns the query into a lookup. The query then passes its argument in Max, and gets the result in Plan.From:
+	// Seek turns the query into a lookup. The query then passes its argument in Max, and gets the
+	// result in Plan.From:
 	//   - SeekRecord takes a record number, and returns the byte position of that record.
 	//   - SeekPosition takes a byte position, and returns the number of records before it.
 	Seek SeekBy
-	// If Records is set, the read plan also lists the record ends. It does so only for the bytes that are in memory.
+	// If Records is set, the read plan also lists the record ends. It does so only for the bytes
+	// that are in memory.
 	Records bool
-	// If Touched is set, the response includes the time of the stream's last write or TTL renewal (Info.Touched). The
-	// field has an effect only if Max and ID are 0. A node that runs release 0.3 ignores it.
+	// If Touched is set, the response includes the time of the stream's last write or TTL renewal
+	// (Info.Touched). The field has an effect only if Max and ID are 0. A node that runs release
+	// 0.3 ignores it.
 	Touched bool
-	// Since lets readers that were woken by the same change share one response. If the asking node has already sent an
-	// identical query after the time Since, it may reuse the response to that one (see store.ReadRequest). The zero
-	// value disables the reuse. Since is not sent to the answering node.
+	// Since lets readers that were woken by the same change share one response. If the asking node
+	// has already sent an identical query after the time Since, it may reuse the response to that
+	// one (see store.ReadRequest). The zero value disables the reuse. Since is not sent to the
+	// answering node.
 	Since time.Time
 }
 
@@ -70,20 +76,23 @@ type List struct {
 	Home   string `json:"home,omitempty"`
 	Bucket string `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
-	// Leftovers and ForksOf select two special listings that are used while a bucket is being deleted. Set one of these
-	// fields to the bucket's name. Both need feature version 2.
-	//   - Leftovers lists the bucket's expired and soft-deleted streams, which still exist but are hidden from clients
-	//     (stream.Snapshot.Leftovers).
-	//   - ForksOf lists the forks in other buckets whose source is in this bucket (stream.Snapshot.ForeignForks).
+	// Leftovers and ForksOf select two special listings that are used while a bucket is being
+	// deleted. Set one of these fields to the bucket's name. Both need feature version 2.
+	//   - Leftovers lists the bucket's expired and soft-deleted streams, which still exist but are
+	//     hidden from clients (stream.Snapshot.Leftovers).
+	//   - ForksOf lists the forks in other buckets whose source is in this bucket
+	//     (stream.Snapshot.ForeignForks).
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 
-	// After asks for the streams that have changed after this Listed.Stamp, which may be 0 (stream.Machine.ListChanged).
-	// Releases up to 0.7 ignore it.
+	// After asks for the streams that have changed after this Listed.Stamp, which may be 0
+	// (stream.Machine.ListChanged). Releases up to 0.7 ignore it.
 	After *uint64 `json:"changed_after,omitempty"`
-	// Names asks for Listed.Heads in place of a listing. Releases up to 0.7 ignore it, and answer without Heads.
+	// Names asks for Listed.Heads in place of a listing. Releases up to 0.7 ignore it, and answer
+	// without Heads.
 	Names []stream.Name `json:"names,omitempty"`
-	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it, and return all.
+	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it,
+	// and return all.
 	Keys []string `json:"keys,omitempty"`
 
 	// Charged asks for the selected streams, with what they add to their bucket's usage
@@ -108,10 +117,11 @@ type Listed struct {
 	Usage *stream.BucketUsage `json:"usage,omitempty"`
 	Heads []Head              `json:"heads,omitempty"` // one for each of List.Names
 
-	// Stamp is the group's stream.Machine.Stamp before its streams were listed. It is 0 if the log is not durable, and
-	// from releases up to 0.7.
+	// Stamp is the group's stream.Machine.Stamp before its streams were listed. It is 0 if the log
+	// is not durable, and from releases up to 0.7.
 	Stamp uint64 `json:"stamp,omitempty"`
-	// Next is the name at which a listing with List.After goes on. It may be set although there are few streams.
+	// Next is the name at which a listing with List.After goes on. It may be set although there are
+	// few streams.
 	Next stream.Name `json:"next,omitempty"`
 
 	// Charged confirms List.Charged or List.Sources. Releases up to 0.7 ignore both.
@@ -124,7 +134,8 @@ type Listed struct {
 type Head struct {
 	// Info has no attributes. It is zero if clients cannot read the stream.
 	Info stream.Info `json:"info,omitzero"`
-	// Unsettled means that only a Query can tell: the stream is in another group, cannot be read, or must be expired first.
+	// Unsettled means that only a Query can tell: the stream is in another group, cannot be read,
+	// or must be expired first.
 	Unsettled bool `json:"unsettled,omitempty"`
 }
 
@@ -197,12 +208,14 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 	return q, nil
 }
 
-// listBytes is the size that is assumed for the response to a list request, when deciding whether a batch of such
-// requests is full (see planBytes). The size of the request is added, because the response repeats its names and keys.
+// listBytes is the size that is assumed for the response to a list request, when deciding whether a
+// batch of such requests is full (see planBytes). The size of the request is added, because the
+// response repeats its names and keys.
 const listBytes = 64 << 10
 
-// List answers rpc.List, which carries one or more list requests. The requests run concurrently, and share one
-// response. As in Server.Plan, a slow request delays the answers to the others by sharedCallTimeout at most.
+// List answers rpc.List, which carries one or more list requests. The requests run concurrently,
+// and share one response. As in Server.Plan, a slow request delays the answers to the others by
+// sharedCallTimeout at most.
 func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > maxQueries {
@@ -233,8 +246,9 @@ func (s *Server) list(ctx context.Context, l *List) []byte {
 	return append([]byte{statusAnswer}, encoded...)
 }
 
-// Leader answers rpc.Leader with the id of the group's leader, as far as this node knows. During an election it waits
-// for the result, but at most half of leaderTimeout, so that the response arrives before the caller gives up.
+// Leader answers rpc.Leader with the id of the group's leader, as far as this node knows. During an
+// election it waits for the result, but at most half of leaderTimeout, so that the response arrives
+// before the caller gives up.
 func (s *Server) Leader(ctx context.Context, payload []byte) ([]byte, error) {
 	if len(payload) != 4 {
 		return nil, errWire

@@ -99,7 +99,8 @@ func (r *routed) Notify(string, rpc.Method, []byte) bool { return true }
 
 func TestFiveVotersReadAtOnce(t *testing.T) { readAtOnce(t, "a", "b", "c", "d", "e") }
 
-// Without the follower that asks, a leader of four voters has as few others to ask as a leader of three.
+// Without the follower that asks, a leader of four voters has as few others to ask as a leader of
+// three.
 func TestFourVotersReadAtOnce(t *testing.T) { readAtOnce(t, "a", "b", "c", "d") }
 
 // The nodes lead some groups each, and each node reads all of them: answers that

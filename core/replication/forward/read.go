@@ -10,13 +10,13 @@ import (
 	"ursula/core/replication/group"
 )
 
-// Confirm implements group.Engine. On a follower it sends the leader a read-index request, and waits until this
-// replica has applied that index. Concurrent reads share the request. While there is no leader, Confirm waits for
-// the election.
+// Confirm implements group.Engine. On a follower it sends the leader a read-index request, and
+// waits until this replica has applied that index. Concurrent reads share the request. While there
+// is no leader, Confirm waits for the election.
 func (e *Engine) Confirm(ctx context.Context) error { return e.confirmWith(ctx, e.awaitApplied) }
 
-// ConfirmUnlessBehind is Confirm for reads that another node can serve. It returns ErrBehind instead of waiting for a
-// replica that lags.
+// ConfirmUnlessBehind is Confirm for reads that another node can serve. It returns ErrBehind
+// instead of waiting for a replica that lags.
 func (e *Engine) ConfirmUnlessBehind(ctx context.Context) error {
 	return e.confirmWith(ctx, e.awaitBriefly)
 }
@@ -38,18 +38,20 @@ func (e *Engine) confirmWith(ctx context.Context, await applyWait) error {
 	}
 }
 
-// historyTimeout is how long Current waits for an unresponsive leader. The limit keeps older data readable during
-// a leader failure. When Current gives up, a read of data before the stream's tail is served from the local replica,
-// without waiting for an election. Those bytes never change, but the stream may have been deleted.
+// historyTimeout is how long Current waits for an unresponsive leader. The limit keeps older data
+// readable during a leader failure. When Current gives up, a read of data before the stream's tail
+// is served from the local replica, without waiting for an election. Those bytes never change, but
+// the stream may have been deleted.
 //
-// The timeout does not start anew for each read. It runs from the first call that the leader left unanswered. So once
-// the leader has been unresponsive for this long, further reads do not wait at all.
+// The timeout does not start anew for each read. It runs from the first call that the leader left
+// unanswered. So once the leader has been unresponsive for this long, further reads do not wait at
+// all.
 const historyTimeout = 250 * time.Millisecond
 
 var errLeaderUnknown = fmt.Errorf("%w: this node knows of none", group.ErrNoLeader)
 
-// Current is like ConfirmUnlessBehind, but gives up sooner. It does not wait for an election, and it waits at most
-// historyTimeout for the known leader.
+// Current is like ConfirmUnlessBehind, but gives up sooner. It does not wait for an election, and
+// it waits at most historyTimeout for the known leader.
 func (e *Engine) Current(ctx context.Context) error {
 	if e.Local.Leads() {
 		ctx, cancel := context.WithTimeout(ctx, historyTimeout)
@@ -90,8 +92,9 @@ func (e *Engine) confirm(ctx context.Context, leader string, await applyWait) er
 	return await(ctx, index)
 }
 
-// receiveIndex waits for the response to a read-index request, passes its commit position to this replica, and returns
-// the read index. It returns group.ErrNoLeader if the given leader does not respond or no longer leads.
+// receiveIndex waits for the response to a read-index request, passes its commit position to this
+// replica, and returns the read index. It returns group.ErrNoLeader if the given leader does not
+// respond or no longer leads.
 func (e *Engine) receiveIndex(ctx context.Context, leader string, p pending) (uint64, error) {
 	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
 	if err != nil {
@@ -106,15 +109,15 @@ func (e *Engine) receiveIndex(ctx context.Context, leader string, p pending) (ui
 	return a.at.ReadIndex, nil
 }
 
-// ErrBehind reports that the leader can serve a read which this replica cannot. It wraps group.ErrShutdown, after which
-// nodes of all releases ask another replica.
+// ErrBehind reports that the leader can serve a read which this replica cannot. It wraps
+// group.ErrShutdown, after which nodes of all releases ask another replica.
 var ErrBehind = fmt.Errorf("%w here: the replica is behind its leader", group.ErrShutdown)
 
 // lagTimeout is how long a replica may take to apply a read index before it counts as behind.
 const lagTimeout = 250 * time.Millisecond
 
-// awaitBriefly waits until this replica has applied the log up to the given index. It returns ErrBehind after
-// lagTimeout.
+// awaitBriefly waits until this replica has applied the log up to the given index. It returns
+// ErrBehind after lagTimeout.
 func (e *Engine) awaitBriefly(ctx context.Context, index uint64) error {
 	waiting, cancel := context.WithTimeoutCause(ctx, lagTimeout, ErrBehind)
 	defer cancel()
@@ -126,17 +129,18 @@ func (e *Engine) awaitBriefly(ctx context.Context, index uint64) error {
 }
 
 const (
-	// applyTimeout is how long Confirm waits for this replica to apply the read index. After that, it starts over:
-	// it looks up the leader, which may have changed meanwhile, and asks it for a new read index.
+	// applyTimeout is how long Confirm waits for this replica to apply the read index. After that,
+	// it starts over: it looks up the leader, which may have changed meanwhile, and asks it for a
+	// new read index.
 	applyTimeout = 2 * time.Second
-	// routeCheckInterval is how often a read that waits for this replica to catch up checks whether the node still uses
-	// the replica (see checkRoute). A replica that has left the group gets no more log entries, so the read must stop
-	// waiting for it.
+	// routeCheckInterval is how often a read that waits for this replica to catch up checks whether
+	// the node still uses the replica (see checkRoute). A replica that has left the group gets no
+	// more log entries, so the read must stop waiting for it.
 	routeCheckInterval = 100 * time.Millisecond
 )
 
-// awaitApplied waits until this replica has applied the log up to the given index. It returns an error after
-// applyTimeout, when ctx ends, or when the node stops using this replica.
+// awaitApplied waits until this replica has applied the log up to the given index. It returns an
+// error after applyTimeout, when ctx ends, or when the node stops using this replica.
 func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	for range applyTimeout / routeCheckInterval {
 		waiting, cancel := context.WithTimeout(ctx, routeCheckInterval)
@@ -152,9 +156,9 @@ func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	return err
 }
 
-// Clock estimates the time on the leader's clock, in Unix milliseconds. All nodes use this time to decide whether a
-// stream has expired. A follower takes its own time, and adds the clock difference that it measured when it last got a
-// read index from the leader.
+// Clock estimates the time on the leader's clock, in Unix milliseconds. All nodes use this time to
+// decide whether a stream has expired. A follower takes its own time, and adds the clock difference
+// that it measured when it last got a read index from the leader.
 func (e *Engine) Clock() int64 {
 	if e.Local.Leads() {
 		return e.clock()
@@ -165,8 +169,8 @@ func (e *Engine) Clock() int64 {
 	return e.clock()
 }
 
-// Skew returns the leader's id, and how far its clock was ahead of this node's when it last sent a read index. The id
-// is "" if this node is the leader, or if no leader has responded yet.
+// Skew returns the leader's id, and how far its clock was ahead of this node's when it last sent a
+// read index. The id is "" if this node is the leader, or if no leader has responded yet.
 func (e *Engine) Skew() (leader string, ahead time.Duration) {
 	s := e.skew.Load()
 	if s == nil || e.Local.Leads() {
@@ -175,16 +179,16 @@ func (e *Engine) Skew() (leader string, ahead time.Duration) {
 	return s.leader, time.Duration(s.ahead) * time.Millisecond
 }
 
-// skew is one measurement of how far a leader's clock is ahead of this node's clock, in milliseconds. It also records
-// which leader was measured, and in which term.
+// skew is one measurement of how far a leader's clock is ahead of this node's clock, in
+// milliseconds. It also records which leader was measured, and in which term.
 type skew struct {
 	leader string
 	term   uint64
 	ahead  int64
 }
 
-// recordSkew replaces the stored clock difference with the new measurement s. If the stored one was measured against
-// the leader of a later term than s.term, s is outdated and is ignored.
+// recordSkew replaces the stored clock difference with the new measurement s. If the stored one was
+// measured against the leader of a later term than s.term, s is outdated and is ignored.
 func (e *Engine) recordSkew(s skew) {
 	for {
 		known := e.skew.Load()
@@ -203,11 +207,12 @@ type pending struct {
 // errLeaderChanged ends the wait for a response from a leader that has been replaced.
 var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
-// wait returns the response to the request. It returns an error instead if leaderReplaced is closed or ctx ends first,
-// or if the peer was busy.
+// wait returns the response to the request. It returns an error instead if leaderReplaced is closed
+// or ctx ends first, or if the peer was busy.
 //
-// wait notices these two events only once the response is late, that is, after hedgeDelay. Until then it blocks on
-// p.doneOrLate alone, because a select on several channels would cost more than everything else that wait does.
+// wait notices these two events only once the response is late, that is, after hedgeDelay. Until
+// then it blocks on p.doneOrLate alone, because a select on several channels would cost more than
+// everything else that wait does.
 func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
@@ -236,9 +241,9 @@ func (p pending) waitUnlessLate() (a response, ok bool) {
 	}
 }
 
-// read returns the response to the request. Call it only after the call is done. If the call failed, read returns the
-// zero response, which confirms nothing. The caller need not know why it failed, because a read-index request has no
-// side effects and can always be retried.
+// read returns the response to the request. Call it only after the call is done. If the call
+// failed, read returns the zero response, which confirms nothing. The caller need not know why it
+// failed, because a read-index request has no side effects and can always be retried.
 func (p pending) read() response {
 	if p.answer == nil {
 		return response{}
@@ -246,12 +251,13 @@ func (p pending) read() response {
 	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
-// Verify confirms that this node still leads the given group in the given term. others lists the voters it may ask,
-// and need is the number of confirmations required. A voter confirms by responding that it knows of no later term. Only
-// requests that are sent after Verify was called can yield a confirmation.
+// Verify confirms that this node still leads the given group in the given term. others lists the
+// voters it may ask, and need is the number of confirmations required. A voter confirms by
+// responding that it knows of no later term. Only requests that are sent after Verify was called
+// can yield a confirmation.
 //
-// At first, Verify asks only as many voters as it needs, and skips those that were recently unresponsive. If that does
-// not yield enough confirmations within hedgeDelay, it asks all voters.
+// At first, Verify asks only as many voters as it needs, and skips those that were recently
+// unresponsive. If that does not yield enough confirmations within hedgeDelay, it asks all voters.
 func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others []string, need int) error {
 	var buf [4]pending
 	asked := buf[:0]
@@ -272,23 +278,28 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 	return r.verifyAll(ctx, id, term, others, need)
 }
 
-// verifyQueue returns the queue through which a leader asks the voter others[turn] to confirm its term.
+// verifyQueue returns the queue through which a leader asks the voter others[turn] to confirm its
+// term.
 //
-// For a leader's own reads in a group of up to three voters, this is the ordinary queue to that voter. That queue also
-// carries the read-index requests that this node sends as a follower in other groups.
+// For a leader's own reads in a group of up to three voters, this is the ordinary queue to that
+// voter. That queue also carries the read-index requests that this node sends as a follower in
+// other groups.
 //
-// A confirmation that a follower's request waits for must not share that queue, because a queue has only one call in
-// flight. Suppose that nodes A and B lead different groups, and each has sent the other a request as a follower. To
-// answer, A needs a confirmation from B, and B needs one from A. But on each node, the request for that confirmation
-// would wait behind the unanswered request that the node sent as a follower. So such confirmations use a separate
-// queue. The length of others does not identify them, because it leaves out the follower.
+// A confirmation that a follower's request waits for must not share that queue, because a queue has
+// only one call in flight. Suppose that nodes A and B lead different groups, and each has sent the
+// other a request as a follower. To answer, A needs a confirmation from B, and B needs one from A.
+// But on each node, the request for that confirmation would wait behind the unanswered request that
+// the node sent as a follower. So such confirmations use a separate queue. The length of others
+// does not identify them, because it leaves out the follower.
 //
-// With more than three voters, a leader's own reads use the separate queue too, where they share calls with those.
+// With more than three voters, a leader's own reads use the separate queue too, where they share
+// calls with those.
 func verifyQueue(ctx context.Context, others []string, turn int) queueKey {
 	return queueKey{peer: others[turn], vote: len(others) > 2 || ctx.Value(forFollower{}) != nil}
 }
 
-// forFollower is the key of a context value that marks the work of answering a follower's read-index request.
+// forFollower is the key of a context value that marks the work of answering a follower's
+// read-index request.
 type forFollower struct{}
 
 // verifyAll is the slow path of Verify, which asks all other voters.
@@ -316,9 +327,10 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 	return fmt.Errorf("%w: %d more of %d nodes had to agree", group.ErrNoLeader, need, len(others))
 }
 
-// confirms reports whether the peer's response confirms that this node leads in the given term. Both of these must
-// hold:
+// confirms reports whether the peer's response confirms that this node leads in the given term.
+// Both of these must hold:
 //   - The peer knows of no later term than the one in the request.
-//   - The request carried the given term. A request gets this node's current term only when it is sent, and a later
-//     term may have begun while it was queued. The response is then about that later term, and confirms nothing.
+//   - The request carried the given term. A request gets this node's current term only when it is
+//     sent, and a later term may have begun while it was queued. The response is then about that
+//     later term, and confirms nothing.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

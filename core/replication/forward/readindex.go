@@ -16,13 +16,14 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex sends read-index requests to other nodes. Leaders and followers send the same request, for different
-// purposes:
+// ReadIndex sends read-index requests to other nodes. Leaders and followers send the same request,
+// for different purposes:
 //   - A leader sends it to another voter, to confirm that the voter knows of no later term.
-//   - A follower sends it to the leader, to get the read index. It then waits until its replica has applied that index.
+//   - A follower sends it to the leader, to get the read index. It then waits until its replica has
+//     applied that index.
 //
-// All reads that wait for the same node share its next call, with one request for each group. Methods may be called
-// concurrently.
+// All reads that wait for the same node share its next call, with one request for each group.
+// Methods may be called concurrently.
 type ReadIndex struct {
 	node  Node
 	calls rpc.Caller
@@ -40,8 +41,9 @@ func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
 
 // queueKey identifies a queue of requests to one node. There are up to two queues per node:
 //   - If vote is false, this is the ordinary queue.
-//   - If vote is true, the queue carries only the requests by which this node confirms its leadership for a
-//     follower, or in groups with more than three voters. verifyQueue explains why these need their own queue.
+//   - If vote is true, the queue carries only the requests by which this node confirms its
+//     leadership for a follower, or in groups with more than three voters. verifyQueue explains why
+//     these need their own queue.
 type queueKey struct {
 	peer string
 	vote bool
@@ -63,12 +65,14 @@ func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 	return a
 }
 
-// ask queues a read-index request for the group id. The request is sent with the next batch of the queue "to".
+// ask queues a read-index request for the group id. The request is sent with the next batch of the
+// queue "to".
 func (r *ReadIndex) ask(to queueKey, id uint32) pending { return r.queueFor(to).ask(id) }
 
-// ReadIndex answers rpc.ReadIndex, which carries requests for one or more groups. For a group that this node leads,
-// the response is immediate if this node and the sender make up a majority. Otherwise this node first asks other voters
-// to confirm its leadership. The confirmations for different groups run concurrently.
+// ReadIndex answers rpc.ReadIndex, which carries requests for one or more groups. For a group that
+// this node leads, the response is immediate if this node and the sender make up a majority.
+// Otherwise this node first asks other voters to confirm its leadership. The confirmations for
+// different groups run concurrently.
 func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload)%requestBytes != 0 {
 		return nil, errWire
@@ -83,8 +87,8 @@ func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]
 	return answers, nil
 }
 
-// ReadIndexPromptly is the non-blocking form of ReadIndex. ok is false if, for any request, this node would first have
-// to ask other voters to confirm its leadership.
+// ReadIndexPromptly is the non-blocking form of ReadIndex. ok is false if, for any request, this
+// node would first have to ask other voters to confirm its leadership.
 func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte, ok bool) {
 	if len(payload)%requestBytes != 0 {
 		return nil, false
@@ -93,8 +97,8 @@ func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte,
 	return answers, len(open) == 0
 }
 
-// answerLocally answers the requests from local state. needQuorum lists the indexes of the requests that also need a
-// confirmation from further voters.
+// answerLocally answers the requests from local state. needQuorum lists the indexes of the requests
+// that also need a confirmation from further voters.
 func (s *Server) answerLocally(from string, payload []byte) (answers []byte, needQuorum []int) {
 	answers = make([]byte, len(payload)/requestBytes*responseBytes)
 	for i := range len(payload) / requestBytes {
@@ -114,9 +118,9 @@ func (s *Server) answerLocally(from string, payload []byte) (answers []byte, nee
 	return answers, needQuorum
 }
 
-// answerWithQuorum completes the response to a request that answerLocally could not answer fully. It asks further
-// voters to confirm this node's leadership. If they confirm it, answerWithQuorum writes the read index into
-// encodedResponse.
+// answerWithQuorum completes the response to a request that answerLocally could not answer fully.
+// It asks further voters to confirm this node's leadership. If they confirm it, answerWithQuorum
+// writes the read index into encodedResponse.
 func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedRequest, encodedResponse []byte) {
 	q, a := decodeRequest(encodedRequest), decodeResponse(encodedResponse)
 	g := s.node.Local(q.group)
@@ -129,9 +133,9 @@ func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedReque
 	}
 }
 
-// request is a read-index request about one group. It carries the newest term that the sender knows of, which proves
-// that the sender has not voted in a later term. A receiver that leads in the request's term can therefore count the
-// sender towards the majority that confirms the leadership.
+// request is a read-index request about one group. It carries the newest term that the sender knows
+// of, which proves that the sender has not voted in a later term. A receiver that leads in the
+// request's term can therefore count the sender towards the majority that confirms the leadership.
 type request struct {
 	group uint32
 	term  uint64
@@ -151,7 +155,8 @@ type response struct {
 	clock  int64 // Unix milliseconds
 }
 
-// responseBytes is the size of an encoded response: flags, a group.Position, and the responder's time.
+// responseBytes is the size of an encoded response: flags, a group.Position, and the responder's
+// time.
 const responseBytes = 1 + positionBytes + 8
 
 const (
@@ -178,7 +183,8 @@ func decodeResponse(b []byte) response {
 	}
 }
 
-// requestQueue batches the read-index requests to one node. One batch is in flight while the next one fills.
+// requestQueue batches the read-index requests to one node. One batch is in flight while the next
+// one fills.
 type requestQueue struct {
 	*ReadIndex
 	peer       string
@@ -196,22 +202,23 @@ type requestQueue struct {
 
 // batch is a set of read-index requests that are sent in one call.
 //
-// A new request never joins a batch that is already in flight. The peer may have computed its response to that batch
-// before the new read began. A read that used this response could miss a write that was committed in between.
+// A new request never joins a batch that is already in flight. The peer may have computed its
+// response to that batch before the new read began. A read that used this response could miss a
+// write that was committed in between.
 type batch struct {
 	silentSince time.Time // callWatch.silentSince at creation; zero if the peer was responding
 	groups      []uint32
 	indexOf     map[uint32]int // maps a group id to its index in groups
-	// doneOrLate is closed as soon as the call has ended or is late. A call is late once it has taken longer than
-	// hedgeDelay. Having one channel for both events lets a reader wait with a plain receive in the common case, which
-	// is cheaper than a select.
+	// doneOrLate is closed as soon as the call has ended or is late. A call is late once it has
+	// taken longer than hedgeDelay. Having one channel for both events lets a reader wait with a
+	// plain receive in the common case, which is cheaper than a select.
 	doneOrLate chan struct{}
 	late       bool          // doneOrLate was closed because the call is late
 	done       chan struct{} // closed when the call is done, and the fields below are final
-	// terms holds the term that was sent with each group's request, which is this node's current term in that group.
-	// The peer takes it as proof that this node has not voted in a later term. A term that was looked up before a
-	// client's read began proves nothing for that read. So the terms are looked up when the call begins, after the last
-	// read has joined the batch.
+	// terms holds the term that was sent with each group's request, which is this node's current
+	// term in that group. The peer takes it as proof that this node has not voted in a later term.
+	// A term that was looked up before a client's read began proves nothing for that read. So the
+	// terms are looked up when the call begins, after the last read has joined the batch.
 	terms   []uint64
 	answer  []byte // nil if the call failed
 	refusal error  // set if it failed because the peer was busy
@@ -251,8 +258,8 @@ func (b *requestQueue) ask(id uint32) pending {
 	return pending{c, index}
 }
 
-// run sends batches until no request waits. It yields the processor before each batch, so that reads which are about to
-// begin can join the batch.
+// run sends batches until no request waits. It yields the processor before each batch, so that
+// reads which are about to begin can join the batch.
 func (b *requestQueue) run() {
 	for {
 		runtime.Gosched()
@@ -275,7 +282,8 @@ func (b *requestQueue) run() {
 	}
 }
 
-// begin dequeues the next batch, and returns it with the context for its call. It returns nil if no request is waiting.
+// begin dequeues the next batch, and returns it with the context for its call. It returns nil if no
+// request is waiting.
 func (b *requestQueue) begin() (*batch, context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -303,17 +311,19 @@ func (b *requestQueue) finish(c *batch) {
 		close(c.doneOrLate)
 	}
 	if b.slow {
-		// A slow call leaves the timer set for callTimeout, but the next call needs it at hedgeDelay.
+		// A slow call leaves the timer set for callTimeout, but the next call needs it at
+		// hedgeDelay.
 		b.stopTimer()
 	}
 }
 
-// avoidDuration is how long Verify prefers other nodes over one that did not respond in time, unless it responds in time
-// meanwhile. Each new try of a slow node delays some reads by hedgeDelay.
+// avoidDuration is how long Verify prefers other nodes over one that did not respond in time,
+// unless it responds in time meanwhile. Each new try of a slow node delays some reads by
+// hedgeDelay.
 const avoidDuration = 10 * time.Second
 
-// probationCalls is how many timely responses end the avoidance of a node that was late repeatedly. One would not do: a
-// node that is paused on and off answers the call after a late one at once.
+// probationCalls is how many timely responses end the avoidance of a node that was late repeatedly.
+// One would not do: a node that is paused on and off answers the call after a late one at once.
 const probationCalls = 8
 
 // recordPunctuality records how a call has ended. The caller holds b.mu.
@@ -335,13 +345,15 @@ func (b *requestQueue) recordPunctuality(inTime bool) {
 
 func (b *requestQueue) markSilent() { b.avoidUntil.Store(int64(time.Since(b.created) + avoidDuration)) }
 
-// avoided reports whether the node recently failed to respond in time. Callers with a choice then ask another node.
+// avoided reports whether the node recently failed to respond in time. Callers with a choice then
+// ask another node.
 func (b *requestQueue) avoided() bool {
 	until := b.avoidUntil.Load()
 	return until != 0 && int64(time.Since(b.created)) < until
 }
 
-// encode returns the payload for c. It reads this node's current term in each group, and saves it in c.terms.
+// encode returns the payload for c. It reads this node's current term in each group, and saves it
+// in c.terms.
 func (b *requestQueue) encode(c *batch) []byte {
 	payload := make([]byte, 0, len(c.groups)*requestBytes)
 	c.terms = make([]uint64, len(c.groups))

@@ -21,8 +21,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Remote gives access to a group of which this node has no replica. Each operation is one call to the group's
-// leader. If that is late, queries go to followers too (see leaderOrFollower).
+// Remote gives access to a group of which this node has no replica. Each operation is one call to
+// the group's leader. If that is late, queries go to followers too (see leaderOrFollower).
 type Remote struct {
 	sender
 	plans    *Plans
@@ -35,17 +35,19 @@ type Remote struct {
 	lateUntil atomic.Pointer[time.Time]
 }
 
-// NewRemote returns the Remote for the given group. Its queries are batched with those of all other groups that share
-// the same Plans.
+// NewRemote returns the Remote for the given group. Its queries are batched with those of all other
+// groups that share the same Plans.
 func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *Remote {
 	return &Remote{sender: sender{id: id, calls: plans.calls, counts: new(Stats)}, plans: plans, replicas: replicas}
 }
 
-// FollowElections registers a callback that returns this node's replica of the group, or nil. A replica that lags still
-// learns of elections, which end the wait for a leader that hangs. Call it before the first request.
+// FollowElections registers a callback that returns this node's replica of the group, or nil. A
+// replica that lags still learns of elections, which end the wait for a leader that hangs. Call it
+// before the first request.
 func (r *Remote) FollowElections(local func() Local) { r.local = local }
 
-// replaced returns the channel for send, or nil unless the local replica follows that leader: it may be outdated.
+// replaced returns the channel for send, or nil unless the local replica follows that leader: it
+// may be outdated.
 func (r *Remote) replaced(leader string) <-chan struct{} {
 	if r.local == nil {
 		return nil
@@ -72,7 +74,8 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 	return result, attempts.Outcome(&result, err)
 }
 
-// Drive asks the leader to finish creating a fork that is not visible yet. Like Engine.Drive, it does not retry.
+// Drive asks the leader to finish creating a fork that is not visible yet. Like Engine.Drive, it
+// does not retry.
 func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return askLeader(ctx, r, func(error) bool { return false }, func(leader string) (stream.Result, error) {
 		return r.send(ctx, leader, r.replaced(leader), rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
@@ -80,9 +83,10 @@ func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 }
 
 // Plan sends a query to the group's leader, and returns the locations of the requested bytes.
-//   - If q.ID is 0, the query is about the stream that now has the name, and the response is linearizable.
-//   - Otherwise q.ID identifies the stream that an earlier read has found. Such a query only continues that read, so
-//     its response need not be linearizable.
+//   - If q.ID is 0, the query is about the stream that now has the name, and the response is
+//     linearizable.
+//   - Otherwise q.ID identifies the stream that an earlier read has found. Such a query only
+//     continues that read, so its response need not be linearizable.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return leaderOrFollower(ctx, r, func(ctx context.Context) (stream.Plan, error) {
@@ -99,8 +103,9 @@ func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	})
 }
 
-// continueAt sends a query with an ID to a follower. Such a query gets no read index, so a linearizable one precedes it: an outdated replica would
-// name cold objects that are gone. A refusal is not final, because the leader may still pin a deleted stream for this reader.
+// continueAt sends a query with an ID to a follower. Such a query gets no read index, so a
+// linearizable one precedes it: an outdated replica would name cold objects that are gone. A
+// refusal is not final, because the leader may still pin a deleted stream for this reader.
 func (r *Remote) continueAt(ctx context.Context, follower string, q *Query) (stream.Plan, error) {
 	head := Query{Name: q.Name}
 	if _, err := r.planAt(ctx, follower, head.encode(r.id), head.size(), time.Time{}); !definite(err) {
@@ -148,12 +153,12 @@ func unanswered(err error) bool {
 	return group.MissedLeader(err) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, group.ErrShutdown)
 }
 
-// askLeader calls the ask function with the id of the group's leader. It retries after each error for which shouldRetry
-// returns true, normally after a pause. It skips the pause if the node rejected the request because another node has
-// taken over as the leader.
+// askLeader calls the ask function with the id of the group's leader. It retries after each error
+// for which shouldRetry returns true, normally after a pause. It skips the pause if the node
+// rejected the request because another node has taken over as the leader.
 //
-// askLeader stops retrying after retryTimeout. The timeout starts before the first attempt, because even the first
-// attempt may wait a long time for an election.
+// askLeader stops retrying after retryTimeout. The timeout starts before the first attempt, because
+// even the first attempt may wait a long time for an election.
 func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {
@@ -169,8 +174,9 @@ func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bo
 		if !shouldRetry(err) {
 			return answer, err
 		}
-		// If another node has taken over as the leader, retry at once, without a pause. But never do so twice in a row:
-		// two nodes may each name the other as the leader, and the loop would then spin.
+		// If another node has taken over as the leader, retry at once, without a pause. But never
+		// do so twice in a row: two nodes may each name the other as the leader, and the loop would
+		// then spin.
 		redirected = !redirected && r.leaderReplaced(ctx, leader, err)
 		if !redirected && !waited.pause(ctx, nil) {
 			return answer, err
@@ -189,7 +195,8 @@ func (r *Remote) failed(leader string, err error) {
 	}
 }
 
-// answerBody returns the body of a node's response to a read-only request, or the error that the response encodes.
+// answerBody returns the body of a node's response to a read-only request, or the error that the
+// response encodes.
 func answerBody(node string, answer []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, callError(err)
@@ -225,10 +232,11 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 	return r.Leader(ctx)
 }
 
-// leaderReplaced reports whether a request failed because it went to a former leader. refusedBy is the node that the
-// request went to. Both of these must hold:
+// leaderReplaced reports whether a request failed because it went to a former leader. refusedBy is
+// the node that the request went to. Both of these must hold:
 //   - That node responded with group.ErrNoLeader.
-//   - A different node is known to lead. If no leader is cached, leaderReplaced asks the group's replicas.
+//   - A different node is known to lead. If no leader is cached, leaderReplaced asks the group's
+//     replicas.
 func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error) bool {
 	var remote *remoteError
 	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
@@ -255,11 +263,11 @@ func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
 	}
 }
 
-// find asks the group's replicas which node leads, and caches the result. It asks all of them in parallel, because a
-// partitioned or removed replica may have missed an election.
+// find asks the group's replicas which node leads, and caches the result. It asks all of them in
+// parallel, because a partitioned or removed replica may have missed an election.
 //
-// refusedBy is the node that has just rejected a request, or "". Some replicas may still believe that refusedBy is the
-// leader, so find prefers a response that names a different node.
+// refusedBy is the node that has just rejected a request, or "". Some replicas may still believe
+// that refusedBy is the leader, so find prefers a response that names a different node.
 func (r *Remote) find(refusedBy string) (leader string, err error) {
 	asking, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
@@ -309,8 +317,9 @@ type consent struct {
 // ErrRefused reports that another node has refused a Release, Agree or Prepared request.
 var ErrRefused = errors.New("refused")
 
-// Release asks the group's leader whether this node may drop its replica. If so, it returns the leader's commit
-// position, which a candidate's log must reach to get this node's vote from then on (see raftnode.Node.Release).
+// Release asks the group's leader whether this node may drop its replica. If so, it returns the
+// leader's commit position, which a candidate's log must reach to get this node's vote from then on
+// (see raftnode.Node.Release).
 func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	return askLeader(ctx, r, unanswered, func(leader string) (group.Position, error) {
 		c, err := askConsent(ctx, r.calls, leader, rpc.Release, r.id)
@@ -318,14 +327,15 @@ func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	})
 }
 
-// Agree asks the given node whether it may be promoted to a voter of the group id. It returns nil if the node agrees.
+// Agree asks the given node whether it may be promoted to a voter of the group id. It returns nil
+// if the node agrees.
 func Agree(ctx context.Context, calls rpc.Caller, node string, id uint32) error {
 	_, err := askConsent(ctx, calls, node, rpc.Agree, id)
 	return err
 }
 
-// Prepared asks the given node whether it is prepared for the planned split of the group id. The error wraps ErrRefused
-// if the node needs more time.
+// Prepared asks the given node whether it is prepared for the planned split of the group id. The
+// error wraps ErrRefused if the node needs more time.
 func Prepared(ctx context.Context, calls rpc.Caller, node string, id uint32) error {
 	_, err := askConsent(ctx, calls, node, rpc.Prepared, id)
 	return err
@@ -367,8 +377,9 @@ func (s *Server) Prepared(payload []byte) ([]byte, error) {
 	return encodeConsent(consent{}, s.node.PreparedToSplit(binary.LittleEndian.Uint32(payload)))
 }
 
-// encodeConsent encodes the response to a call that asks for permission. An error from wireErrors is sent with its status
-// byte, so that the caller can recognize it and retry. Any other error is sent as text in consent.Refused.
+// encodeConsent encodes the response to a call that asks for permission. An error from wireErrors
+// is sent with its status byte, so that the caller can recognize it and retry. Any other error is
+// sent as text in consent.Refused.
 func encodeConsent(c consent, err error) ([]byte, error) {
 	if err != nil && statusOf(err) != 0 {
 		return encodeOutcome(nil, err), nil

@@ -60,8 +60,8 @@ func TestARemoteGroupIsOneCallAway(t *testing.T) {
 	}
 }
 
-// A leadership is handed over while a node without a replica has a command on its way. The command reaches the new leader as
-// soon as there is one, although the old one hears of nothing.
+// A leadership is handed over while a node without a replica has a command on its way. The command
+// reaches the new leader as soon as there is one, although the old one hears of nothing.
 func TestARemoteGroupHandsItsLeadershipOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, b, c, _ := remote()
@@ -119,8 +119,8 @@ func TestARemoteGroupChangesItsLeader(t *testing.T) {
 	})
 }
 
-// TestReadersLookForALeaderTogether has many readers wait for an election. They ask for the new leader together, and
-// keep asking only until one of them knows it.
+// TestReadersLookForALeaderTogether has many readers wait for an election. They ask for the new
+// leader together, and keep asking only until one of them knows it.
 func TestReadersLookForALeaderTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, b, c, calls := remote()
@@ -148,7 +148,8 @@ func TestReadersLookForALeaderTogether(t *testing.T) {
 	})
 }
 
-// A follower's refusal counts only if it is linearizable: the leader may hold a deleted stream for a read in progress.
+// A follower's refusal counts only if it is linearizable: the leader may hold a deleted stream for
+// a read in progress.
 func TestAFollowerAnswersForALateLeader(t *testing.T) {
 	const late = 3 * time.Second
 	for what, test := range map[string]struct {

@@ -7,7 +7,8 @@ import (
 	"ursula/core/stream"
 )
 
-// IsSecret reports whether the payload of a call proposes a command that may contain keys or credentials.
+// IsSecret reports whether the payload of a call proposes a command that may contain keys or
+// credentials.
 func IsSecret(m rpc.Method, payload []byte) bool {
 	switch m {
 	case rpc.Propose:

@@ -25,11 +25,13 @@ type Server struct {
 // NewServer returns the server of a node.
 func NewServer(n Node) *Server { return &Server{node: n} }
 
-// electionTimeout is how long a request that reaches this node during an election waits for the node to win and start
-// serving as the leader. Waiting is better than failing at once, because the sender knows no other leader to try.
+// electionTimeout is how long a request that reaches this node during an election waits for the
+// node to win and start serving as the leader. Waiting is better than failing at once, because the
+// sender knows no other leader to try.
 const electionTimeout = 2 * time.Second
 
-// Propose answers rpc.Propose. The caller must not reuse payload, because the decoded command points into it.
+// Propose answers rpc.Propose. The caller must not reuse payload, because the decoded command
+// points into it.
 func (s *Server) Propose(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil {
@@ -51,8 +53,8 @@ func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error
 	return s.node.ProposeHere(ctx, p.group, &p.command)
 }
 
-// Drive answers rpc.Drive, which asks this node to finish creating a fork that is not visible yet. The payload is a
-// command that identifies the fork.
+// Drive answers rpc.Drive, which asks this node to finish creating a fork that is not visible yet.
+// The payload is a command that identifies the fork.
 func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil || p.command.Fork == nil {
@@ -64,8 +66,9 @@ func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, e
 	return encodeOutcome(&r, err), nil
 }
 
-// await returns a context that ends after electionTimeout, to limit the wait for this node to become the group's
-// leader. If this node already leads, await returns ctx unchanged, which avoids the cost of a timer.
+// await returns a context that ends after electionTimeout, to limit the wait for this node to
+// become the group's leader. If this node already leads, await returns ctx unchanged, which avoids
+// the cost of a timer.
 func (s *Server) await(ctx context.Context, id uint32) (context.Context, context.CancelFunc, error) {
 	g := s.node.Local(id)
 	if g == nil {
@@ -78,7 +81,8 @@ func (s *Server) await(ctx context.Context, id uint32) (context.Context, context
 	return ctx, cancel, nil
 }
 
-// has checks that this node has a replica of the group. If not, it returns an error that wraps group.ErrNoLeader.
+// has checks that this node has a replica of the group. If not, it returns an error that wraps
+// group.ErrNoLeader.
 func (s *Server) has(id uint32) error {
 	if s.node.Local(id) == nil {
 		return notOpen(id)
@@ -88,7 +92,8 @@ func (s *Server) has(id uint32) error {
 
 func notOpen(id uint32) error { return fmt.Errorf("%w: group %d is not open", group.ErrNoLeader, id) }
 
-// Advance answers rpc.Advance, a commit notice (see Notices). It passes each commit position to the local replica of its group.
+// Advance answers rpc.Advance, a commit notice (see Notices). It passes each commit position to the
+// local replica of its group.
 func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte, error) {
 	const size = 4 + positionBytes
 	if len(payload)%size != 0 {
@@ -144,8 +149,9 @@ func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload 
 	return nil, fmt.Errorf("%w: method %d", errWire, m)
 }
 
-// NotServing returns the response to a call that arrives while the node is starting. If the call carries a command, the
-// response says that the command was not executed, so that the sender can safely send it again.
+// NotServing returns the response to a call that arrives while the node is starting. If the call
+// carries a command, the response says that the command was not executed, so that the sender can
+// safely send it again.
 func NotServing(m rpc.Method) ([]byte, error) {
 	err := fmt.Errorf("%w: the node is starting", group.ErrNoLeader)
 	if m == rpc.Propose || m == rpc.Drive {
@@ -154,9 +160,9 @@ func NotServing(m rpc.Method) ([]byte, error) {
 	return nil, err
 }
 
-// ForEdges wraps n so that it accepts only the commands that edges (servers without replicas) may propose: those that
-// come from client requests. It rejects internal commands, such as changes of the member list or of the locations of
-// cold objects.
+// ForEdges wraps n so that it accepts only the commands that edges (servers without replicas) may
+// propose: those that come from client requests. It rejects internal commands, such as changes of
+// the member list or of the locations of cold objects.
 func ForEdges(n Node) Node { return forEdges{n} }
 
 type forEdges struct{ Node }

@@ -8,15 +8,15 @@ import (
 	"ursula/core/stream"
 )
 
-// NeedsRetry reports whether the outcome of a proposal is not final, so that the caller must pass its command to
-// Propose, and count the proposal among its Attempts.
+// NeedsRetry reports whether the outcome of a proposal is not final, so that the caller must pass
+// its command to Propose, and count the proposal among its Attempts.
 func NeedsRetry(p *group.Proposal) bool {
 	return p.Err != nil && (errors.Is(p.Err, ErrWaits) || mayRepeat(p.Command, p.Err))
 }
 
-// Start forwards up to MaxProposals commands to the leader as one call, for which no goroutine waits. It returns the
-// queue that holds the call, which the caller must flush to send it. The leader treats the commands as Node.BeginHere
-// does. Start makes only one attempt: see NeedsRetry.
+// Start forwards up to MaxProposals commands to the leader as one call, for which no goroutine
+// waits. It returns the queue that holds the call, which the caller must flush to send it. The
+// leader treats the commands as Node.BeginHere does. Start makes only one attempt: see NeedsRetry.
 //
 // If Start returns an error, nothing was sent, and reply is not called.
 func (e *Engine) Start(proposals []*group.Proposal, reply group.Reply) (rpc.Outbox, error) {
@@ -48,7 +48,8 @@ type startedCall struct {
 	spans     spans
 }
 
-// start queues the call. The channel "replaced" has the same effect as in sender.send, for all commands together.
+// start queues the call. The channel "replaced" has the same effect as in sender.send, for all
+// commands together.
 func (c *startedCall) start(replaced <-chan struct{}) (rpc.Outbox, error) {
 	s := c.sender
 	calls, ok := s.calls.(rpc.Starter)

@@ -10,15 +10,17 @@ import (
 	"ursula/core/base/trace"
 )
 
-// Trace enables tracing of forwarded requests, and propagates the trace context to the leader. Call it before the
-// first Propose.
+// Trace enables tracing of forwarded requests, and propagates the trace context to the leader. Call
+// it before the first Propose.
 func (s *sender) Trace(t trace.Tracer) { s.tracer = t }
 
-// Trace makes the server continue the traces of forwarded requests. Use it before the server answers its first request.
+// Trace makes the server continue the traces of forwarded requests. Use it before the server
+// answers its first request.
 func (s *Server) Trace(t trace.Tracer) { s.tracer = t }
 
-// traced starts the span of a call to the leader. It returns the call's encoded header, which includes the trace
-// context, and the span. If the request is not traced, the header has only the group id, and the span is nil.
+// traced starts the span of a call to the leader. It returns the call's encoded header, which
+// includes the trace context, and the span. If the request is not traced, the header has only the
+// group id, and the span is nil.
 func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head []byte, call trace.Span) {
 	call = s.span(ctx, leader, m)
 	return s.appendHead(nil, call), call
@@ -32,11 +34,11 @@ func (s *sender) appendHead(dst []byte, call trace.Span) []byte {
 	return appendContext(binary.LittleEndian.AppendUint32(dst, s.id|hasTrace), call.Context())
 }
 
-// tracedQuery inserts the trace context into an encoded query, after the group id. If the request is not traced, it
-// returns the query unchanged.
+// tracedQuery inserts the trace context into an encoded query, after the group id. If the request
+// is not traced, it returns the query unchanged.
 //
-// Queries with identical bytes can share one response (see Plans). The trace context makes a query's bytes unique, so a
-// traced query always gets its own response.
+// Queries with identical bytes can share one response (see Plans). The trace context makes a
+// query's bytes unique, so a traced query always gets its own response.
 func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) ([]byte, trace.Span) {
 	call := s.span(ctx, leader, rpc.Plan)
 	if call == nil {
@@ -65,7 +67,8 @@ func endSpan(s trace.Span, err error) {
 	}
 }
 
-// resume starts a span that continues the calling node's trace. The span is nil if the call is not traced.
+// resume starts a span that continues the calling node's trace. The span is nil if the call is not
+// traced.
 func (s *Server) resume(ctx context.Context, c *trace.Context, m rpc.Method) (context.Context, trace.Span) {
 	if s.tracer == nil || c == nil {
 		return ctx, nil
@@ -83,8 +86,8 @@ func spanName(m rpc.Method) string {
 	return "forward/propose"
 }
 
-// hasTrace is a flag bit in the group id field of a call's header. It means that a trace context follows. Real group
-// ids never use this bit.
+// hasTrace is a flag bit in the group id field of a call's header. It means that a trace context
+// follows. Real group ids never use this bit.
 const hasTrace = 1 << 31
 
 const (
@@ -102,8 +105,8 @@ func appendContext(dst []byte, c trace.Context) []byte {
 	return append(binary.LittleEndian.AppendUint16(dst, uint16(len(c.State))), c.State...)
 }
 
-// cutGroup decodes the header of a call: the group id and an optional trace context. It also returns the remaining
-// bytes.
+// cutGroup decodes the header of a call: the group id and an optional trace context. It also
+// returns the remaining bytes.
 func cutGroup(src []byte) (group uint32, c *trace.Context, rest []byte, err error) {
 	if len(src) < groupBytes {
 		return 0, nil, nil, errWire

@@ -86,14 +86,16 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// wireErrors lists the errors that errors.Is still recognizes after they were sent to another node. Such an error is
-// sent as its index in this list, in the first byte of the response (docs/internals/formats/forward.md).
+// wireErrors lists the errors that errors.Is still recognizes after they were sent to another node.
+// Such an error is sent as its index in this list, in the first byte of the response
+// (docs/internals/formats/forward.md).
 //
-// The order matters, because an error that matches several list items is sent as the first of them. ErrUnknownOutcome
-// comes first, so that a command that may have taken effect never looks safe to resend.
+// The order matters, because an error that matches several list items is sent as the first of them.
+// ErrUnknownOutcome comes first, so that a command that may have taken effect never looks safe to
+// resend.
 //
-// If the first byte is 0, a stream.Result follows. An error that is not listed here is sent in Result.Err, with the
-// error codes of core/stream, as if the state machine had refused the command.
+// If the first byte is 0, a stream.Result follows. An error that is not listed here is sent in
+// Result.Err, with the error codes of core/stream, as if the state machine had refused the command.
 func wireErrors() []error {
 	return []error{
 		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,
@@ -101,8 +103,8 @@ func wireErrors() []error {
 	}
 }
 
-// statusAnswer is the first byte of a successful response to a read-only request. It is followed by the response's body
-// instead of a stream.Result.
+// statusAnswer is the first byte of a successful response to a read-only request. It is followed by
+// the response's body instead of a stream.Result.
 const statusAnswer = 255
 
 // statusOf returns the index of err in wireErrors, or 0 if it is not listed there.
@@ -118,8 +120,9 @@ func statusOf(err error) byte {
 	return 0
 }
 
-// encodeOutcome encodes the result or error of a call as a response. If err is listed in wireErrors, the response has
-// the error's status byte and text, and no result. Any other error is stored in r.Err, and sent as part of the result.
+// encodeOutcome encodes the result or error of a call as a response. If err is listed in
+// wireErrors, the response has the error's status byte and text, and no result. Any other error is
+// stored in r.Err, and sent as part of the result.
 func encodeOutcome(r *stream.Result, err error) []byte { return appendOutcome(nil, r, err) }
 
 func appendOutcome(dst []byte, r *stream.Result, err error) []byte {
@@ -136,8 +139,8 @@ func appendOutcome(dst []byte, r *stream.Result, err error) []byte {
 	return stream.AppendResult(append(dst, 0), r)
 }
 
-// decodeOutcome decodes the output of encodeOutcome. For a malformed response it returns group.ErrUnknownOutcome,
-// because the command may have been executed.
+// decodeOutcome decodes the output of encodeOutcome. For a malformed response it returns
+// group.ErrUnknownOutcome, because the command may have been executed.
 func decodeOutcome(peer string, answer []byte) (stream.Result, error) {
 	known := wireErrors()
 	switch {

@@ -10,8 +10,8 @@ import (
 // stallSeconds is how long proposals wait while the log takes no entry.
 const stallSeconds = 10
 
-// Abort answers all waiting proposals now. Those in the queue are not executed, and get the given error. Those in flight
-// get ErrUnknownOutcome. Abort does not block.
+// Abort answers all waiting proposals now. Those in the queue are not executed, and get the given
+// error. Those in flight get ErrUnknownOutcome. Abort does not block.
 func (b *Batcher) Abort(cause error) {
 	b.mu.Lock()
 	inFlight, queued := b.inFlight, b.queue
@@ -35,8 +35,9 @@ func (b *Batcher) swapInFlight(batch []*Proposal) (before []*Proposal) {
 	return before
 }
 
-// checkStall runs once a second while the batcher is busy, which is cheaper than a timer for each entry. It aborts the proposals whenever the log has
-// made no progress for stallSeconds. It counts calls, not elapsed time, so that a process pause is not mistaken for a stall.
+// checkStall runs once a second while the batcher is busy, which is cheaper than a timer for each
+// entry. It aborts the proposals whenever the log has made no progress for stallSeconds. It counts
+// calls, not elapsed time, so that a process pause is not mistaken for a stall.
 func (b *Batcher) checkStall() {
 	b.mu.Lock()
 	b.watching = b.busy

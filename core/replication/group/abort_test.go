@@ -34,7 +34,8 @@ func TestProposalsGiveUpOnAStalledLog(t *testing.T) {
 	})
 }
 
-// One proposal is in flight when the batcher gives up on it, and another is queued when its proposer does.
+// One proposal is in flight when the batcher gives up on it, and another is queued when its
+// proposer does.
 func TestALaterProposalIsABarrierForAbandonedOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate()

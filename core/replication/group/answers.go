@@ -8,16 +8,18 @@ import (
 	"ursula/core/stream"
 )
 
-// An append that follows the stream's last response within closedLoopWindow indicates a closed loop: a writer whose rate depends on
-// the latency. The window includes the round trip to the writer.
+// An append that follows the stream's last response within closedLoopWindow indicates a closed
+// loop: a writer whose rate depends on the latency. The window includes the round trip to the
+// writer.
 const closedLoopWindow = 8 * time.Millisecond
 
-// answers remembers when streams were last answered. It is a direct-mapped cache without a lock, so a stream is forgotten
-// once another one takes its slot.
+// answers remembers when streams were last answered. It is a direct-mapped cache without a lock, so
+// a stream is forgotten once another one takes its slot.
 type answers struct {
 	seed  maphash.Seed
 	epoch time.Time
-	// slots each hold the upper half of a name's hash, and the microseconds since the epoch, which wrap around.
+	// slots each hold the upper half of a name's hash, and the microseconds since the epoch, which
+	// wrap around.
 	slots *[1 << 12]atomic.Uint64
 }
 

@@ -7,9 +7,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Backlog tracks the changes of a group that are not yet in a checkpoint in the object store. Every replica keeps
-// one, so that a new leader knows the age of the oldest such change. It is not part of the replicated state. All
-// methods may be called concurrently.
+// Backlog tracks the changes of a group that are not yet in a checkpoint in the object store. Every
+// replica keeps one, so that a new leader knows the age of the oldest such change. It is not part
+// of the replicated state. All methods may be called concurrently.
 type Backlog struct {
 	mu       sync.Mutex
 	known    StorePosition // the newest checkpoint that this replica has written or learned of
@@ -26,11 +26,12 @@ type StorePosition struct {
 	Oldest int64 `json:"oldest,omitempty"`
 }
 
-// period stands for all changes that were applied during one span of time. A Backlog stores periods instead of single
-// changes, to bound its size.
+// period stands for all changes that were applied during one span of time. A Backlog stores periods
+// instead of single changes, to bound its size.
 //
-// That costs precision. If a checkpoint covers only some of a period's changes, the whole period stays in the backlog.
-// The backlog then overestimates the age of its oldest change, by at most the period's duration.
+// That costs precision. If a checkpoint covers only some of a period's changes, the whole period
+// stays in the backlog. The backlog then overestimates the age of its oldest change, by at most the
+// period's duration.
 type period struct {
 	began int64  // time of the first change
 	last  uint64 // log index of the last change
@@ -41,17 +42,17 @@ const (
 	maxPeriods   = 512  // at this count, adjacent periods are merged
 )
 
-// LineageKey is the key of the metadata entry in which a group records its lineage: the history of which leadership
-// wrote which span of its log (see manifest.Lineage).
+// LineageKey is the key of the metadata entry in which a group records its lineage: the history of
+// which leadership wrote which span of its log (see manifest.Lineage).
 //
-// A restore from the object store must drop this entry, because the restored group starts a new log, to which the old
-// lineage does not apply. The prefix "cluster/" ensures that: all releases of the server drop the entries with that
-// prefix when they restore a group.
+// A restore from the object store must drop this entry, because the restored group starts a new
+// log, to which the old lineage does not apply. The prefix "cluster/" ensures that: all releases of
+// the server drop the entries with that prefix when they restore a group.
 const LineageKey = "cluster/lineage"
 
-// changesState reports whether a command made a change that calls for a new checkpoint. It returns false for a refused
-// command. It also returns false for a command that only updates the group's lineage, because a restore from the
-// checkpoint would drop the lineage anyway.
+// changesState reports whether a command made a change that calls for a new checkpoint. It returns
+// false for a refused command. It also returns false for a command that only updates the group's
+// lineage, because a restore from the checkpoint would drop the lineage anyway.
 func changesState(c *stream.Command, r *stream.Result) bool {
 	if r.Err != nil || !c.Op.NeedsCheckpoint() {
 		return false
@@ -60,7 +61,8 @@ func changesState(c *stream.Command, r *stream.Result) bool {
 	return !onlyLineage
 }
 
-// add records that the log entry with the given index changed the state. The time is in Unix milliseconds.
+// add records that the log entry with the given index changed the state. The time is in Unix
+// milliseconds.
 func (b *Backlog) add(index uint64, at int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,20 +83,21 @@ func (b *Backlog) add(index uint64, at int64) {
 	b.changes = append(b.changes, period{at, index})
 }
 
-// beginCheckpoint remembers the index of the newest change, because the checkpoint that is beginning includes all
-// changes up to it. These changes stay in the backlog until the checkpoint is complete (see Checkpointed).
+// beginCheckpoint remembers the index of the newest change, because the checkpoint that is
+// beginning includes all changes up to it. These changes stay in the backlog until the checkpoint
+// is complete (see Checkpointed).
 func (b *Backlog) beginCheckpoint() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that the checkpoint begun by the last Replica.Cut is now complete in the object store. The
-// changes in that checkpoint leave the backlog.
+// Checkpointed records that the checkpoint begun by the last Replica.Cut is now complete in the
+// object store. The changes in that checkpoint leave the backlog.
 //
-// index is the log index in the root, the object that describes the checkpoint. It can be lower than b.cutIndex, for
-// example if the caller found nothing new to write and kept the previous root. The changes up to b.cutIndex count as
-// checkpointed even then.
+// index is the log index in the root, the object that describes the checkpoint. It can be lower
+// than b.cutIndex, for example if the caller found nothing new to write and kept the previous root.
+// The changes up to b.cutIndex count as checkpointed even then.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,8 +105,9 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
-// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If so, the
-// group's root has been written, so a root that is missing from the object store must have been lost.
+// HasCheckpointed reports whether this process has completed a checkpoint of the group (see
+// Checkpointed). If so, the group's root has been written, so a root that is missing from the
+// object store must have been lost.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -117,12 +121,12 @@ func (b *Backlog) Checkpoint() uint64 {
 	return b.known.Index
 }
 
-// Learn tells the backlog how much of the group is checkpointed. s comes from the leader, or was saved by this node
-// before a restart.
+// Learn tells the backlog how much of the group is checkpointed. s comes from the leader, or was
+// saved by this node before a restart.
 //
-// Learn also keeps s.Oldest, the time of the oldest change that is not checkpointed yet. The backlog may not know that
-// change, because it lists only the changes that this replica applied from the log. It misses those that arrived in a
-// Raft snapshot.
+// Learn also keeps s.Oldest, the time of the oldest change that is not checkpointed yet. The
+// backlog may not know that change, because it lists only the changes that this replica applied
+// from the log. It misses those that arrived in a Raft snapshot.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,16 +153,16 @@ func (b *Backlog) stored() StorePosition {
 // Backlog returns the replica's record of the changes that are not checkpointed yet.
 func (r *Replica) Backlog() *Backlog { return &r.backlog }
 
-// Stored returns how much of the group is checkpointed, as far as this replica knows. The result includes the time of
-// the oldest change that is not checkpointed yet.
+// Stored returns how much of the group is checkpointed, as far as this replica knows. The result
+// includes the time of the oldest change that is not checkpointed yet.
 //
-// That time normally comes from the backlog. But an empty backlog does not prove that everything is checkpointed,
-// because the backlog misses data that came from a Raft snapshot or a split. So if the backlog is empty, there are two
-// cases:
-//   - No checkpoint is known. Any unflushed bytes then count as not checkpointed. Stored uses the time of the group's
-//     last command as the time at which they were written.
-//   - A checkpoint is known. Stored then ignores unflushed bytes, because the checkpoint may contain them: a checkpoint
-//     taken at shutdown stores bytes without marking them as flushed.
+// That time normally comes from the backlog. But an empty backlog does not prove that everything is
+// checkpointed, because the backlog misses data that came from a Raft snapshot or a split. So if
+// the backlog is empty, there are two cases:
+//   - No checkpoint is known. Any unflushed bytes then count as not checkpointed. Stored uses the
+//     time of the group's last command as the time at which they were written.
+//   - A checkpoint is known. Stored then ignores unflushed bytes, because the checkpoint may
+//     contain them: a checkpoint taken at shutdown stores bytes without marking them as flushed.
 //
 // It never blocks.
 func (r *Replica) Stored() StorePosition {

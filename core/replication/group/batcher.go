@@ -21,24 +21,29 @@ const (
 	maxQueuedCommands = 32 << 10 // doubled for commands with priority
 	maxQueuedBytes    = 64 << 20
 
-	// Once the queue holds maxQueuedBytes, it rejects commands with more than smallCommand bytes of data. It still
-	// accepts smaller ones until it holds maxQueuedCommands, so that large commands cannot crowd out small ones.
+	// Once the queue holds maxQueuedBytes, it rejects commands with more than smallCommand bytes of
+	// data. It still accepts smaller ones until it holds maxQueuedCommands, so that large commands
+	// cannot crowd out small ones.
 	smallCommand = 4 << 10
 
-	// A queue of this size does not wait for a tick, because a larger entry would barely reduce the cost per command.
+	// A queue of this size does not wait for a tick, because a larger entry would barely reduce the
+	// cost per command.
 	enoughCommands = 16
 	enoughBytes    = 32 << 10
 )
 
-// Submit replicates one encoded entry and returns the results of its commands in order. It takes ownership of entry.
+// Submit replicates one encoded entry and returns the results of its commands in order. It takes
+// ownership of entry.
 type Submit func(entry []byte) ([]stream.Result, error)
 
-// Batcher packs waiting commands into one entry and submits one entry at a time. It forms the next entry as soon as the
-// last one is done, from all commands that arrived in the meantime, unless they all wait for a Ticker. It has a goroutine only while
-// commands are due. Proposers never submit an entry themselves, so they can be answered while the log is stalled.
+// Batcher packs waiting commands into one entry and submits one entry at a time. It forms the next
+// entry as soon as the last one is done, from all commands that arrived in the meantime, unless
+// they all wait for a Ticker. It has a goroutine only while commands are due. Proposers never
+// submit an entry themselves, so they can be answered while the log is stalled.
 //
-// Commands are submitted in the order of their arrival, also if their proposers have given up (see Abort). So a command
-// that succeeds is a barrier: no earlier one of this batcher is applied after it.
+// Commands are submitted in the order of their arrival, also if their proposers have given up (see
+// Abort). So a command that succeeds is a barrier: no earlier one of this batcher is applied after
+// it.
 type Batcher struct {
 	submit Submit
 	pace   func()  // waits until the log can take an entry; may be nil
@@ -68,20 +73,21 @@ func NewBatcher(submit Submit) *Batcher {
 	return &Batcher{submit: submit, limit: maxBatchBytes, idle: make(chan struct{})}
 }
 
-// Limit sets the maximum size of a log entry that holds several commands. A single command that is larger gets an entry
-// of its own. Call Limit before the first Propose.
+// Limit sets the maximum size of a log entry that holds several commands. A single command that is
+// larger gets an entry of its own. Call Limit before the first Propose.
 func (b *Batcher) Limit(bytes int) { b.limit = min(bytes, maxBatchBytes) }
 
-// Pace sets a function that the batcher calls before it forms a log entry. The function should block while the journal
-// is writing entries of other groups, so that more commands can join the new entry meanwhile. This adds no latency,
-// because the new entry would have to wait for that write anyway. Call Pace before the first Propose.
+// Pace sets a function that the batcher calls before it forms a log entry. The function should
+// block while the journal is writing entries of other groups, so that more commands can join the
+// new entry meanwhile. This adds no latency, because the new entry would have to wait for that
+// write anyway. Call Pace before the first Propose.
 func (b *Batcher) Pace(pace func()) { b.pace = pace }
 
 // Tick lets commands wait for the ticks of t, which may be nil. Call Tick before the first Propose.
 func (b *Batcher) Tick(t *Ticker) { b.ticker = t }
 
-// Propose queues a command and waits for its result. If ctx ends first, Propose returns an error that wraps
-// ErrUnknownOutcome and ctx's cause.
+// Propose queues a command and waits for its result. If ctx ends first, Propose returns an error
+// that wraps ErrUnknownOutcome and ctx's cause.
 func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	w := &waiter{Proposal: Proposal{Command: c, traced: b.trace(ctx)}, done: make(chan struct{}, 1)}
 	w.reply = w
@@ -98,9 +104,10 @@ func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result
 	return w.Result, w.Err
 }
 
-// Begin queues one or more proposals without waiting, and tells reply when they have their outcomes. They are applied
-// in order and in the same log entry, whatever its size, so a failure of the log hits all of them or none. If Begin
-// returns an error, nothing was queued, and reply is not called.
+// Begin queues one or more proposals without waiting, and tells reply when they have their
+// outcomes. They are applied in order and in the same log entry, whatever its size, so a failure of
+// the log hits all of them or none. If Begin returns an error, nothing was queued, and reply is not
+// called.
 func (b *Batcher) Begin(proposals []*Proposal, reply Reply) error {
 	for _, p := range proposals {
 		p.traced, p.reply = b.trace(p.Context), nil
@@ -122,8 +129,8 @@ func (b *Batcher) Held() bool {
 	return len(b.queue) > 0 && !b.due
 }
 
-// Close makes the batcher refuse new proposals, and waits until all accepted ones have an outcome. It may be called
-// more than once.
+// Close makes the batcher refuse new proposals, and waits until all accepted ones have an outcome.
+// It may be called more than once.
 func (b *Batcher) Close() {
 	b.mu.Lock()
 	b.release()
@@ -173,7 +180,8 @@ func (b *Batcher) onTick() {
 	b.release()
 }
 
-// release makes the queued commands due, and starts the goroutine unless that is running. b.mu is held.
+// release makes the queued commands due, and starts the goroutine unless that is running. b.mu is
+// held.
 func (b *Batcher) release() {
 	b.due = len(b.queue) > 0
 	if !b.due {
@@ -200,9 +208,10 @@ func (b *Batcher) run() {
 	}
 }
 
-// linger gives more commands a chance to join the next log entry. It first waits while the journal is busy (see Pace).
-// That adds no latency, because the entry would have to wait for the journal anyway. It then yields the processor once,
-// so that goroutines that are about to propose can queue their commands.
+// linger gives more commands a chance to join the next log entry. It first waits while the journal
+// is busy (see Pace). That adds no latency, because the entry would have to wait for the journal
+// anyway. It then yields the processor once, so that goroutines that are about to propose can queue
+// their commands.
 func (b *Batcher) linger() {
 	if b.pace != nil {
 		b.pace()
@@ -227,7 +236,8 @@ func (b *Batcher) pending() bool {
 	return false
 }
 
-// take removes the next batch from the queue, which Abort may have emptied. It never separates the proposals of one Begin.
+// take removes the next batch from the queue, which Abort may have emptied. It never separates the
+// proposals of one Begin.
 func (b *Batcher) take() []*Proposal {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -260,8 +270,8 @@ func encodedSize(c *stream.Command) int {
 	return len(c.Data) + len(c.Attributes) + len(c.Name) + len(c.Producer.ID) + len(c.Seq) + len(c.Identity) + (1+len(c.Appends))*commandOverhead
 }
 
-// commandOverhead estimates the encoded size of a command in bytes, apart from the variable-length fields that
-// encodedSize counts.
+// commandOverhead estimates the encoded size of a command in bytes, apart from the variable-length
+// fields that encodedSize counts.
 const commandOverhead = 128
 
 // process submits a batch as one entry and answers its proposals.
@@ -294,8 +304,8 @@ func (b *Batcher) process(batch []*Proposal) {
 	answer(batch)
 }
 
-// encode encodes a batch as one log entry. It allocates a new buffer each time, because the log keeps the buffer, and
-// the decoded commands point into it.
+// encode encodes a batch as one log entry. It allocates a new buffer each time, because the log
+// keeps the buffer, and the decoded commands point into it.
 func encode(batch []*Proposal) []byte {
 	size := 1
 	for _, p := range batch {

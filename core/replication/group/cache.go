@@ -9,10 +9,11 @@ import (
 	"ursula/core/stream"
 )
 
-// Cache tracks the memory that stream entries (the per-stream state) use in all replicas of a node. It measures two
-// things:
+// Cache tracks the memory that stream entries (the per-stream state) use in all replicas of a node.
+// It measures two things:
 //   - The number of stream entries in memory.
-//   - The "excess": the bytes that unusually large entries take beyond the size of an ordinary entry.
+//   - The "excess": the bytes that unusually large entries take beyond the size of an ordinary
+//     entry.
 //
 // The entries that are not in memory are stored in Index. All methods may be called concurrently.
 type Cache struct {
@@ -23,8 +24,8 @@ type Cache struct {
 	wake            chan struct{}
 }
 
-// gauge tracks one of the two quantities that a Cache limits: the number of stream entries, or their excess bytes (see
-// Cache). It tracks the quantity separately for two kinds of entries:
+// gauge tracks one of the two quantities that a Cache limits: the number of stream entries, or
+// their excess bytes (see Cache). It tracks the quantity separately for two kinds of entries:
 //   - Idle entries can be spilled: moved from memory to the stream index on disk.
 //   - Pinned entries must stay in memory, for example because their streams have unflushed bytes.
 type gauge struct {
@@ -42,24 +43,27 @@ func (g *gauge) add(idle, pinned int64) bool {
 	return (idle != 0 || pinned != 0) && (g.idle.Add(idle)+g.pinned.Add(pinned) >= g.alarm.Load() || g.full())
 }
 
-// NewCache returns a cache. limit is roughly the maximum number of idle stream entries to keep in memory. The limit on
-// their excess bytes (see Cache) is derived from it, by stream.ExcessLimit.
+// NewCache returns a cache. limit is roughly the maximum number of idle stream entries to keep in
+// memory. The limit on their excess bytes (see Cache) is derived from it, by stream.ExcessLimit.
 func NewCache(index *stream.Index, limit int) *Cache {
 	return &Cache{
 		Index: index, entries: gauge{limit: int64(limit)}, excess: gauge{limit: stream.ExcessLimit(limit)}, wake: make(chan struct{}, 1),
 	}
 }
 
-// Entries returns how many stream entries are in memory, and how many of those are pinned and so cannot be spilled.
+// Entries returns how many stream entries are in memory, and how many of those are pinned and so
+// cannot be spilled.
 func (c *Cache) Entries() (entries, pinned int64) { return c.entries.total(), c.entries.pinned.Load() }
 
-// Excess returns the bytes of memory that unusually large stream entries take beyond the size of an ordinary entry. The
-// total is given separately for idle entries, which can be spilled, and for pinned ones, which cannot.
+// Excess returns the bytes of memory that unusually large stream entries take beyond the size of an
+// ordinary entry. The total is given separately for idle entries, which can be spilled, and for
+// pinned ones, which cannot.
 func (c *Cache) Excess() stream.Excess {
 	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load()}
 }
 
-// Memory estimates the bytes that the replicas hold besides the data of streams: stream entries, and subscriptions.
+// Memory estimates the bytes that the replicas hold besides the data of streams: stream entries,
+// and subscriptions.
 func (c *Cache) Memory() int64 {
 	return c.entries.total()*stream.EntryBytes + c.excess.total() + c.subscriptions.Load()
 }
@@ -67,11 +71,13 @@ func (c *Cache) Memory() int64 {
 // Full reports whether the idle entries exceed the limit on their number or on their excess bytes.
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
 
-// Load scores how much it would help to spill the idle stream entries of m, the state machine of one replica. The node
-// spills the replicas with the highest scores first. The score is 0 unless the cache is full.
+// Load scores how much it would help to spill the idle stream entries of m, the state machine of
+// one replica. The node spills the replicas with the highest scores first. The score is 0 unless
+// the cache is full.
 //
-// The cache has two limits: on the number of entries, and on their excess bytes. For each limit that is exceeded, Load
-// divides the amount that the spill would free by that limit. The score is the sum of these fractions.
+// The cache has two limits: on the number of entries, and on their excess bytes. For each limit
+// that is exceeded, Load divides the amount that the spill would free by that limit. The score is
+// the sum of these fractions.
 func (c *Cache) Load(m *stream.Machine) (load float64) {
 	if entries, pinned := m.Cached(); c.entries.full() {
 		load = float64(entries-pinned) / float64(c.entries.limit)
@@ -82,17 +88,19 @@ func (c *Cache) Load(m *stream.Machine) (load float64) {
 	return load
 }
 
-// Woken returns a channel that tells the node to check whether stream entries should be spilled. The channel is
-// signaled in each of these cases:
+// Woken returns a channel that tells the node to check whether stream entries should be spilled.
+// The channel is signaled in each of these cases:
 //   - The cache is full.
-//   - Since the last ResetBaseline, the number of entries or their excess bytes have grown by a quarter of the respective limit.
+//   - Since the last ResetBaseline, the number of entries or their excess bytes have grown by a
+//     quarter of the respective limit.
 //   - Wake is called.
 func (c *Cache) Woken() <-chan struct{} { return c.wake }
 
 // Wake signals the Woken channel. It does not block.
 func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
-// ResetBaseline records the amounts from which Woken measures growth. Call it before waiting on that channel.
+// ResetBaseline records the amounts from which Woken measures growth. Call it before waiting on
+// that channel.
 func (c *Cache) ResetBaseline() {
 	c.entries.resetAlarm()
 	c.excess.resetAlarm()
@@ -154,9 +162,9 @@ func (r *Replica) LeaveCache() {
 	}
 }
 
-// fetch determines which stream entries an operation must read from the stream index. It does so by calling find under
-// the read lock, and does not read the entries itself. If the replica has no index tables, there is nothing to read,
-// and fetch returns nil without locking.
+// fetch determines which stream entries an operation must read from the stream index. It does so by
+// calling find under the read lock, and does not read the entries itself. If the replica has no
+// index tables, there is nothing to read, and fetch returns nil without locking.
 func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fetch) {
 	if r.IndexBytes() > 0 {
 		r.View(func(m *stream.Machine) { f = find(m) })
@@ -164,9 +172,9 @@ func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fet
 	return f
 }
 
-// NeedsFetch reports whether an operation on the stream must first read from the stream index on disk. It never
-// blocks, and returns false while the state is being changed. That is safe for a command, because ApplyEntry reads
-// whatever is missing.
+// NeedsFetch reports whether an operation on the stream must first read from the stream index on
+// disk. It never blocks, and returns false while the state is being changed. That is safe for a
+// command, because ApplyEntry reads whatever is missing.
 func (r *Replica) NeedsFetch(name stream.Name) bool {
 	if r.IndexBytes() == 0 || !r.mu.TryRLock() {
 		return false
@@ -177,13 +185,13 @@ func (r *Replica) NeedsFetch(name stream.Name) bool {
 	return f != nil
 }
 
-// Fetch loads a stream's entry from the stream index, unless it is already in memory. It holds no lock during the disk
-// read. Call it before View, which would otherwise do that disk read while holding the read lock. An error from Fetch
-// wraps stream.ErrIndex.
+// Fetch loads a stream's entry from the stream index, unless it is already in memory. It holds no
+// lock during the disk read. Call it before View, which would otherwise do that disk read while
+// holding the read lock. An error from Fetch wraps stream.ErrIndex.
 func (r *Replica) Fetch(name stream.Name) error { return r.FinishFetch(r.BeginFetch(name)) }
 
-// BeginFetch is the part of Fetch that does not read the disk. It returns nil if there is nothing to read. The caller passes
-// any other result to FinishFetch, or releases it.
+// BeginFetch is the part of Fetch that does not read the disk. It returns nil if there is nothing
+// to read. The caller passes any other result to FinishFetch, or releases it.
 func (r *Replica) BeginFetch(name stream.Name) *stream.Fetch {
 	return r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 }
@@ -202,12 +210,12 @@ func (r *Replica) FinishFetch(f *stream.Fetch) error {
 	return err
 }
 
-// Due returns up to limit streams for which the leader should now propose a stream.OpExpire, for example because they
-// have expired or the time for which expired streams are kept (at most grace) has passed. It also returns the time at
-// which to call Due again.
+// Due returns up to limit streams for which the leader should now propose a stream.OpExpire, for
+// example because they have expired or the time for which expired streams are kept (at most grace)
+// has passed. It also returns the time at which to call Due again.
 //
-// stream.Machine.Due, which makes the selection, sees only cached streams. So this method first loads the entries of
-// the due streams from the stream index.
+// stream.Machine.Due, which makes the selection, sees only cached streams. So this method first
+// loads the entries of the due streams from the stream index.
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {
@@ -222,8 +230,9 @@ func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int6
 	return due, next
 }
 
-// Spill moves the entries of idle streams from memory to the stream index. The replica keeps serving meanwhile. If the
-// replica's state is replaced, split or repaired during the spill, Spill starts over. Calls must not overlap.
+// Spill moves the entries of idle streams from memory to the stream index. The replica keeps
+// serving meanwhile. If the replica's state is replaced, split or repaired during the spill, Spill
+// starts over. Calls must not overlap.
 func (r *Replica) Spill(o stream.SpillOptions) error {
 	for {
 		var spill *stream.Spill
@@ -236,9 +245,9 @@ func (r *Replica) Spill(o stream.SpillOptions) error {
 	}
 }
 
-// PrepareSplit counts the idle streams that a split will move (see stream.SplitPreparation), and calls yield between
-// them. The replica keeps serving meanwhile. If its state is replaced or split, it may be unprepared despite a nil error.
-// Calls must not overlap.
+// PrepareSplit counts the idle streams that a split will move (see stream.SplitPreparation), and
+// calls yield between them. The replica keeps serving meanwhile. If its state is replaced or split,
+// it may be unprepared despite a nil error. Calls must not overlap.
 func (r *Replica) PrepareSplit(ctx context.Context, child uint32, all bool, yield func()) (err error) {
 	var p *stream.SplitPreparation
 	r.Maintain(func(m *stream.Machine) { p = m.BeginPreparation(child, all) })

@@ -14,8 +14,8 @@ const censusPause = 100 * time.Millisecond
 // Census is the result of a stream.Census.
 type Census struct{ Streams, EntryBytes, Bytes stream.Portion }
 
-// Census reads all stream entries, with pauses and without holding the lock. The result is void if Load.Share changes
-// meanwhile.
+// Census reads all stream entries, with pauses and without holding the lock. The result is void if
+// Load.Share changes meanwhile.
 func (r *Replica) Census(ctx context.Context) (Census, error) {
 	var c *stream.Census
 	r.View(func(m *stream.Machine) { c = stream.NewCensus(m.Share()) })

@@ -3,18 +3,21 @@ package group
 import "time"
 
 const (
-	// sampleSize is the number of appends over which a rate is measured, with an error of about 10%.
+	// sampleSize is the number of appends over which a rate is measured, with an error of about
+	// 10%.
 	sampleSize = 128
 	// busySample is the longest that a sample takes on a busy node.
 	busySample = sampleSize * time.Second / busyRate
-	// trustedSamples is the number of samples with ticks after which the rate is measured without them again.
+	// trustedSamples is the number of samples with ticks after which the rate is measured without
+	// them again.
 	trustedSamples = 64
 
 	firstPause, longestPause = 250 * time.Millisecond, 16 * time.Second
 )
 
-// demand decides whether appends wait for ticks. They do while they arrive at busyRate or faster, unless ticks lower the rate by a
-// third. Such a drop indicates closed-loop writers that rotate over many streams, and disables ticks with exponential backoff.
+// demand decides whether appends wait for ticks. They do while they arrive at busyRate or faster,
+// unless ticks lower the rate by a third. Such a drop indicates closed-loop writers that rotate
+// over many streams, and disables ticks with exponential backoff.
 type demand struct {
 	count    int           // appends in the current sample
 	began    time.Time     // start of the current sample

@@ -14,7 +14,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// lastData is an observer that watches the stream's copy of the latest append, without keeping it in memory.
+// lastData is an observer that watches the stream's copy of the latest append, without keeping it
+// in memory.
 type lastData struct{ weak.Pointer[byte] }
 
 func (l *lastData) Applied(events []stream.Event, _ int64) {
@@ -27,7 +28,8 @@ func (l *lastData) Applied(events []stream.Event, _ int64) {
 func (*lastData) Restored(int64) {}
 func (*lastData) Led(bool)       {}
 
-// A deferred digest does not keep its bytes beyond the next entry, even if nobody asks for its value.
+// A deferred digest does not keep its bytes beyond the next entry, even if nobody asks for its
+// value.
 func TestADigestReleasesItsBytesByTheNextEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stored lastData

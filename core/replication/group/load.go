@@ -21,8 +21,9 @@ type Load struct {
 	Share         slot.Share // the slots to which these amounts belong
 }
 
-// Load returns the group's load at time now. The Bytes field is cached for a minute, because computing it means summing
-// over all cold objects, and several members ask for the load every second. Like Usage, it does not wait for the disk.
+// Load returns the group's load at time now. The Bytes field is cached for a minute, because
+// computing it means summing over all cold objects, and several members ask for the load every
+// second. Like Usage, it does not wait for the disk.
 func (r *Replica) Load(now time.Time) Load {
 	return readStats(r, &r.lastStats.load, func() Load {
 		return Load{
@@ -32,7 +33,8 @@ func (r *Replica) Load(now time.Time) Load {
 	})
 }
 
-// cachedSize holds the total size of a group's streams in bytes. The size is recomputed at most once a minute.
+// cachedSize holds the total size of a group's streams in bytes. The size is recomputed at most
+// once a minute.
 type cachedSize struct {
 	mu    sync.Mutex
 	until time.Time
@@ -49,11 +51,13 @@ func (v *cachedSize) bytes(m *stream.Machine, now time.Time) int64 {
 	return v.sum
 }
 
-// hour is the time constant of rate, in milliseconds: an event that is an hour old has 1/e of its original weight.
+// hour is the time constant of rate, in milliseconds: an event that is an hour old has 1/e of its
+// original weight.
 const hour = 60 * 60 * 1000.0
 
-// rate is an exponentially weighted average of events per second. It uses the timestamps in the log entries, so that
-// a replay after a restart gives the same rate as the original appends. Times are Unix milliseconds.
+// rate is an exponentially weighted average of events per second. It uses the timestamps in the log
+// entries, so that a replay after a restart gives the same rate as the original appends. Times are
+// Unix milliseconds.
 type rate struct {
 	since, last int64
 	sum         float64 // weighted count of the events, decayed up to the time r.last
@@ -73,9 +77,9 @@ func (r *rate) count(n int, at int64) {
 	r.sum += float64(n)
 }
 
-// perSecond returns the average number of events per second over about the last hour. If the first event was less than
-// an hour ago, the average covers only the time since that event. That time counts as at least a minute, so that a few
-// early events do not give a huge rate.
+// perSecond returns the average number of events per second over about the last hour. If the first
+// event was less than an hour ago, the average covers only the time since that event. That time
+// counts as at least a minute, so that a few early events do not give a huge rate.
 func (r *rate) perSecond(now int64) float64 {
 	known := max(float64(now-r.since), 60*1000)
 	sum := r.sum * math.Exp(min(0, float64(r.last-now))/hour)

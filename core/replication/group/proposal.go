@@ -11,7 +11,8 @@ type Proposal struct {
 	Context context.Context // has the request's trace; its cancellation is ignored
 	Command *stream.Command
 
-	// Result and Err are what Engine.Propose would return. They are set before Reply.Done is called.
+	// Result and Err are what Engine.Propose would return. They are set before Reply.Done is
+	// called.
 	Result stream.Result
 	Err    error
 
@@ -19,12 +20,13 @@ type Proposal struct {
 	reply  Reply   // set only on the last of the proposals that were queued together
 }
 
-// Reply is notified when proposals have their outcomes. Each method is called once, on the goroutine that answers all
-// proposals of an entry, so the methods must not block.
+// Reply is notified when proposals have their outcomes. Each method is called once, on the
+// goroutine that answers all proposals of an entry, so the methods must not block.
 type Reply interface {
 	// Done reports that the outcomes are set.
 	Done()
-	// Send is called after Done of all replies of the entry, so that their answers can be sent together.
+	// Send is called after Done of all replies of the entry, so that their answers can be sent
+	// together.
 	Send()
 }
 
@@ -58,8 +60,8 @@ func (w *waiter) Done() { w.done <- struct{}{} }
 // Send implements Reply.
 func (*waiter) Send() {}
 
-// wait blocks until the proposal has an outcome or ctx ends, and reports whether it has an outcome. If both have
-// happened, it returns true.
+// wait blocks until the proposal has an outcome or ctx ends, and reports whether it has an outcome.
+// If both have happened, it returns true.
 func (w *waiter) wait(ctx context.Context) bool {
 	select {
 	case <-w.done:

@@ -13,23 +13,26 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Observer is notified of the changes that a replica applies. Its methods run on the engine's goroutines, and must
-// not block or call back into the engine.
+// Observer is notified of the changes that a replica applies. Its methods run on the engine's
+// goroutines, and must not block or call back into the engine.
 type Observer interface {
-	// Applied reports the events of one log entry, and by how many bytes the replica's memory use grew or shrank. The
-	// events slice is valid only during the call, but the observer may keep each event's Data.
+	// Applied reports the events of one log entry, and by how many bytes the replica's memory use
+	// grew or shrank. The events slice is valid only during the call, but the observer may keep
+	// each event's Data.
 	Applied(events []stream.Event, memory int64)
-	// Restored reports that the whole state was replaced, and by how many bytes the memory use changed.
+	// Restored reports that the whole state was replaced, and by how many bytes the memory use
+	// changed.
 	Restored(memory int64)
 	// Led reports that this node became the group's leader, or stopped being it.
 	Led(leads bool)
 }
 
-// Replica is the state of a group on this node. Only one goroutine at a time applies log entries, but any number of
-// goroutines may read.
+// Replica is the state of a group on this node. Only one goroutine at a time applies log entries,
+// but any number of goroutines may read.
 type Replica struct {
 	observer Observer
-	// initialSlots are the slots that the group owns, until a split records them in the replicated state.
+	// initialSlots are the slots that the group owns, until a split records them in the replicated
+	// state.
 	initialSlots slot.Share
 
 	mu         iolock.RWMutex // the machine may read its index under it
@@ -48,7 +51,8 @@ type Replica struct {
 	subscribed     atomic.Int64 // machine.SubscriptionMemory()
 	unflushedAt    atomic.Int64 // machine.Time(), or 0 without unflushed bytes
 
-	// metadataSet is closed and replaced when a metadata entry may have a new version. It is guarded by mu.
+	// metadataSet is closed and replaced when a metadata entry may have a new version. It is
+	// guarded by mu.
 	metadataSet chan struct{}
 
 	// events is a buffer that ApplyEntry reuses for every log entry.
@@ -58,9 +62,9 @@ type Replica struct {
 	hashing  sync.WaitGroup   // the goroutine that computes those of the previous entry
 }
 
-// NewReplica returns an empty replica of a group. share is the set of slots (hash ranges of stream names) that the
-// group owns initially. The replica starts as a follower, and so evicts bytes as soon as they are flushed (see Lead).
-// That keeps the replay of a long log from filling the memory.
+// NewReplica returns an empty replica of a group. share is the set of slots (hash ranges of stream
+// names) that the group owns initially. The replica starts as a follower, and so evicts bytes as
+// soon as they are flushed (see Lead). That keeps the replay of a long log from filling the memory.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group), metadataSet: make(chan struct{})}
 	r.machine.Own(share)
@@ -68,8 +72,9 @@ func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	return r
 }
 
-// Lead tells the replica whether this node leads the group. A leader keeps bytes in memory after they are flushed to
-// the object store, until the node needs the space. A follower evicts them at once.
+// Lead tells the replica whether this node leads the group. A leader keeps bytes in memory after
+// they are flushed to the object store, until the node needs the space. A follower evicts them at
+// once.
 func (r *Replica) Lead(leads bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,23 +82,24 @@ func (r *Replica) Lead(leads bool) {
 	r.machine.KeepFlushed(leads)
 }
 
-// Err returns an error that wraps stream.ErrIndex if the replica's on-disk index of streams is damaged.
+// Err returns an error that wraps stream.ErrIndex if the replica's on-disk index of streams is
+// damaged.
 func (r *Replica) Err() (err error) {
 	r.View(func(m *stream.Machine) { err = m.Err() })
 	return err
 }
 
-// View calls the given function with the state machine, under the read lock. The function must not block, modify the
-// machine, or use it after returning. To read a stream whose entry may be only on disk, call Fetch first, so that the
-// function does not have to wait for the disk.
+// View calls the given function with the state machine, under the read lock. The function must not
+// block, modify the machine, or use it after returning. To read a stream whose entry may be only on
+// disk, call Fetch first, so that the function does not have to wait for the disk.
 func (r *Replica) View(read func(*stream.Machine)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	read(r.machine)
 }
 
-// WatchMetadata returns a metadata entry (see stream.Machine.Metadata), and a channel that is closed when the entry may
-// have a later version. Appends do not close the channel.
+// WatchMetadata returns a metadata entry (see stream.Machine.Metadata), and a channel that is
+// closed when the entry may have a later version. Appends do not close the channel.
 func (r *Replica) WatchMetadata(key string) (value []byte, version uint64, changed <-chan struct{}) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -101,20 +107,23 @@ func (r *Replica) WatchMetadata(key string) (value []byte, version uint64, chang
 	return value, version, r.metadataSet
 }
 
-// wakeMetadataWatchers closes the channel that WatchMetadata has returned. The caller holds the write lock.
+// wakeMetadataWatchers closes the channel that WatchMetadata has returned. The caller holds the
+// write lock.
 func (r *Replica) wakeMetadataWatchers() {
 	close(r.metadataSet)
 	r.metadataSet = make(chan struct{})
 }
 
-// Streams returns the number of streams, and the number of expired streams that are still retained. It never blocks.
+// Streams returns the number of streams, and the number of expired streams that are still retained.
+// It never blocks.
 func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), r.expired.Load() }
 
 // SubscriptionMemory returns stream.Machine.SubscriptionMemory. It never blocks.
 func (r *Replica) SubscriptionMemory() int64 { return r.subscribed.Load() }
 
-// Child returns the initial state of the group that was last split off from this one. This group keeps that state only
-// until the child's voters have stored it. Child returns nil after that, or if there was no split. It never blocks.
+// Child returns the initial state of the group that was last split off from this one. This group
+// keeps that state only until the child's voters have stored it. Child returns nil after that, or
+// if there was no split. It never blocks.
 func (r *Replica) Child() *stream.Child { return r.child.Load() }
 
 // FeatureVersion returns the group's feature version. It never blocks.
@@ -137,17 +146,18 @@ func (r *Replica) count() {
 	}
 }
 
-// publish stores n in counter only if the value differs, because every store invalidates the CPU cache line on the
-// cores that read the counter.
+// publish stores n in counter only if the value differs, because every store invalidates the CPU
+// cache line on the cores that read the counter.
 func publish(counter *atomic.Int64, n int) {
 	if int64(n) != counter.Load() {
 		counter.Store(int64(n))
 	}
 }
 
-// Maintain calls the given function with the state machine, under the write lock. Use it for changes that affect only
-// this node and so do not go through the log, such as evicting flushed bytes or loading stream entries from the index.
-// The function must not block, and must not use the machine after returning.
+// Maintain calls the given function with the state machine, under the write lock. Use it for
+// changes that affect only this node and so do not go through the log, such as evicting flushed
+// bytes or loading stream entries from the index. The function must not block, and must not use the
+// machine after returning.
 func (r *Replica) Maintain(change func(*stream.Machine)) {
 	r.mu.Lock()
 	before := r.machine.Memory()
@@ -160,14 +170,15 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 	}
 }
 
-// ApplyEntry applies the commands of a committed log entry and returns their results. index and term identify the
-// entry, and are 0 for an engine without a log. t is nil unless the entry is traced.
+// ApplyEntry applies the commands of a committed log entry and returns their results. index and
+// term identify the entry, and are 0 for an engine without a log. t is nil unless the entry is
+// traced.
 //
 // There are two kinds of error:
-//   - An error that wraps stream.ErrIndex means that the stream index is damaged. The caller may repair the state, and
-//     then apply the same entry again.
-//   - Any other error means that the entry cannot be decoded. The caller must then apply no further entry, because this
-//     replica's state no longer matches the group's.
+//   - An error that wraps stream.ErrIndex means that the stream index is damaged. The caller may
+//     repair the state, and then apply the same entry again.
+//   - Any other error means that the entry cannot be decoded. The caller must then apply no further
+//     entry, because this replica's state no longer matches the group's.
 func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
 	results := make([]stream.Result, 0, stream.CommandsIn(entry))
 	missing := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchEntry(entry) })
@@ -217,9 +228,10 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	return results, nil
 }
 
-// hashDeferred computes the digests of an entry's large appends in the background, while their writers are answered and
-// the next entry is written. ApplyEntry waits for that before it applies the next entry. So the backlog is at most one
-// entry, whose bytes the memory budget still counts, because only a later entry can flush them.
+// hashDeferred computes the digests of an entry's large appends in the background, while their
+// writers are answered and the next entry is written. ApplyEntry waits for that before it applies
+// the next entry. So the backlog is at most one entry, whose bytes the memory budget still counts,
+// because only a later entry can flush them.
 func (r *Replica) hashDeferred() {
 	digests := r.deferred
 	if len(digests) == 0 {
@@ -235,16 +247,17 @@ func (r *Replica) hashDeferred() {
 	})
 }
 
-// Freeze returns a point-in-time snapshot of the replicated state, without encoding it. The caller releases it.
+// Freeze returns a point-in-time snapshot of the replicated state, without encoding it. The caller
+// releases it.
 func (r *Replica) Freeze() *stream.Snapshot {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.machine.Freeze()
 }
 
-// Cut begins a checkpoint. It returns an immutable view of the replicated state, from which the caller writes the
-// checkpoint. base identifies the previous checkpoint. Normally, the view lists only the streams that have changed
-// since that one (see stream.Machine.Cut).
+// Cut begins a checkpoint. It returns an immutable view of the replicated state, from which the
+// caller writes the checkpoint. base identifies the previous checkpoint. Normally, the view lists
+// only the streams that have changed since that one (see stream.Machine.Cut).
 func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	r.mu.Lock()
 	defer r.mu.Unlock()

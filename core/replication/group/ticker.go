@@ -11,12 +11,14 @@ import (
 const (
 	// tickEvery is the least time between two ticks. An append waits half as long on average.
 	tickEvery = 5 * time.Millisecond
-	// busyRate is the number of appends per second, to the groups that a node leads, from which ticks are worth their delay.
+	// busyRate is the number of appends per second, to the groups that a node leads, from which
+	// ticks are worth their delay.
 	busyRate = 270
 )
 
-// Ticker bounds the rate of log entries on a node that is busy with many slow writers, such as those of AI tokens. Their
-// appends wait for the next tick, so that they share entries, packets and syncs. One Ticker serves all batchers of a node.
+// Ticker bounds the rate of log entries on a node that is busy with many slow writers, such as
+// those of AI tokens. Their appends wait for the next tick, so that they share entries, packets and
+// syncs. One Ticker serves all batchers of a node.
 type Ticker struct {
 	sleep   func(until time.Time)
 	answers answers
@@ -32,7 +34,8 @@ func NewTicker(sleep func(until time.Time)) *Ticker {
 	return &Ticker{sleep: sleep, answers: newAnswers(), demand: demand{began: time.Now()}}
 }
 
-// delays records the arrival of proposals, and reports whether they may wait for the next tick. A nil Ticker delays nothing.
+// delays records the arrival of proposals, and reports whether they may wait for the next tick. A
+// nil Ticker delays nothing.
 func (t *Ticker) delays(proposals []*Proposal) bool {
 	if t == nil {
 		return false

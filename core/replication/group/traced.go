@@ -10,8 +10,8 @@ import (
 // Stage is a step in the processing of a log entry.
 type Stage uint8
 
-// These are the stages, in the order in which an entry reaches them. An engine skips the stages that do not apply to
-// it, for example Storing and Stored if it has no log.
+// These are the stages, in the order in which an entry reaches them. An engine skips the stages
+// that do not apply to it, for example Storing and Stored if it has no log.
 const (
 	Storing   Stage = iota // the log began to store the entry on this node
 	Stored                 // the log finished storing the entry on this node
@@ -21,11 +21,13 @@ const (
 	stages
 )
 
-// Timings holds the times at which an entry reached its stages. It exists only for an entry with a traced command, and
-// is nil otherwise. The methods Reached and Index may be called on a nil Timings, and then do nothing.
+// Timings holds the times at which an entry reached its stages. It exists only for an entry with a
+// traced command, and is nil otherwise. The methods Reached and Index may be called on a nil
+// Timings, and then do nothing.
 //
-// Timings needs no lock, because its uses never overlap: the stages are recorded one after the other, and the proposer
-// reads them only after its proposal has succeeded. After a failed proposal they are not read.
+// Timings needs no lock, because its uses never overlap: the stages are recorded one after the
+// other, and the proposer reads them only after its proposal has succeeded. After a failed proposal
+// they are not read.
 type Timings struct {
 	entry    []byte
 	commands int
@@ -47,11 +49,11 @@ func (t *Timings) Index(i uint64) {
 	}
 }
 
-// report adds the timings of a log entry to the span of one of the entry's commands. It adds three child spans: the
-// journal write, the wait for a quorum, and the notification of readers.
+// report adds the timings of a log entry to the span of one of the entry's commands. It adds three
+// child spans: the journal write, the wait for a quorum, and the notification of readers.
 //
-// Two steps need no child span, because a trace shows them as gaps. The wait in the queue is the gap before the journal
-// write. Applying the command is the gap before the notification.
+// Two steps need no child span, because a trace shows them as gaps. The wait in the queue is the
+// gap before the journal write. Applying the command is the gap before the notification.
 func (t *Timings) report(span trace.Span) {
 	span.Note(
 		trace.Attribute{Key: "ursula.entry.commands", Number: int64(t.commands)},
@@ -72,8 +74,8 @@ func (t *Timings) report(span trace.Span) {
 	}
 }
 
-// Trace turns on tracing of commands. The given attributes are added to the span of each command. Call Trace before the
-// first Propose.
+// Trace turns on tracing of commands. The given attributes are added to the span of each command.
+// Call Trace before the first Propose.
 func (b *Batcher) Trace(t trace.Tracer, attributes ...trace.Attribute) {
 	b.tracer, b.attributes = t, attributes
 }
@@ -89,7 +91,8 @@ func (b *Batcher) Timings(entry []byte) *Timings {
 	return t
 }
 
-// traced holds the span of a proposal. Its methods do nothing on nil, which stands for an untraced proposal.
+// traced holds the span of a proposal. Its methods do nothing on nil, which stands for an untraced
+// proposal.
 type traced struct {
 	span    trace.Span
 	timings *Timings // set before the proposal is answered, unless the answer is an error
@@ -109,9 +112,9 @@ func (b *Batcher) trace(ctx context.Context) *traced {
 	return t
 }
 
-// timingsOf returns new Timings for the log entry of a batch, or nil if no command in the batch is traced. It also
-// links the span of each traced command to the span of the first traced command. The links show in a trace that these
-// commands share one log entry.
+// timingsOf returns new Timings for the log entry of a batch, or nil if no command in the batch is
+// traced. It also links the span of each traced command to the span of the first traced command.
+// The links show in a trace that these commands share one log entry.
 func (b *Batcher) timingsOf(batch []*Proposal) *Timings {
 	if b.tracer == nil {
 		return nil
@@ -138,8 +141,8 @@ func (t *traced) attach(timings *Timings) {
 	}
 }
 
-// abandon ends the span of a proposal that got no result. It does not report the timings, because the entry may still
-// be in flight, and other goroutines may be writing them.
+// abandon ends the span of a proposal that got no result. It does not report the timings, because
+// the entry may still be in flight, and other goroutines may be writing them.
 func (t *traced) abandon(err error) {
 	if t != nil {
 		t.span.End(time.Now(), err)

@@ -177,7 +177,8 @@ func TestWhatIsNotFollowedCostsNothing(t *testing.T) {
 		b := group.NewBatcher(func([]byte) ([]stream.Result, error) { return results, nil })
 		trace(b)
 		c := numbered("p", 0)
-		// A proposal that finds the batcher's goroutine still running saves an allocation, and AllocsPerRun would round that down.
+		// A proposal that finds the batcher's goroutine still running saves an allocation, and
+		// AllocsPerRun would round that down.
 		const proposals = 1000
 		return math.Round(testing.AllocsPerRun(1, func() {
 			for range proposals {

@@ -1,7 +1,8 @@
-// Package memgroup is the engine without replication. It applies commands in memory, and its state is lost when the
-// process exits.
+// Package memgroup is the engine without replication. It applies commands in memory, and its state
+// is lost when the process exits.
 //
-// It uses the same batcher and command encoding as the replicated engines, so that it behaves like them.
+// It uses the same batcher and command encoding as the replicated engines, so that it behaves like
+// them.
 package memgroup
 
 import (

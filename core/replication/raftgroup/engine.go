@@ -1,8 +1,9 @@
 // Package raftgroup implements group.Engine on a raftnode.Node.
 //
-// The node replicates entries. This package forms them from commands, applies them to a group.Replica, encodes its snapshots, and repairs
-// its stream index. The caller provides the log and the transport. With a durable log this is the raft-wal engine, and with an in-memory
-// log the raft-memory engine.
+// The node replicates entries. This package forms them from commands, applies them to a
+// group.Replica, encodes its snapshots, and repairs its stream index. The caller provides the log
+// and the transport. With a durable log this is the raft-wal engine, and with an in-memory log the
+// raft-memory engine.
 package raftgroup
 
 import (
@@ -29,13 +30,15 @@ type Engine struct {
 	seam            raftseam.Seam
 	stateLock       stateLock
 	begun, restored atomic.Uint64 // see Published
-	// lastChild is the last value passed to Options.Split. Only the goroutine that applies entries uses it.
+	// lastChild is the last value passed to Options.Split. Only the goroutine that applies entries
+	// uses it.
 	lastChild      *stream.Child
 	savedUnflushed atomic.Int64 // see SavedUnflushed
 	snapshotTables snapshotTables
 	snapshotting   chan struct{} // a semaphore that serializes calls of Engine.snapshot
 	repairPause    repairPause
-	// mustSave is set if the stream index was repaired, or a split has begun or ended, since the last Save.
+	// mustSave is set if the stream index was repaired, or a split has begun or ended, since the
+	// last Save.
 	mustSave   atomic.Bool
 	dropping   atomic.Bool     // committed entries are skipped until the index is repaired
 	aheadOfLog atomic.Bool     // see machine.ahead
@@ -87,9 +90,10 @@ func (e *Engine) reserve(bytes int) error {
 
 // reservation returns how many bytes of journal space to reserve for a command.
 //
-// Commands that help to free space need no reservation, so they still work on a full disk. They use a small emergency
-// space that the journal sets aside. Clients must not be able to use that space up, so any command that they can
-// trigger without limit does need a reservation. That includes stream.OpTouch, which a read triggers to renew a TTL.
+// Commands that help to free space need no reservation, so they still work on a full disk. They use
+// a small emergency space that the journal sets aside. Clients must not be able to use that space
+// up, so any command that they can trigger without limit does need a reservation. That includes
+// stream.OpTouch, which a read triggers to renew a TTL.
 func reservation(c *stream.Command) int {
 	if !c.Op.ReservesDisk() {
 		return 0
@@ -124,7 +128,8 @@ func (e *Engine) Group() uint32 { return e.options.Group }
 // Leads implements group.Engine.
 func (e *Engine) Leads() bool { return e.Term() != 0 }
 
-// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
+// Hears reports whether this node is the leader, or has heard from the leader within the given
+// duration.
 func (e *Engine) Hears(within time.Duration) bool {
 	id, _ := e.Leader()
 	return id == e.options.NodeID || id != "" && e.Silence() < within
@@ -136,8 +141,9 @@ func (e *Engine) Replica() *group.Replica { return e.replica }
 // Compact implements group.Engine.
 func (e *Engine) Compact(ctx context.Context) error { return e.snapshot(ctx, e.owner.Trailing()) }
 
-// Shrink is like Compact, but for use when the disk is full. It keeps as little of the log as possible, even though a lagging follower will then need
-// a snapshot. It does nothing if the newest snapshot covers all commands, keeps no replaced index table, and the log is already minimal.
+// Shrink is like Compact, but for use when the disk is full. It keeps as little of the log as
+// possible, even though a lagging follower will then need a snapshot. It does nothing if the newest
+// snapshot covers all commands, keeps no replaced index table, and the log is already minimal.
 func (e *Engine) Shrink(ctx context.Context) error { return e.shrinkTo(ctx, 1) }
 
 // ShrinkToTrailing is like Shrink, but keeps the entries that Compact keeps.
@@ -152,8 +158,9 @@ func (e *Engine) shrinkTo(ctx context.Context, keepEntries uint64) error {
 	return e.snapshot(ctx, keepEntries)
 }
 
-// Open starts the group from its last snapshot and its log. If this node is the only voter, it elects itself at
-// once. Damaged data is reported as a *raftsnap.CorruptionError, or as the log store's error.
+// Open starts the group from its last snapshot and its log. If this node is the only voter, it
+// elects itself at once. Damaged data is reported as a *raftsnap.CorruptionError, or as the log
+// store's error.
 func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
 	e := &Engine{options: o, replica: group.NewReplica(o.Group, o.Share, o.Observer), snapshotting: make(chan struct{}, 1)}
@@ -239,7 +246,8 @@ func (e *Engine) leadershipChanged(leads bool) {
 	e.options.Observer.Led(leads)
 }
 
-// Install replaces the group's state with m. The group must be new, and this node must be its only member.
+// Install replaces the group's state with m. The group must be new, and this node must be its only
+// member.
 func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	if err := e.Confirm(ctx); err != nil {
 		return err
@@ -252,21 +260,26 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	return nil
 }
 
-// Idle reports whether the leader's log ends at the commit index in p, and no command waits for a tick. Commands that wait
-// for anything else, such as the journal, do not count, because they may wait long.
+// Idle reports whether the leader's log ends at the commit index in p, and no command waits for a
+// tick. Commands that wait for anything else, such as the journal, do not count, because they may
+// wait long.
 //
-// An idle leader must send its commit index in a separate message. Followers normally learn the commit index from the
-// request that carries the next entry, but an idle leader has no next entry to send.
+// An idle leader must send its commit index in a separate message. Followers normally learn the
+// commit index from the request that carries the next entry, but an idle leader has no next entry
+// to send.
 func (e *Engine) Idle(p group.Position) bool {
 	return !e.batcher.Held() && e.owner.LastIndex() == p.Commit
 }
 
-// Published reports which log entries have had their events passed to the group.Observer. It returns three log indexes:
-//   - restored is the applied index of the last snapshot that replaced the state. Installing a snapshot produces no
-//     events, so the observer may have missed those of entries up to this index.
-//   - applied is the last entry that this node has finished applying. The observer has received the events of all entries in (restored, applied].
-//   - begun is the last entry that this node has begun to apply. The observer may have received the events of entries
-//     in (applied, begun], but none of later entries.
+// Published reports which log entries have had their events passed to the group.Observer. It
+// returns three log indexes:
+//   - restored is the applied index of the last snapshot that replaced the state. Installing a
+//     snapshot produces no events, so the observer may have missed those of entries up to this
+//     index.
+//   - applied is the last entry that this node has finished applying. The observer has received the
+//     events of all entries in (restored, applied].
+//   - begun is the last entry that this node has begun to apply. The observer may have received the
+//     events of entries in (applied, begun], but none of later entries.
 func (e *Engine) Published() (restored, begun, applied uint64) {
 	// Read applied first: if a snapshot set it, restored then includes that snapshot too.
 	applied = e.Applied()

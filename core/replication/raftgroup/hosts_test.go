@@ -87,8 +87,8 @@ func (h *hosts) startOn(id string, disk vfs.FS, dir string) *host {
 	return n
 }
 
-// requireEnds wants logs to end where other nodes may know that they did. Otherwise the node would take its disk for an older
-// copy.
+// requireEnds wants logs to end where other nodes may know that they did. Otherwise the node would
+// take its disk for an older copy.
 func (n *host) requireEnds(known map[uint32]raftgroup.End) {
 	for group, want := range known {
 		snaps, err := raftsnap.Open(n.disk, path.Join(n.dir, folder(group)))

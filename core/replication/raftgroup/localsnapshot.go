@@ -19,13 +19,15 @@ import (
 	"ursula/core/stream"
 )
 
-// A replica with a stream index uses two snapshot forms. On disk it stores local snapshots, which refer to its index
-// tables. To other nodes it sends portable snapshots, which are self-contained.
+// A replica with a stream index uses two snapshot forms. On disk it stores local snapshots, which
+// refer to its index tables. To other nodes it sends portable snapshots, which are self-contained.
 
-// snapshotTables keeps index tables from being deleted while a stored snapshot needs them. It does so by retaining each such table, which raises the
-// table's reference count. Closing the engine does not release the tables, because the snapshots stay on disk.
+// snapshotTables keeps index tables from being deleted while a stored snapshot needs them. It does
+// so by retaining each such table, which raises the table's reference count. Closing the engine
+// does not release the tables, because the snapshots stay on disk.
 type snapshotTables struct {
-	// committing serializes Commit, so that tables[id] matches the snapshot file even if id is reused.
+	// committing serializes Commit, so that tables[id] matches the snapshot file even if id is
+	// reused.
 	committing iolock.Mutex
 
 	mu     sync.Mutex
@@ -33,8 +35,8 @@ type snapshotTables struct {
 	newest []stream.Table            // tables of the most recently stored snapshot
 }
 
-// add retains the index tables that a snapshot refers to. Call it before committing the snapshot file. The file may
-// exist even if the commit fails, and then needs its tables.
+// add retains the index tables that a snapshot refers to. Call it before committing the snapshot
+// file. The file may exist even if the commit fails, and then needs its tables.
 func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -47,10 +49,12 @@ func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.tables[id] = append(n.tables[id], tables...)
 }
 
-// stored records that the snapshot with the given id is durable. It retains that snapshot's index tables, and then
-// releases all references that were taken earlier for:
-//   - Older snapshots, which the new one replaces. These have smaller ids, because ids sort from oldest to newest.
-//   - The same id. Those references come from the method add, or from an earlier snapshot that had this id.
+// stored records that the snapshot with the given id is durable. It retains that snapshot's index
+// tables, and then releases all references that were taken earlier for:
+//   - Older snapshots, which the new one replaces. These have smaller ids, because ids sort from
+//     oldest to newest.
+//   - The same id. Those references come from the method add, or from an earlier snapshot that had
+//     this id.
 func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,8 +81,8 @@ type localSnapshot struct {
 	retained *snapshotTables
 }
 
-// Commit stores a snapshot by closing its sink. It takes a reference to each index table that the snapshot refers to,
-// so that the tables are not deleted.
+// Commit stores a snapshot by closing its sink. It takes a reference to each index table that the
+// snapshot refers to, so that the tables are not deleted.
 func (f localSnapshot) Commit(sink raft.SnapshotSink) error {
 	n, tables := f.retained, f.state.Tables()
 	n.committing.Lock()
@@ -91,11 +95,14 @@ func (f localSnapshot) Commit(sink raft.SnapshotSink) error {
 	return err
 }
 
-// Unsaved helps the caller decide when to call Save. It estimates how many stream entries are in index tables that the newest snapshot on disk does
-// not refer to. A restart cannot use those tables, and would have to rebuild their entries from the log. The estimate is 0 until the group's feature
-// version (m.FeatureVersion) allows local snapshots, because a new snapshot could then not refer to the tables either.
+// Unsaved helps the caller decide when to call Save. It estimates how many stream entries are in
+// index tables that the newest snapshot on disk does not refer to. A restart cannot use those
+// tables, and would have to rebuild their entries from the log. The estimate is 0 until the group's
+// feature version (m.FeatureVersion) allows local snapshots, because a new snapshot could then not
+// refer to the tables either.
 //
-// Provided that the current state is intact, Unsaved returns math.MaxInt in three cases, to force a snapshot:
+// Provided that the current state is intact, Unsaved returns math.MaxInt in three cases, to force a
+// snapshot:
 //   - The index was repaired since the last Save.
 //   - A split has begun or ended since the last Save (see saveSplit).
 //   - The snapshot on disk refers to a damaged table that the current state no longer uses.
@@ -116,15 +123,16 @@ func (e *Engine) Unsaved() (rows int) {
 	return rows
 }
 
-// Replaced returns how many bytes of disk space a call of Save would free in the stream index. That is the size of the
-// index tables that the newest snapshot on disk refers to, but that the current state no longer uses.
+// Replaced returns how many bytes of disk space a call of Save would free in the stream index. That
+// is the size of the index tables that the newest snapshot on disk refers to, but that the current
+// state no longer uses.
 func (e *Engine) Replaced() (bytes int64) {
 	e.snapshotTables.mu.Lock()
 	replaced := slices.Clone(e.snapshotTables.newest)
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
-		// Save would free nothing in two cases. During an unfinished split, the child's initial state keeps the tables.
-		// With a damaged index, the snapshot would fail.
+		// Save would free nothing in two cases. During an unfinished split, the child's initial
+		// state keeps the tables. With a damaged index, the snapshot would fail.
 		if m.Child() != nil || m.Err() != nil {
 			replaced = nil
 		}
@@ -138,9 +146,10 @@ func (e *Engine) Replaced() (bytes int64) {
 	return bytes
 }
 
-// Save takes a snapshot so that a restart has less log to replay. If this node is the group's only member, Save
-// shortens the log as Compact does. Otherwise it keeps the whole log, so that a lagging follower can still catch up
-// from the log. Sending that follower the whole snapshot would cost more than keeping the log.
+// Save takes a snapshot so that a restart has less log to replay. If this node is the group's only
+// member, Save shortens the log as Compact does. Otherwise it keeps the whole log, so that a
+// lagging follower can still catch up from the log. Sending that follower the whole snapshot would
+// cost more than keeping the log.
 func (e *Engine) Save(ctx context.Context) error {
 	due, trailing := e.mustSave.Swap(false), uint64(math.MaxInt64)
 	if e.owner.Alone() {
@@ -153,7 +162,8 @@ func (e *Engine) Save(ctx context.Context) error {
 	return err
 }
 
-// snapshot takes a snapshot and shortens the log. keepEntries is the number of recent log entries to keep.
+// snapshot takes a snapshot and shortens the log. keepEntries is the number of recent log entries
+// to keep.
 func (e *Engine) snapshot(ctx context.Context, keepEntries uint64) error {
 	select {
 	case e.snapshotting <- struct{}{}:
@@ -175,9 +185,10 @@ func isLocal(r *bufio.Reader) bool {
 	return err == nil && stream.IsLocal(header[appliedBytes:])
 }
 
-// NamesTables reports whether a replica's newest snapshot may refer to index tables. A starting node uses it to decide
-// whether it may delete all index tables from earlier runs. It returns true for a local snapshot. It also returns true
-// if the snapshot is missing or cannot be read, so that no needed table is deleted.
+// NamesTables reports whether a replica's newest snapshot may refer to index tables. A starting
+// node uses it to decide whether it may delete all index tables from earlier runs. It returns true
+// for a local snapshot. It also returns true if the snapshot is missing or cannot be read, so that
+// no needed table is deleted.
 func NamesTables(logs raft.LogStore, store raft.SnapshotStore) bool {
 	if _, err := raftnode.LogBase(logs, store); err != nil {
 		return true
@@ -196,8 +207,8 @@ func NamesTables(logs raft.LogStore, store raft.SnapshotStore) bool {
 	return err != nil || isLocal(r)
 }
 
-// OpenTables opens the index tables that a replica's newest snapshot refers to, and releases them again. It returns
-// raftnode.ErrGap if that snapshot is missing.
+// OpenTables opens the index tables that a replica's newest snapshot refers to, and releases them
+// again. It returns raftnode.ErrGap if that snapshot is missing.
 func OpenTables(logs raft.LogStore, store raft.SnapshotStore, tables stream.Tables) error {
 	if _, err := raftnode.LogBase(logs, store); err != nil || !NamesTables(logs, store) {
 		return err
@@ -239,8 +250,8 @@ func (m *machine) Export(data io.Reader, size int64, job *pacer.Job, unreadable 
 	return frozen.portable(m.engine.closing, job, send)
 }
 
-// portable calls the given function with a reader of the portable snapshot and its size. It encodes the state twice,
-// once for the size and once for the content, to avoid buffering it in memory.
+// portable calls the given function with a reader of the portable snapshot and its size. It encodes
+// the state twice, once for the size and once for the content, to avoid buffering it in memory.
 func (f stateSnapshot) portable(ctx context.Context, job *pacer.Job, use func(content io.Reader, size int64) error) error {
 	size, err := f.WriteTo(yielder{ctx, job})
 	if err != nil {
@@ -273,8 +284,9 @@ func (y yielder) Write(p []byte) (int, error) {
 	return len(p), y.ctx.Err()
 }
 
-// DiscardLog takes a snapshot and deletes all log entries before the given index, including those that Compact would keep for slow followers. The
-// index must have been applied. The entry at the index stays, so the log does not become empty.
+// DiscardLog takes a snapshot and deletes all log entries before the given index, including those
+// that Compact would keep for slow followers. The index must have been applied. The entry at the
+// index stays, so the log does not become empty.
 func (e *Engine) DiscardLog(ctx context.Context, index uint64) error {
 	if err := e.Compact(ctx); err != nil {
 		return err

@@ -27,7 +27,8 @@ func slowlyRepaired(t *testing.T, indexBytes int64, repaired *atomic.Bool) (c *e
 
 // The repair of a small index is long if it waits for those of other groups.
 //
-// While a group is quiet, a replica that is being repaired seems to have caught up, and the reconciler gives it the leadership back.
+// While a group is quiet, a replica that is being repaired seems to have caught up, and the
+// reconciler gives it the leadership back.
 func TestAnotherVoterLeadsDuringALongRepair(t *testing.T) {
 	for name, test := range map[string]struct {
 		indexBytes int64

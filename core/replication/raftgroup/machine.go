@@ -24,18 +24,20 @@ import (
 // machine is the raftnode.StateMachine of a group. It delegates to the replica.
 type machine struct {
 	engine *Engine
-	// broken is the error that stopped the state machine, or nil. While it is set, the machine applies no entry, because the state is wrong. It also
-	// takes no snapshot, because a snapshot would replace the log, and only the log can still rebuild the right state.
+	// broken is the error that stopped the state machine, or nil. While it is set, the machine
+	// applies no entry, because the state is wrong. It also takes no snapshot, because a snapshot
+	// would replace the log, and only the log can still rebuild the right state.
 	broken error
-	// To repair a damaged stream index, the machine may copy a peer's state. That state may already include entries
-	// that Raft has not yet passed to Apply on this node. Apply must skip those entries when they come.
+	// To repair a damaged stream index, the machine may copy a peer's state. That state may already
+	// include entries that Raft has not yet passed to Apply on this node. Apply must skip those
+	// entries when they come.
 	//   - ahead is the applied index of the copied state.
 	//   - seen is the index of the last entry with commands that Raft has passed to Apply.
 	//
 	// Until seen reaches ahead, the machine takes no snapshot.
 	ahead, seen uint64
-	// While a repair keeps failing, the machine drops committed entries instead of applying them. It recovers only when
-	// its state is replaced by one that includes those entries.
+	// While a repair keeps failing, the machine drops committed entries instead of applying them.
+	// It recovers only when its state is replaced by one that includes those entries.
 	//   - dropped is the index of the last dropped entry, or 0 if there is none.
 	//   - retry limits the rate of further repair attempts.
 	dropped uint64
@@ -137,7 +139,8 @@ func (m *machine) Freeze() (raftnode.Snapshot, error) {
 		return nil, errDropped
 	}
 	if m.seen < m.ahead {
-		// Raft would label the snapshot with a lower index than its state has, so a restore would apply entries twice.
+		// Raft would label the snapshot with a lower index than its state has, so a restore would
+		// apply entries twice.
 		return nil, errors.New("the state is ahead of the log after a repair")
 	}
 	m.engine.recordSaved()
@@ -182,7 +185,8 @@ func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e.reportSplit()
 }
 
-// stateSnapshot is a frozen state with the index of its last command. It is encoded as that index, in 8 bytes little-endian, followed by the state.
+// stateSnapshot is a frozen state with the index of its last command. It is encoded as that index,
+// in 8 bytes little-endian, followed by the state.
 type stateSnapshot struct {
 	applied uint64
 	state   *stream.Snapshot
@@ -210,7 +214,8 @@ func (f stateSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return appliedBytes + n, err
 }
 
-// decode returns the applied index and the state of a snapshot. It reads content only if decoded is nil.
+// decode returns the applied index and the state of a snapshot. It reads content only if decoded is
+// nil.
 func (m *machine) decode(content io.Reader, decoded raftnode.Decoder) (applied uint64, state *stream.Machine, err error) {
 	if r, ok := decoded.(*decoder); ok {
 		return r.applied, r.state, nil
@@ -225,8 +230,8 @@ func (m *machine) decode(content io.Reader, decoded raftnode.Decoder) (applied u
 	return applied, state, err
 }
 
-// decodeSnapshot reads a local or a portable snapshot. A local snapshot needs the stream index that holds its tables.
-// For a portable one, index may be nil.
+// decodeSnapshot reads a local or a portable snapshot. A local snapshot needs the stream index that
+// holds its tables. For a portable one, index may be nil.
 func decodeSnapshot(index *stream.Index, content io.Reader) (applied uint64, state *stream.Machine, err error) {
 	if err = binary.Read(content, binary.LittleEndian, &applied); err != nil {
 		return 0, nil, err
@@ -241,8 +246,9 @@ func decodeSnapshot(index *stream.Index, content io.Reader) (applied uint64, sta
 // Release implements raftnode.Snapshot.
 func (f stateSnapshot) Release() { f.state.Release() }
 
-// decoder decodes a snapshot while it is being received, so that a corrupted or unsupported one is rejected before
-// it is stored. Once stored, it would be this node's newest snapshot, and the next start would fail on it.
+// decoder decodes a snapshot while it is being received, so that a corrupted or unsupported one is
+// rejected before it is stored. Once stored, it would be this node's newest snapshot, and the next
+// start would fail on it.
 type decoder struct {
 	tables  *snapshotTables
 	to      *io.PipeWriter
@@ -301,21 +307,25 @@ func (r *decoder) Finish(cause error) error {
 	return r.err
 }
 
-// Digest is a SHA-256 hash of a group's replicated state. It serves to compare replicas, and is unrelated to a stream's
-// digest. Two replicas with the same Applied index have the same Sum, unless they have diverged.
+// Digest is a SHA-256 hash of a group's replicated state. It serves to compare replicas, and is
+// unrelated to a stream's digest. Two replicas with the same Applied index have the same Sum,
+// unless they have diverged.
 //
-// SHA-256 was chosen because it is in the standard library, is familiar to operators, and runs as fast as a disk on current processors.
+// SHA-256 was chosen because it is in the standard library, is familiar to operators, and runs as
+// fast as a disk on current processors.
 type Digest struct {
 	Applied uint64 // index of the newest command in the state
 	Bytes   int64  // length of the hashed data, which is the state in its portable snapshot form
 	Sum     [sha256.Size]byte
 }
 
-// Digest waits for the first command whose index is at least minIndex, and hashes the state as it is right after that
-// command. So replicas that are given the same future index hash the same state, even while writes continue. If
-// minIndex is already applied, Digest hashes the current state. It does not block proposals.
+// Digest waits for the first command whose index is at least minIndex, and hashes the state as it
+// is right after that command. So replicas that are given the same future index hash the same
+// state, even while writes continue. If minIndex is already applied, Digest hashes the current
+// state. It does not block proposals.
 //
-// waitCtx limits the wait: if it ends, Digest hashes the current state instead. ctx limits the hashing: if it ends, Digest returns its cause.
+// waitCtx limits the wait: if it ends, Digest hashes the current state instead. ctx limits the
+// hashing: if it ends, Digest returns its cause.
 func (e *Engine) Digest(ctx, waitCtx context.Context, minIndex uint64) (Digest, error) {
 	f := e.stateLock.await(waitCtx, minIndex, e.freeze)
 	defer f.Release()
@@ -334,7 +344,8 @@ func (e *Engine) freeze() stateSnapshot {
 	return stateSnapshot{applied: e.Applied(), state: e.replica.Freeze()}
 }
 
-// interruptible is a hash whose Write fails once ctx has ended, which aborts the encoding of a large state.
+// interruptible is a hash whose Write fails once ctx has ended, which aborts the encoding of a
+// large state.
 type interruptible struct {
 	ctx context.Context
 	hash.Hash
@@ -347,8 +358,8 @@ func (i interruptible) Write(b []byte) (int, error) {
 	return i.Hash.Write(b)
 }
 
-// stateLock makes sure that a snapshot of the state comes with the matching applied index. The lock is held while the
-// state and the index are updated, and while a caller takes a snapshot of both.
+// stateLock makes sure that a snapshot of the state comes with the matching applied index. The lock
+// is held while the state and the index are updated, and while a caller takes a snapshot of both.
 type stateLock struct {
 	mu      iolock.Mutex // applying an entry may read the index
 	waiters map[*indexWaiter]struct{}
@@ -360,8 +371,9 @@ type indexWaiter struct {
 	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change calls a function under the lock, which must advance the state to the given index and report whether it succeeded. If so,
-// each caller of await that waits for that index or an earlier one gets a snapshot of the new state.
+// change calls a function under the lock, which must advance the state to the given index and
+// report whether it succeeded. If so, each caller of await that waits for that index or an earlier
+// one gets a snapshot of the new state.
 func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -376,8 +388,9 @@ func (i *stateLock) change(index uint64, change func() bool, freeze func() state
 	}
 }
 
-// await waits until the applied index is at least minIndex, and returns a snapshot of the state at that moment. If ctx
-// ends first, it returns a snapshot of the current state. The caller releases the snapshot.
+// await waits until the applied index is at least minIndex, and returns a snapshot of the state at
+// that moment. If ctx ends first, it returns a snapshot of the current state. The caller releases
+// the snapshot.
 func (i *stateLock) await(ctx context.Context, minIndex uint64, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	now := freeze()
@@ -400,8 +413,8 @@ func (i *stateLock) await(ctx context.Context, minIndex uint64, freeze func() st
 	}
 }
 
-// cancelWait removes a waiter that has given up, and returns a snapshot of the current state. If stateLock.change has
-// just sent the waiter a snapshot, cancelWait returns that snapshot instead.
+// cancelWait removes a waiter that has given up, and returns a snapshot of the current state. If
+// stateLock.change has just sent the waiter a snapshot, cancelWait returns that snapshot instead.
 func (i *stateLock) cancelWait(a *indexWaiter, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -11,23 +11,26 @@ import (
 	"ursula/core/stream"
 )
 
-// MemoryOptions bound the memory that the replicas of a node need to follow their logs. They decide when an entry is
-// applied, and never with what result.
+// MemoryOptions bound the memory that the replicas of a node need to follow their logs. They decide
+// when an entry is applied, and never with what result.
 type MemoryOptions struct {
-	// Reads limits the bytes of large entries that are read to be applied. It also limits the states that are on their way to
-	// each node, with their stream indexes.
+	// Reads limits the bytes of large entries that are read to be applied. It also limits the
+	// states that are on their way to each node, with their stream indexes.
 	Reads int64
-	// Scarce reports whether the states of all replicas together exceed their budget. It must not block.
+	// Scarce reports whether the states of all replicas together exceed their budget. It must not
+	// block.
 	Scarce func() bool
-	// Fits returns an error if the process cannot hold so many more bytes. The group then stops with that error.
+	// Fits returns an error if the process cannot hold so many more bytes. The group then stops
+	// with that error.
 	Fits func(bytes int64) error
 }
 
 // Memory is shared by the engines of a node.
 //
-// Leaders keep the unflushed bytes of all groups within the budget at each moment. But groups that replay their logs,
-// after a restart or to catch up, are each at another moment of the past, and their peaks may coincide. So while memory
-// is scarce, groups take turns: one grows until it has applied a flush, and the others wait.
+// Leaders keep the unflushed bytes of all groups within the budget at each moment. But groups that
+// replay their logs, after a restart or to catch up, are each at another moment of the past, and
+// their peaks may coincide. So while memory is scarce, groups take turns: one grows until it has
+// applied a flush, and the others wait.
 type Memory struct {
 	options   MemoryOptions
 	reads     *quota.Queue
@@ -43,7 +46,8 @@ func NewMemory(o MemoryOptions) *Memory {
 const (
 	// smallRead is the size up to which an entry or a snapshot is read without waiting for others.
 	smallRead = 64 << 10
-	// withoutTurn is how many bytes of entries a group may apply between two turns, so that quiet groups do not wait.
+	// withoutTurn is how many bytes of entries a group may apply between two turns, so that quiet
+	// groups do not wait.
 	withoutTurn = 128 << 10
 	// A turn also ends when the group has applied nothing for turnIdle, and after longestTurn.
 	turnIdle    = 100 * time.Millisecond
@@ -58,7 +62,8 @@ type turn struct {
 	idle    *time.Timer // ends the turn between two entries; nil without a turn
 }
 
-// resume reports whether the group still has its turn. If so, it keeps it until the caller ends or pauses it.
+// resume reports whether the group still has its turn. If so, it keeps it until the caller ends or
+// pauses it.
 func (t *turn) resume() bool {
 	has := t.idle != nil && t.idle.Stop()
 	t.idle = nil
@@ -90,7 +95,8 @@ func (m *machine) applyOutline(outline *raft.Log, apply func(*raft.Log)) error {
 	return err
 }
 
-// awaitTurn returns once the group may apply an entry of some size, and reports whether it has the turn.
+// awaitTurn returns once the group may apply an entry of some size, and reports whether it has the
+// turn.
 func (m *machine) awaitTurn(shared *Memory, size int) bool {
 	t := &m.turn
 	if t.resume() {
@@ -110,7 +116,8 @@ func (m *machine) awaitTurn(shared *Memory, size int) bool {
 	return true
 }
 
-// pauseTurn is called after each entry of a turn. It ends the turn, or keeps it for turnIdle while the group grows.
+// pauseTurn is called after each entry of a turn. It ends the turn, or keeps it for turnIdle while
+// the group grows.
 func (m *machine) pauseTurn(shared *Memory) {
 	end := func() { <-shared.turn }
 	if t := &m.turn; shared.options.Scarce() && m.memory() > t.memory && time.Since(t.began) < longestTurn {
@@ -125,8 +132,8 @@ func (m *machine) memory() (bytes int64) {
 	return bytes
 }
 
-// awaitSnapshot returns once a state of some size may be transferred to a node. Large ones go one by one. Together they would all
-// end late, and their groups would need the log of all that time.
+// awaitSnapshot returns once a state of some size may be transferred to a node. Large ones go one
+// by one. Together they would all end late, and their groups would need the log of all that time.
 func (shared *Memory) awaitSnapshot(ctx context.Context, node string, size int64) (release func(), err error) {
 	if shared == nil || size <= smallRead {
 		return func() {}, nil
@@ -140,6 +147,6 @@ func (e *Engine) recordSaved() {
 	e.replica.View(func(m *stream.Machine) { e.savedUnflushed.Store(m.Unflushed()) })
 }
 
-// SavedUnflushed returns about how many unflushed bytes the newest snapshot has. A restart needs memory for them, and
-// so does sending the snapshot, even if they have been flushed since.
+// SavedUnflushed returns about how many unflushed bytes the newest snapshot has. A restart needs
+// memory for them, and so does sending the snapshot, even if they have been flushed since.
 func (e *Engine) SavedUnflushed() int64 { return e.savedUnflushed.Load() }

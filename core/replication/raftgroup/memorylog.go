@@ -11,11 +11,13 @@ import (
 // memoryLogBytes is the size below which an in-memory log is never compacted.
 const memoryLogBytes = 1 << 20
 
-// memoryLog is an in-memory log store and stable store. To keep the log short, it requests a snapshot when the log is
-// larger than both the last snapshot and memoryLogBytes. This rule has two effects:
-//   - The log uses at most about as much memory as the group's state, or memoryLogBytes if that is more.
-//   - The total cost of snapshots is proportional to the bytes appended. Between two snapshots, the log grows by at
-//     least the size of the earlier snapshot.
+// memoryLog is an in-memory log store and stable store. To keep the log short, it requests a
+// snapshot when the log is larger than both the last snapshot and memoryLogBytes. This rule has two
+// effects:
+//   - The log uses at most about as much memory as the group's state, or memoryLogBytes if that is
+//     more.
+//   - The total cost of snapshots is proportional to the bytes appended. Between two snapshots, the
+//     log grows by at least the size of the earlier snapshot.
 type memoryLog struct {
 	*raft.InmemStore
 	snapshots *raft.InmemSnapshotStore
@@ -45,7 +47,8 @@ func (l *memoryLog) StoreLogs(entries []*raft.Log) error {
 	return l.InmemStore.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. It also updates l.limit, because Raft calls it after each snapshot.
+// DeleteRange implements raft.LogStore. It also updates l.limit, because Raft calls it after each
+// snapshot.
 func (l *memoryLog) DeleteRange(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var e raft.Log

@@ -19,21 +19,25 @@ import (
 	"ursula/core/stream"
 )
 
-// This file repairs a damaged stream index, the on-disk tables that hold the state of idle streams. Such damage loses
-// stream entries, but no Raft log entry and no vote, so the replica can stay a member of its group.
+// This file repairs a damaged stream index, the on-disk tables that hold the state of idle streams.
+// Such damage loses stream entries, but no Raft log entry and no vote, so the replica can stay a
+// member of its group.
 //
-// Before the replica applies the next log entry, it makes one attempt to repair its state. If the attempt fails, the
-// replica skips ("drops") all committed log entries, until it succeeds in copying the state from a peer.
+// Before the replica applies the next log entry, it makes one attempt to repair its state. If the
+// attempt fails, the replica skips ("drops") all committed log entries, until it succeeds in
+// copying the state from a peer.
 //
-// The peer may have applied more log entries than this replica. Adopting the peer's state is safe anyway, because all those entries are committed.
-// When Raft later delivers them, this replica does not apply them again. See core/replication/group/DESIGN.md for the reasons.
+// The peer may have applied more log entries than this replica. Adopting the peer's state is safe
+// anyway, because all those entries are committed. When Raft later delivers them, this replica does
+// not apply them again. See core/replication/group/DESIGN.md for the reasons.
 
 // Repair provides the sources from which a replica repairs a damaged stream index.
 type Repair struct {
-	// Peer fetches the group's state from the given node, in the format of Engine.WriteState. The state must include
-	// the log up to the index "from". Optional.
+	// Peer fetches the group's state from the given node, in the format of Engine.WriteState. The
+	// state must include the log up to the index "from". Optional.
 	Peer func(ctx context.Context, node string, from uint64) (io.ReadCloser, error)
-	// Checkpoint reads the group's checkpoint from the object store, and calls the add function for each stream entry. Optional.
+	// Checkpoint reads the group's checkpoint from the object store, and calls the add function for
+	// each stream entry. Optional.
 	Checkpoint func(ctx context.Context, add func(entry []byte) error) error
 	// Done is called after a successful repair. It must not block. Optional.
 	Done func()
@@ -41,9 +45,10 @@ type Repair struct {
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// repairPause cancels requests for a Raft snapshot while the stream index is being repaired. A repair blocks the state
-// machine, so Engine.snapshot would block until the repair ends. That would also delay the snapshots of other groups,
-// because the goroutine that calls Engine.snapshot serves those groups too.
+// repairPause cancels requests for a Raft snapshot while the stream index is being repaired. A
+// repair blocks the state machine, so Engine.snapshot would block until the repair ends. That would
+// also delay the snapshots of other groups, because the goroutine that calls Engine.snapshot serves
+// those groups too.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool
@@ -70,7 +75,8 @@ func (p *repairPause) active() bool {
 	return p.on
 }
 
-// limit returns the context for a snapshot request. The context is canceled at once if a repair is running, and otherwise as soon as a repair starts.
+// limit returns the context for a snapshot request. The context is canceled at once if a repair is
+// running, and otherwise as soon as a repair starts.
 func (p *repairPause) limit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,8 +90,9 @@ func (p *repairPause) limit(ctx context.Context) (context.Context, context.Cance
 // stateWait is how long WriteState waits for the replica to reach the requested index.
 const stateWait = 5 * time.Second
 
-// WriteState writes this replica's state to w, so that another member can repair its index from it. It first waits until the replica has applied
-// minIndex. The format is a self-contained snapshot (stateSnapshot.WriteTo) followed by its CRC32C.
+// WriteState writes this replica's state to w, so that another member can repair its index from it.
+// It first waits until the replica has applied minIndex. The format is a self-contained snapshot
+// (stateSnapshot.WriteTo) followed by its CRC32C.
 func (e *Engine) WriteState(ctx context.Context, minIndex uint64, w io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
@@ -122,8 +129,9 @@ var errDropped = fmt.Errorf("%w: the replica waits for the state of another node
 // longRepair is how long the group's writes wait for the repair of its leader.
 const longRepair = 2 * time.Second
 
-// resignUntil makes the node resign after each longRepair if another voter can lead, until done is closed. Once is not enough,
-// because a replica under repair can win an election, or be given the leadership.
+// resignUntil makes the node resign after each longRepair if another voter can lead, until done is
+// closed. Once is not enough, because a replica under repair can win an election, or be given the
+// leadership.
 func (e *Engine) resignUntil(done <-chan struct{}) {
 	for {
 		select {
@@ -137,9 +145,10 @@ func (e *Engine) resignUntil(done <-chan struct{}) {
 	}
 }
 
-// repair tries to repair the state, so that the log entry at index can be applied. It reports whether it succeeded.
-// What happens after a failure depends on the group:
-//   - If the group has other voters, repair drops the entry (see drop). A later repair can copy a peer's state that includes the entry.
+// repair tries to repair the state, so that the log entry at index can be applied. It reports
+// whether it succeeded. What happens after a failure depends on the group:
+//   - If the group has other voters, repair drops the entry (see drop). A later repair can copy a
+//     peer's state that includes the entry.
 //   - If this node is the only voter, repair marks the machine as broken.
 func (m *machine) repair(cause error, index uint64) bool {
 	e, o := m.engine, &m.engine.options
@@ -190,19 +199,21 @@ func (e *Engine) otherVoters() []string {
 	return slices.DeleteFunc(e.Voters(), func(id string) bool { return id == e.options.NodeID })
 }
 
-// drop records that the committed entry at index was skipped, because the stream index could not be repaired. The state now lacks that entry, so this
-// node resigns if it leads. From now on, a repair must copy a peer's state that includes the entry.
+// drop records that the committed entry at index was skipped, because the stream index could not be
+// repaired. The state now lacks that entry, so this node resigns if it leads. From now on, a repair
+// must copy a peer's state that includes the entry.
 func (m *machine) drop(index uint64) {
 	m.dropped = index
 	m.engine.dropping.Store(true)
 	m.engine.owner.Resign()
 }
 
-// Heal reports whether the replica's stream index needs a repair. It does not repair the index itself: a repair runs when Raft delivers a committed
-// log entry, and after a failure also before each snapshot. So if Heal returns true, the caller should propose a command.
+// Heal reports whether the replica's stream index needs a repair. It does not repair the index
+// itself: a repair runs when Raft delivers a committed log entry, and after a failure also before
+// each snapshot. So if Heal returns true, the caller should propose a command.
 //
-// A replica that has dropped entries cannot be repaired once it is the only voter. Heal then reports a fatal error,
-// because a restart replays those entries.
+// A replica that has dropped entries cannot be repaired once it is the only voter. Heal then
+// reports a fatal error, because a restart replays those entries.
 func (e *Engine) Heal() (damaged bool) {
 	// A running repair may still succeed.
 	if slices.Equal(e.Voters(), []string{e.options.NodeID}) && !e.repairPause.active() && e.dropping.Load() {
@@ -211,8 +222,8 @@ func (e *Engine) Heal() (damaged bool) {
 	return e.dropping.Load() || e.replica.Err() != nil
 }
 
-// NeedsEntries reports whether the replica can take no snapshot until it is given further log entries. It needs one to
-// begin a repair, and afterwards all that the copied state includes.
+// NeedsEntries reports whether the replica can take no snapshot until it is given further log
+// entries. It needs one to begin a repair, and afterwards all that the copied state includes.
 func (e *Engine) NeedsEntries() bool {
 	if e.dropping.Load() || e.repairPause.active() {
 		return false
@@ -220,10 +231,12 @@ func (e *Engine) NeedsEntries() bool {
 	return e.aheadOfLog.Load() || e.replica.Err() != nil
 }
 
-// StopRepairs cancels a running repair, which may be blocking a proposal. Call it during shutdown, before waiting for proposers.
+// StopRepairs cancels a running repair, which may be blocking a proposal. Call it during shutdown,
+// before waiting for proposers.
 func (e *Engine) StopRepairs() { e.cancel() }
 
-// repairFrom tries each peer, and then the object store. It returns a description of the source that succeeded.
+// repairFrom tries each peer, and then the object store. It returns a description of the source
+// that succeeded.
 func (m *machine) repairFrom(peers []string) (source string, err error) {
 	sources := &m.engine.options.Repair
 	var errs []error
@@ -253,13 +266,15 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	return "the object store", nil
 }
 
-// rebuildAttempts limits the attempts to rebuild the index. An attempt can fail because a concurrent
-// group.Replica.Spill changes the index tables, or because a reader finds more damage meanwhile.
+// rebuildAttempts limits the attempts to rebuild the index. An attempt can fail because a
+// concurrent group.Replica.Spill changes the index tables, or because a reader finds more damage
+// meanwhile.
 const rebuildAttempts = 3
 
-// rebuildIndex replaces the damaged index tables with new ones. It builds them from the stream entries of the group's
-// checkpoint, and from the intact tables that are newer than the damaged ones. It fails if that does not give exactly
-// the entries of the original index, for example because the checkpoint is too old.
+// rebuildIndex replaces the damaged index tables with new ones. It builds them from the stream
+// entries of the group's checkpoint, and from the intact tables that are newer than the damaged
+// ones. It fails if that does not give exactly the entries of the original index, for example
+// because the checkpoint is too old.
 func (m *machine) rebuildIndex() error {
 	e := m.engine
 	frozen := e.replica.Freeze()

@@ -57,7 +57,8 @@ func TestAFormerOnlyMemberWaitsForItsPeersToRepairItsIndex(t *testing.T) {
 	})
 }
 
-// The repair fails at an entry from when the node had a peer. A learner cannot help, since only a leader could promote it.
+// The repair fails at an entry from when the node had a peer. A learner cannot help, since only a
+// leader could promote it.
 func TestTheLastVoterReportsAFailedRepairDuringAReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a")
@@ -154,7 +155,8 @@ func TestAFailedRepairIsReportedIfTheOtherVoterIsRemovedLater(t *testing.T) {
 	})
 }
 
-// beginFailingRepair adds the voter b, and returns while a tries in vain to copy its state. The flag is set if a gives up.
+// beginFailingRepair adds the voter b, and returns while a tries in vain to copy its state. The
+// flag is set if a gives up.
 func beginFailingRepair(t *testing.T, c *enginetest.Cluster) (*raftgroup.Engine, *atomic.Bool) {
 	var fatal atomic.Bool
 	c.Nodes["a"].Options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
@@ -166,8 +168,8 @@ func beginFailingRepair(t *testing.T, c *enginetest.Cluster) (*raftgroup.Engine,
 	return a, &fatal
 }
 
-// prepareRepair gives the only member, a, an index and the sources to repair it. begin appends "1", which finds the
-// index damaged, and returns during the repair.
+// prepareRepair gives the only member, a, an index and the sources to repair it. begin appends "1",
+// which finds the index damaged, and returns during the repair.
 func prepareRepair(t *testing.T, c *enginetest.Cluster, sources raftgroup.Repair) (a *raftgroup.Engine, begin func()) {
 	c.Create()
 	enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})

@@ -12,22 +12,26 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// ErrNoState reports that a node has no usable state of a group: no snapshot, and no log that starts at the first entry.
+// ErrNoState reports that a node has no usable state of a group: no snapshot, and no log that
+// starts at the first entry.
 var ErrNoState = errors.New("the replica is empty")
 
-// Replayed is the state of a replica that is not running, after every entry of its log has been applied. Even entries that the replica does not know
-// to be committed are applied, because the leader may have committed them and acknowledged them to clients.
+// Replayed is the state of a replica that is not running, after every entry of its log has been
+// applied. Even entries that the replica does not know to be committed are applied, because the
+// leader may have committed them and acknowledged them to clients.
 type Replayed struct {
 	Machine *stream.Machine // holds all replayed stream bytes in memory, even flushed ones
 	End     End             // the last entry
 	Applied uint64          // index of the last command
 
-	// Last describes the writes that may be uncommitted, which are those of the last log entry with commands. For each
-	// stream that this entry wrote to, Last holds the stream's tail before the entry.
+	// Last describes the writes that may be uncommitted, which are those of the last log entry with
+	// commands. For each stream that this entry wrote to, Last holds the stream's tail before the
+	// entry.
 	//
-	// All earlier commands are committed, because a leader proposes an entry with commands only after the previous such
-	// entry is committed. An entry without commands, such as a membership change, may be appended without that wait. So
-	// such an entry at the end of the log does not prove that the commands before it were committed.
+	// All earlier commands are committed, because a leader proposes an entry with commands only
+	// after the previous such entry is committed. An entry without commands, such as a membership
+	// change, may be appended without that wait. So such an entry at the end of the log does not
+	// prove that the commands before it were committed.
 	Last map[stream.Name]uint64
 	// Committed is the log index of the last entry with commands that is known to be committed.
 	Committed uint64
@@ -45,13 +49,16 @@ type Logs interface {
 	Close() error
 }
 
-// IsDamage reports whether an error from Replay means that the stored data is damaged, as opposed to a failed read.
+// IsDamage reports whether an error from Replay means that the stored data is damaged, as opposed
+// to a failed read.
 func IsDamage(err error) bool {
 	return errors.Is(err, raftsnap.ErrCorrupt) || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, stream.ErrCodec)
 }
 
-// Replay rebuilds a replica's state from its snapshot and log, without changing either. It applies the log to the first of these that exists:
-//  1. The newest snapshot. The given stream index must hold the tables that this snapshot refers to.
+// Replay rebuilds a replica's state from its snapshot and log, without changing either. It applies
+// the log to the first of these that exists:
+//  1. The newest snapshot. The given stream index must hold the tables that this snapshot refers
+//     to.
 //  2. The parameter child, which is the initial state of a group that was created by a split.
 //  3. An empty state that owns the slots in share.
 //
@@ -62,8 +69,9 @@ func Replay(
 	return ReplayWith(nil, group, share, child, logs, snapshots, index)
 }
 
-// ReplayWith is like Replay, but can recover stream entries that were lost because index tables are damaged. It takes
-// those entries from fallback, which is another state of the same group, such as its checkpoint. fallback may be nil.
+// ReplayWith is like Replay, but can recover stream entries that were lost because index tables are
+// damaged. It takes those entries from fallback, which is another state of the same group, such as
+// its checkpoint. fallback may be nil.
 func ReplayWith(
 	fallback *stream.Fallback,
 	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
@@ -91,8 +99,9 @@ func ReplayWith(
 
 // replayLog applies the log entries after r.End to r, and returns r.
 //
-// If an entry cannot be read, replayLog returns both the error and r, which holds the state before that entry. With an error that leaves no usable
-// state, it returns nil instead of r. Examples are an empty replica, and an entry that cannot be applied.
+// If an entry cannot be read, replayLog returns both the error and r, which holds the state before
+// that entry. With an error that leaves no usable state, it returns nil instead of r. Examples are
+// an empty replica, and an entry that cannot be applied.
 func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -116,10 +125,11 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 	return r, nil
 }
 
-// replayBase returns the state from which the replay starts. That is the newest snapshot if there is one, otherwise the
-// initial state in child, and otherwise an empty state.
+// replayBase returns the state from which the replay starts. That is the newest snapshot if there
+// is one, otherwise the initial state in child, and otherwise an empty state.
 //
-// The second result is child if the replay starts from child, and nil otherwise. The caller passes it to stream.NewSalvage.
+// The second result is child if the replay starts from child, and nil otherwise. The caller passes
+// it to stream.NewSalvage.
 func replayBase(
 	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {

@@ -14,11 +14,12 @@ import (
 	"ursula/core/storage/raftsnap"
 )
 
-// Snapshots adapts a raftsnap.Store to raft.SnapshotStore. It stores Raft's snapshot metadata as JSON in the store's opaque metadata.
+// Snapshots adapts a raftsnap.Store to raft.SnapshotStore. It stores Raft's snapshot metadata as
+// JSON in the store's opaque metadata.
 type Snapshots struct {
 	store *raftsnap.Store
-	// described is the metadata of the snapshot that was written or listed last. With it, a header that gets damaged
-	// hinders neither the log nor the snapshot that would replace the file.
+	// described is the metadata of the snapshot that was written or listed last. With it, a header
+	// that gets damaged hinders neither the log nor the snapshot that would replace the file.
 	described atomic.Pointer[raft.SnapshotMeta]
 }
 
@@ -47,8 +48,9 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return &sink{Writer: w, snapshots: s, meta: meta}, nil
 }
 
-// List implements raft.SnapshotStore. It lists only the newest snapshot. If it listed more and the newest were damaged,
-// Raft would restore an older one, although the log entries that follow the older one have been deleted.
+// List implements raft.SnapshotStore. It lists only the newest snapshot. If it listed more and the
+// newest were damaged, Raft would restore an older one, although the log entries that follow the
+// older one have been deleted.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for missing := ""; ; {
 		ids, err := s.store.List()

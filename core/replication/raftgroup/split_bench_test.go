@@ -14,11 +14,11 @@ import (
 	"ursula/core/stream"
 )
 
-// BenchmarkSplit is for how long a client cannot append while a group with 100,000 streams splits. The figures are those of a
-// stream that stays, and of one that goes to the new group.
+// BenchmarkSplit is for how long a client cannot append while a group with 100,000 streams splits.
+// The figures are those of a stream that stays, and of one that goes to the new group.
 //
-// A node by itself shows what its own work takes. Three nodes do that at the same time, each of them on cores of its own
-// outside of this benchmark, and elect a leader.
+// A node by itself shows what its own work takes. Three nodes do that at the same time, each of
+// them on cores of its own outside of this benchmark, and elect a leader.
 func BenchmarkSplit(b *testing.B) {
 	for _, ids := range [][]string{{"a"}, {"a", "b", "c"}} {
 		b.Run(fmt.Sprintf("nodes=%d", len(ids)), func(b *testing.B) {
@@ -69,7 +69,8 @@ func (h *hosts) fill(streams int) {
 	all.Wait()
 }
 
-// longest appends to a stream until the result is called, and returns the time of the slowest append.
+// longest appends to a stream until the result is called, and returns the time of the slowest
+// append.
 func (h *hosts) longest(name stream.Name) func() time.Duration {
 	h.propose(stream.Command{Op: stream.OpCreate, Name: name, Expiry: stream.Forever()})
 	stop, longest := make(chan struct{}), make(chan time.Duration)

@@ -176,7 +176,8 @@ func TestAReleasedReplicaDoesNotBeginAgain(t *testing.T) {
 	})
 }
 
-// TestPowerIsLostBeforeTheFirstEntry cuts a node's power when it has the new group, and has stored nothing of it.
+// TestPowerIsLostBeforeTheFirstEntry cuts a node's power when it has the new group, and has stored
+// nothing of it.
 func TestPowerIsLostBeforeTheFirstEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHosts(t, "a", "b", "c")

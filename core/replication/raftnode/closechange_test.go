@@ -26,7 +26,8 @@ func (slowSnapshots) Before(c buggify.Call) (buggify.Fault, time.Duration) {
 
 func (slowSnapshots) After(buggify.Call) {}
 
-// At its shutdown, Raft chooses at random whether to apply a committed change, or to drop it without an answer.
+// At its shutdown, Raft chooses at random whether to apply a committed change, or to drop it
+// without an answer.
 func TestCloseAnswersAChangeOfMembers(t *testing.T) {
 	for range 20 {
 		synctest.Test(t, func(t *testing.T) {

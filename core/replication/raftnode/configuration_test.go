@@ -20,7 +20,8 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// A membership change that the leader could not store has no effect, also when that node leads again and takes a snapshot.
+// A membership change that the leader could not store has no effect, also when that node leads
+// again and takes a snapshot.
 func TestAnUnstoredConfigurationHasNoEffect(t *testing.T) {
 	changes := map[string]func(a *raftgroup.Engine, fill func()) error{
 		"removal": func(a *raftgroup.Engine, fill func()) error {
@@ -109,7 +110,8 @@ func TestAnUnstoredConfigurationIsNotCommittedBeforeItsCorrection(t *testing.T) 
 	})
 }
 
-// unlistable is a file system whose directories cannot be listed for a while, as when the process has too many open files.
+// unlistable is a file system whose directories cannot be listed for a while, as when the process
+// has too many open files.
 type unlistable struct {
 	vfs.FS
 	failing atomic.Bool
@@ -122,7 +124,8 @@ func (u *unlistable) List(dir string) ([]string, error) {
 	return u.FS.List(dir)
 }
 
-// Raft takes an error of DeleteRange to mean that it still has the entries, and their configuration.
+// Raft takes an error of DeleteRange to mean that it still has the entries, and their
+// configuration.
 func TestATruncationDoesNotDependOnListingSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t)
@@ -160,7 +163,8 @@ func contradict(a, b raftgroup.View) bool {
 	return min(x.From, y.From) > 0 && max(x.From, y.From) <= min(x.To, y.To) && !slices.Equal(a.Voters, b.Voters)
 }
 
-// No two views contradict each other, whenever they were taken. The new replica gets a snapshot, and so does a lagging one.
+// No two views contradict each other, whenever they were taken. The new replica gets a snapshot,
+// and so does a lagging one.
 func TestViewsAgreeDuringAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
@@ -209,7 +213,8 @@ func TestViewsAgreeDuringAMove(t *testing.T) {
 	})
 }
 
-// An earlier release has left a snapshot with a configuration that no log has. The next membership change replaces it.
+// An earlier release has left a snapshot with a configuration that no log has. The next membership
+// change replaces it.
 func TestAMismatchInASnapshotShowsUntilTheNextChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c", "d")
@@ -237,8 +242,9 @@ func TestAMismatchInASnapshotShowsUntilTheNextChange(t *testing.T) {
 	})
 }
 
-// A candidate deletes a conflicting entry, and refuses the configuration that replaces it. Unless Raft learns where the log
-// ends now, it looks for the deleted entry in every later request, and rejects them all.
+// A candidate deletes a conflicting entry, and refuses the configuration that replaces it. Unless
+// Raft learns where the log ends now, it looks for the deleted entry in every later request, and
+// rejects them all.
 func TestACandidateCatchesUpAfterItHasTruncatedItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1000, "a", "b", "c")

@@ -257,8 +257,9 @@ func TestALivingLeaderIsNotSucceeded(t *testing.T) {
 	})
 }
 
-// The survivors learn of a failure at different times, so one's first turn can meet another's second. Whether the votes
-// are split, or the second campaign begins just after its node has voted, nobody waits for an election timeout.
+// The survivors learn of a failure at different times, so one's first turn can meet another's
+// second. Whether the votes are split, or the second campaign begins just after its node has voted,
+// nobody waits for an election timeout.
 func TestCampaignsThatCollideCostNoTimeout(t *testing.T) {
 	const latency = 4 * time.Millisecond
 	for _, initialVoters := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d", "e"}} {
@@ -314,8 +315,9 @@ func (f filtered) AppendEntries(
 	return f.Transport.AppendEntries(id, to, request, response)
 }
 
-// A node begins to campaign as one of three voters, and the leader then makes it one of five. It gets a pre-vote from an empty
-// replica, and the vote of another voter that lags. Two votes must not elect it.
+// A node begins to campaign as one of three voters, and the leader then makes it one of five. It
+// gets a pre-vote from an empty replica, and the vote of another voter that lags. Two votes must
+// not elect it.
 func TestACandidateNeedsAMajorityOfItsNewestVoters(t *testing.T) {
 	for _, by := range []string{"snapshot", "entries"} {
 		t.Run(by, func(t *testing.T) {

@@ -8,8 +8,9 @@ import (
 
 // reviser is a transport that lets the node rewrite incoming requests (see Node.revise).
 type reviser interface {
-	// ReviseRequests makes the transport pass each AppendEntries, vote or pre-vote request through the given function before Raft gets it. Raft gets
-	// the function's result in place of the request. The function must neither block nor modify the original request.
+	// ReviseRequests makes the transport pass each AppendEntries, vote or pre-vote request through
+	// the given function before Raft gets it. Raft gets the function's result in place of the
+	// request. The function must neither block nor modify the original request.
 	ReviseRequests(revise func(request any) any)
 }
 
@@ -24,9 +25,10 @@ func (n *Node) revise(request any) any {
 
 // skipCompacted removes the part of a request that precedes this replica's log.
 //
-// A leader goes back by an entry after each rejection, even if the cause was a failed write. Once it is before the
-// follower's log, hashicorp/raft finds no previous entry to compare and rejects every request, so the leader never moves
-// forward again. No comparison is needed: applied entries are committed, so every leader whose term Raft accepts has them.
+// A leader goes back by an entry after each rejection, even if the cause was a failed write. Once
+// it is before the follower's log, hashicorp/raft finds no previous entry to compare and rejects
+// every request, so the leader never moves forward again. No comparison is needed: applied entries
+// are committed, so every leader whose term Raft accepts has them.
 func (n *Node) skipCompacted(r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	compacted := n.raft.AppliedIndex()
 	if r.PrevLogEntry > compacted || r.PrevLogEntry == 0 && len(r.Entries) == 0 {

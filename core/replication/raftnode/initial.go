@@ -12,7 +12,8 @@ import (
 	"ursula/core/base/buggify"
 )
 
-// Initial is a state in memory from which a group starts, such as the child of a split. The node stores it in the background.
+// Initial is a state in memory from which a group starts, such as the child of a split. The node
+// stores it in the background.
 type Initial struct {
 	End    End // the log continues after this entry
 	Voters []string
@@ -40,22 +41,26 @@ func (n *Node) useInitial(initial *Initial) error {
 
 // childSnapshots is the snapshot store of a child, which is a group that was created by a split.
 //
-// A child starts from an initial state that it gets from its parent group, and at first has that state only in memory. Raft, however, accepts an
-// initial state only in the form of a snapshot. So until the child has stored a real snapshot, this store pretends to have one, which ends at the
-// index of the split's entry in the parent's log. If the node restarts during that time, the child gets its initial state from the parent again.
+// A child starts from an initial state that it gets from its parent group, and at first has that
+// state only in memory. Raft, however, accepts an initial state only in the form of a snapshot. So
+// until the child has stored a real snapshot, this store pretends to have one, which ends at the
+// index of the split's entry in the parent's log. If the node restarts during that time, the child
+// gets its initial state from the parent again.
 type childSnapshots struct {
 	raft.SnapshotStore
 	end    End
 	voters []string
 }
 
-// firstID is the id of the snapshot that childSnapshots pretends to have until a real one is on disk.
+// firstID is the id of the snapshot that childSnapshots pretends to have until a real one is on
+// disk.
 const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
 
-// meta returns Raft's snapshot metadata for the child's initial state. It uses the index of the split's entry in the parent's log twice: as the
-// snapshot's last index, and as the index of the configuration that names the child's voters.
+// meta returns Raft's snapshot metadata for the child's initial state. It uses the index of the
+// split's entry in the parent's log twice: as the snapshot's last index, and as the index of the
+// configuration that names the child's voters.
 func (s *childSnapshots) meta() *raft.SnapshotMeta {
 	m := &raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: firstID, Index: s.end.Index, Term: s.end.Term, ConfigurationIndex: s.end.Index,
@@ -75,10 +80,12 @@ func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{s.meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. The snapshot with the id firstID is not on disk, so Open returns its metadata
-// with a reader that always fails. Raft opens that snapshot for two purposes:
-//   - To restore this node's state machine. That works, because the state machine takes the state from memory.
-//   - To send it to a follower. That fails, so the follower has to wait until the real snapshot is on disk.
+// Open implements raft.SnapshotStore. The snapshot with the id firstID is not on disk, so Open
+// returns its metadata with a reader that always fails. Raft opens that snapshot for two purposes:
+//   - To restore this node's state machine. That works, because the state machine takes the state
+//     from memory.
+//   - To send it to a follower. That fails, so the follower has to wait until the real snapshot is
+//     on disk.
 func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
@@ -86,8 +93,8 @@ func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	return s.meta(), io.NopCloser(unreadable{errNotStored}), nil
 }
 
-// store writes the child's initial state to disk as a snapshot, unless a snapshot is already stored. The store
-// lists only durable snapshots, so a failed attempt is repeated in full.
+// store writes the child's initial state to disk as a snapshot, unless a snapshot is already
+// stored. The store lists only durable snapshots, so a failed attempt is repeated in full.
 func (s *childSnapshots) store(state Snapshot, t raft.Transport) error {
 	if stored, err := s.SnapshotStore.List(); err != nil || len(stored) > 0 {
 		return err
@@ -100,20 +107,22 @@ func (s *childSnapshots) store(state Snapshot, t raft.Transport) error {
 	return storeSnapshot(state, sink)
 }
 
-// firstKey is a key in the stable store of a group that was created by a split. Its value is the index of the split's
-// entry in the parent's log, which is where the child's log starts.
+// firstKey is a key in the stable store of a group that was created by a split. Its value is the
+// index of the split's entry in the parent's log, which is where the child's log starts.
 //
-// The function LogEnd needs this value until the child stores its first snapshot. Until then, the child may have
-// neither log entries nor a snapshot on disk. Yet this node already tells the child's leader that the local log reaches
-// the split's index. If LogEnd reported a lower index after a restart, that would look like a disk rollback.
+// The function LogEnd needs this value until the child stores its first snapshot. Until then, the
+// child may have neither log entries nor a snapshot on disk. Yet this node already tells the
+// child's leader that the local log reaches the split's index. If LogEnd reported a lower index
+// after a restart, that would look like a disk rollback.
 const firstKey = "First"
 
-// firstSnapshotDelay postpones a child's first snapshot, so that its disk writes do not slow down the requests that
-// were waiting for the child's first election.
+// firstSnapshotDelay postpones a child's first snapshot, so that its disk writes do not slow down
+// the requests that were waiting for the child's first election.
 const firstSnapshotDelay = 100 * time.Millisecond
 
-// storeFirst writes the initial state of a split's child to disk, as the child's first snapshot. It first gives the child time to elect a leader,
-// because clients are waiting for that and not for the snapshot. It retries until it succeeds or the node is closed.
+// storeFirst writes the initial state of a split's child to disk, as the child's first snapshot. It
+// first gives the child time to elect a leader, because clients are waiting for that and not for
+// the snapshot. It retries until it succeeds or the node is closed.
 func (n *Node) storeFirst(first *childSnapshots, state Snapshot) {
 	if id, changed := n.Leader(); id == "" {
 		select {
@@ -138,9 +147,10 @@ func (n *Node) storeFirst(first *childSnapshots, state Snapshot) {
 	}
 }
 
-// CampaignAfter tries to make this node the first leader after the term of a split. It waits until a majority of the voters
-// has opened the child group, and only then campaigns. A vote request to a node that has not opened the group would be
-// lost, and Raft would repeat the request only after the election timeout.
+// CampaignAfter tries to make this node the first leader after the term of a split. It waits until
+// a majority of the voters has opened the child group, and only then campaigns. A vote request to a
+// node that has not opened the group would be lost, and Raft would repeat the request only after
+// the election timeout.
 func (n Owner) CampaignAfter(ctx context.Context, term uint64) error {
 	for n.raft.CurrentTerm() <= term {
 		others, need := n.configuration.quorum()

@@ -62,7 +62,8 @@ func (l *misreadLog) GetLog(index uint64, entry *raft.Log) error {
 	return l.LogStore.GetLog(index, entry)
 }
 
-// A failed read does not show that a follower lacks the last entry of a snapshot. Only it and the leader have later ones.
+// A failed read does not show that a follower lacks the last entry of a snapshot. Only it and the
+// leader have later ones.
 func TestAFailedReadDoesNotLetAnOldSnapshotReplaceTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")
@@ -91,8 +92,9 @@ func TestAFailedReadDoesNotLetAnOldSnapshotReplaceTheLog(t *testing.T) {
 	})
 }
 
-// Each write that fails on a follower makes the leader go back by an entry, until it is before the follower's log. A leader that has
-// just restarted cannot take a later snapshot until that follower lets it commit.
+// Each write that fails on a follower makes the leader go back by an entry, until it is before the
+// follower's log. A leader that has just restarted cannot take a later snapshot until that follower
+// lets it commit.
 func TestALeaderFindsTheLogOfAFollowerWithALaterSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
@@ -123,8 +125,9 @@ func TestALeaderFindsTheLogOfAFollowerWithALaterSnapshot(t *testing.T) {
 	})
 }
 
-// A follower's log has only an entry that was never committed, and the leader's snapshot ends where the follower's does. The
-// leader can neither go back further nor take a later snapshot, because it needs this follower to commit.
+// A follower's log has only an entry that was never committed, and the leader's snapshot ends where
+// the follower's does. The leader can neither go back further nor take a later snapshot, because it
+// needs this follower to commit.
 func TestALeaderReplacesTheOnlyEntryAfterASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
@@ -160,9 +163,9 @@ type unrevised struct{ *rafttest.Transport }
 
 func (unrevised) ReviseRequests(func(any) any) {}
 
-// A follower of release 0.4 has got a snapshot from a former leader that goes further than the leader's, and
-// nothing of what leads there: it refuses the leader's, and what the leader sends behind
-// that does not continue what it has. The leader takes a new one.
+// A follower of release 0.4 has got a snapshot from a former leader that goes further than the
+// leader's, and nothing of what leads there: it refuses the leader's, and what the leader sends
+// behind that does not continue what it has. The leader takes a new one.
 func TestASnapshotIsTakenAnewForWhoHasALaterOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")

@@ -6,8 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// followerPositions records from where a leader continues each follower's log. Raft knows that, but does not tell. The positions only
-// decide how long the log is kept, so a wrong one costs space or a snapshot, and never an entry.
+// followerPositions records from where a leader continues each follower's log. Raft knows that, but
+// does not tell. The positions only decide how long the log is kept, so a wrong one costs space or
+// a snapshot, and never an entry.
 type followerPositions struct {
 	mu sync.Mutex
 	// of holds the leader's term, and the index after which each follower needs the log.
@@ -35,8 +36,9 @@ func (p *followerPositions) get(id raft.ServerID, term uint64) uint64 {
 	return 0
 }
 
-// FollowerNeedsLog reports whether this node leads, and a compaction would take entries that a follower still needs: one that is
-// away, slow, or receiving a snapshot. A follower that needs a snapshot anyway counts only once that is being sent.
+// FollowerNeedsLog reports whether this node leads, and a compaction would take entries that a
+// follower still needs: one that is away, slow, or receiving a snapshot. A follower that needs a
+// snapshot anyway counts only once that is being sent.
 func (n *Node) FollowerNeedsLog() bool {
 	if n.raft.State() != raft.Leader {
 		return false

@@ -12,7 +12,8 @@ import (
 	"ursula/core/replication/raftgroup/enginetest"
 )
 
-// largeGroup returns a group that a leads, and whose index there seems large. Its stream v1/a is empty.
+// largeGroup returns a group that a leads, and whose index there seems large. Its stream v1/a is
+// empty.
 func largeGroup(t *testing.T, memory *raftgroup.Memory, repair raftgroup.Repair) *enginetest.Cluster {
 	return enginetest.GroupWithIndex(t, 1<<30, memory, repair)
 }
@@ -38,7 +39,8 @@ func sharedMemory() *raftgroup.Memory {
 	})
 }
 
-// The second group replaces its snapshot while it waits, and must not spend its turn on the old one.
+// The second group replaces its snapshot while it waits, and must not spend its turn on the old
+// one.
 func TestLargeSnapshotsGoToANodeOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := sharedMemory()
@@ -72,8 +74,8 @@ func TestLargeSnapshotsGoToANodeOneByOne(t *testing.T) {
 	})
 }
 
-// The first group's log is gone whenever its snapshot arrives, so it always needs another. The second replaces its snapshot during
-// each of those transfers, and must get a turn all the same.
+// The first group's log is gone whenever its snapshot arrives, so it always needs another. The
+// second replaces its snapshot during each of those transfers, and must get a turn all the same.
 func TestAGroupThatReplacesItsSnapshotKeepsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := sharedMemory()

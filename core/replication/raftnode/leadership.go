@@ -16,28 +16,31 @@ import (
 	"ursula/core/replication/group"
 )
 
-// leadership tracks whether this node may serve as the group's leader: it was elected, and a barrier of its term has
-// been applied. Callers can wait for that state.
+// leadership tracks whether this node may serve as the group's leader: it was elected, and a
+// barrier of its term has been applied. Callers can wait for that state.
 type leadership struct {
 	changed func(leads bool)
 
 	closed chan struct{} // closed when the node closes
 
-	// failed is canceled, with the cause, when the state machine can no longer apply the log. The node must never serve after that.
+	// failed is canceled, with the cause, when the state machine can no longer apply the log. The
+	// node must never serve after that.
 	failed context.Context
 	fail   context.CancelCauseFunc
 
 	mu   sync.Mutex
 	open chan struct{} // closed while leadership is held
 	held atomic.Uint64 // the term in which leadership is held, or 0; written under mu
-	// resigned is the newest term whose leadership was given up (see Owner.Suspend). It is written under mu.
+	// resigned is the newest term whose leadership was given up (see Owner.Suspend). It is written
+	// under mu.
 	resigned atomic.Uint64
 
 	suspended       atomic.Bool // see Owner.Suspend
 	failedTransfers sync.Map    // term of the last failed leadership transfer, by target node id
 
 	resigning chan struct{} // wakes follow
-	// announced is the term for which changed was last called. It is used only by follow, and after follow has returned.
+	// announced is the term for which changed was last called. It is used only by follow, and after
+	// follow has returned.
 	announced uint64
 }
 
@@ -47,14 +50,18 @@ func newLeadership(changed func(bool)) *leadership {
 	return l
 }
 
-// follow reads Raft's notifications that this node has gained or lost the leadership, and updates l. It runs until the node is closed.
+// follow reads Raft's notifications that this node has gained or lost the leadership, and updates
+// l. It runs until the node is closed.
 //
-// follow waits for Raft's main loop, so that loop must never wait for follow, as it would with raft.Config.NotifyCh. Raft
-// keeps only the newest notification instead, and any of them may stand for a lost leadership too.
+// follow waits for Raft's main loop, so that loop must never wait for follow, as it would with
+// raft.Config.NotifyCh. Raft keeps only the newest notification instead, and any of them may stand
+// for a lost leadership too.
 //
-// A notification carries no term, and follow may read it late, when this node already serves in a newer term. If follow acted on such a late
-// notification, the node would begin to serve a second time in the same term. group.Engine.Term promises that this never happens. So follow remembers
-// the last term in which this node began to serve, and ignores all notifications while Raft still leads in that term.
+// A notification carries no term, and follow may read it late, when this node already serves in a
+// newer term. If follow acted on such a late notification, the node would begin to serve a second
+// time in the same term. group.Engine.Term promises that this never happens. So follow remembers
+// the last term in which this node began to serve, and ignores all notifications while Raft still
+// leads in that term.
 func (l *leadership) follow(notify <-chan bool, n *Node) {
 	var served uint64
 	for {
@@ -78,14 +85,16 @@ func (l *leadership) follow(notify <-chan bool, n *Node) {
 	}
 }
 
-// servingTerm handles a notification from Raft that this node was elected, or has lost the leadership. It returns the
-// term in which the node may serve as the leader, or 0 if it may not.
+// servingTerm handles a notification from Raft that this node was elected, or has lost the
+// leadership. It returns the term in which the node may serve as the leader, or 0 if it may not.
 //
-// If this node was elected, servingTerm first commits a barrier, and then the command from Options.FirstEntry. If the
-// term changes meanwhile, it returns 0. No retry is needed, because Raft sends another notification about that change.
+// If this node was elected, servingTerm first commits a barrier, and then the command from
+// Options.FirstEntry. If the term changes meanwhile, it returns 0. No retry is needed, because Raft
+// sends another notification about that change.
 //
-// A node that cannot serve resigns after the barrier, when others have its log and can be elected. That is a node without
-// a vote (see campaignWithoutVote), or one that drops entries (see Options.Dropping).
+// A node that cannot serve resigns after the barrier, when others have its log and can be elected.
+// That is a node without a vote (see campaignWithoutVote), or one that drops entries (see
+// Options.Dropping).
 func (n *Node) servingTerm(elected bool) uint64 {
 	term, last := n.raft.CurrentTerm(), n.raft.LastIndex()
 	if !elected || n.barrier() != nil {
@@ -102,18 +111,21 @@ func (n *Node) servingTerm(elected bool) uint64 {
 	return term
 }
 
-// isCurrentIn reports whether this replica's state includes every committed entry. Call it after a barrier of the given term has been applied. The
-// state is then normally complete, but there are two exceptions, for which isCurrentIn returns false:
+// isCurrentIn reports whether this replica's state includes every committed entry. Call it after a
+// barrier of the given term has been applied. The state is then normally complete, but there are
+// two exceptions, for which isCurrentIn returns false:
 //   - A later term has begun, in which more entries may have been committed.
-//   - The state machine has failed, or is dropping entries (see Options.Dropping). Raft completes a barrier even then.
+//   - The state machine has failed, or is dropping entries (see Options.Dropping). Raft completes a
+//     barrier even then.
 func (n *Node) isCurrentIn(term uint64) bool {
 	return n.raft.CurrentTerm() == term && n.leadership.failed.Err() == nil && !n.options.Dropping()
 }
 
 // barrier commits a barrier entry, and returns once all earlier entries have been applied.
 //
-// Raft rejects a barrier while a leadership transfer is running. A transfer from this node's previous term may still be running when the node is
-// re-elected. Raft does not signal the end of a transfer, so barrier retries until Raft accepts the barrier.
+// Raft rejects a barrier while a leadership transfer is running. A transfer from this node's
+// previous term may still be running when the node is re-elected. Raft does not signal the end of a
+// transfer, so barrier retries until Raft accepts the barrier.
 func (n *Node) barrier() error {
 	if invariants.Enabled {
 		defer n.options.Seam.Delay("barrier")()
@@ -135,7 +147,8 @@ func (l *leadership) set(term uint64) {
 	l.announce()
 }
 
-// resign ends the leadership of a term for good. It leaves the announcement to follow, because that may wait for the disk.
+// resign ends the leadership of a term for good. It leaves the announcement to follow, because that
+// may wait for the disk.
 func (l *leadership) resign(term uint64) {
 	l.hold(0, term)
 	dirty.Wake(l.resigning)
@@ -168,8 +181,9 @@ func (l *leadership) hold(term, resigned uint64) {
 
 func (l *leadership) term() uint64 { return l.held.Load() }
 
-// wait returns nil once this node may serve as the leader. While the group has no leader, wait blocks until one is elected. If another node leads,
-// which otherLeader reports by returning that node's id, wait returns group.ErrNoLeader at once.
+// wait returns nil once this node may serve as the leader. While the group has no leader, wait
+// blocks until one is elected. If another node leads, which otherLeader reports by returning that
+// node's id, wait returns group.ErrNoLeader at once.
 func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
 	for {
 		l.mu.Lock()
@@ -202,8 +216,9 @@ type Start struct {
 	Index   uint64 // index of the leader's first command, unless a membership change precedes it
 }
 
-// commitFirst commits the command that a new leader must commit before it serves requests, if there is one (see Options.FirstEntry). Call it after
-// the barrier of the given term has been applied. Like barrier, it retries while a leadership transfer is running.
+// commitFirst commits the command that a new leader must commit before it serves requests, if there
+// is one (see Options.FirstEntry). Call it after the barrier of the given term has been applied.
+// Like barrier, it retries while a leadership transfer is running.
 func (n *Node) commitFirst(term uint64) error {
 	if n.options.FirstEntry == nil {
 		return nil
@@ -218,8 +233,9 @@ func (n *Node) commitFirst(term uint64) error {
 	}
 }
 
-// tryFirst makes one attempt to commit Options.FirstEntry. Only one entry may be in flight at a time, and a proposal that this node queued in an
-// earlier term may not have finished yet. So tryFirst first acquires the proposalSlot semaphore.
+// tryFirst makes one attempt to commit Options.FirstEntry. Only one entry may be in flight at a
+// time, and a proposal that this node queued in an earlier term may not have finished yet. So
+// tryFirst first acquires the proposalSlot semaphore.
 func (n *Node) tryFirst(term uint64) error {
 	select {
 	case n.proposalSlot <- struct{}{}:
@@ -229,8 +245,8 @@ func (n *Node) tryFirst(term uint64) error {
 	}
 	start := Start{Term: term, Applied: n.Applied(), Index: n.raft.LastIndex() + 1}
 	entry := n.options.FirstEntry(start)
-	// The entry may record where the previous leadership's span of the log ends. Built from a state that lacks committed entries, it
-	// would make every replica record too early an end.
+	// The entry may record where the previous leadership's span of the log ends. Built from a state
+	// that lacks committed entries, it would make every replica record too early an end.
 	if !n.isCurrentIn(term) {
 		return group.ErrNoLeader
 	}
@@ -249,7 +265,8 @@ type knownLeader struct {
 	changed chan struct{} // closed when the id field is no longer current
 	last    string        // the most recent leader; unlike id, it is kept while there is none
 	next    chan struct{} // closed when the leader changes to a node other than knownLeader.last
-	// successor is the first leader that followed this node's latest leadership, which may be this node again.
+	// successor is the first leader that followed this node's latest leadership, which may be this
+	// node again.
 	successor string
 }
 
@@ -260,11 +277,12 @@ func newLeaderTracker() *leaderTracker {
 	return l
 }
 
-// refresh copies the current leader from Raft. It returns true if a leader is known, and is a different node than the
-// last known leader. So it returns false if the same node leads again after a time without a leader.
+// refresh copies the current leader from Raft. It returns true if a leader is known, and is a
+// different node than the last known leader. So it returns false if the same node leads again after
+// a time without a leader.
 //
-// Raft reports changes from several goroutines. refresh therefore reads and stores the leader under one lock, so that a
-// stale value cannot overwrite a newer one.
+// Raft reports changes from several goroutines. refresh therefore reads and stores the leader under
+// one lock, so that a stale value cannot overwrite a newer one.
 func (l *leaderTracker) refresh(self string, leader func() string) (another bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -288,14 +306,16 @@ func (l *leaderTracker) refresh(self string, leader func() string) (another bool
 	return another
 }
 
-// Leader returns the leader that this node knows, or "" for none, and a channel that is closed when that may have changed.
+// Leader returns the leader that this node knows, or "" for none, and a channel that is closed when
+// that may have changed.
 func (n *Node) Leader() (id string, changed <-chan struct{}) {
 	k := n.leader.current.Load()
 	return k.id, k.changed
 }
 
-// LeaderReplaced returns a channel that is closed once this node learns of a leader other than the given one. A caller that has sent a request to the
-// given leader uses the channel to stop waiting, because a former leader may never respond.
+// LeaderReplaced returns a channel that is closed once this node learns of a leader other than the
+// given one. A caller that has sent a request to the given leader uses the channel to stop waiting,
+// because a former leader may never respond.
 func (n *Node) LeaderReplaced(id string) <-chan struct{} {
 	k := n.leader.current.Load()
 	if k.last != id && k.last != "" {
@@ -307,8 +327,9 @@ func (n *Node) LeaderReplaced(id string) <-chan struct{} {
 // Silence returns the time since the last message from a leader.
 func (n *Node) Silence() time.Duration { return time.Since(n.raft.LastContact()) }
 
-// followLeader begins to handle leader changes, state changes and vote requests. It uses the filter of a raft.Observer,
-// because Raft calls that synchronously. The filter discards every event, so the observer needs no channel.
+// followLeader begins to handle leader changes, state changes and vote requests. It uses the filter
+// of a raft.Observer, because Raft calls that synchronously. The filter discards every event, so
+// the observer needs no channel.
 func (n *Node) followLeader() {
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch event := o.Data.(type) {

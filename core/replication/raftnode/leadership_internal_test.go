@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// If the node is elected, deposed and elected again before follow reads the first notification, all three are
-// handled in the last term.
+// If the node is elected, deposed and elected again before follow reads the first notification, all
+// three are handled in the last term.
 func TestLateNotificationsDoNotStartATermTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := raft.NewInmemStore()

@@ -103,7 +103,8 @@ func TestABarrierComesBeforeServing(t *testing.T) {
 	})
 }
 
-// A reader holds the replica's lock, while a node whose log fails wins and loses many elections. The node leads again afterwards.
+// A reader holds the replica's lock, while a node whose log fails wins and loses many elections.
+// The node leads again afterwards.
 func TestManyUnhandledChangesOfLeadershipDoNotStopAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &fickleStore{InmemStore: raft.NewInmemStore()}

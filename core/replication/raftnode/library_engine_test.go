@@ -13,9 +13,11 @@ import (
 	"ursula/core/replication/raftgroup/enginetest"
 )
 
-// These tests pin behaviour of hashicorp/raft that shows only in a whole engine. The others are in library_test.go.
+// These tests pin behaviour of hashicorp/raft that shows only in a whole engine. The others are in
+// library_test.go.
 
-// Shortening the heartbeat timeout wakes a follower, so an only voter leads before any timer expires.
+// Shortening the heartbeat timeout wakes a follower, so an only voter leads before any timer
+// expires.
 func TestRaftWakesWhenItsTimeoutIsShortened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a")
@@ -27,7 +29,8 @@ func TestRaftWakesWhenItsTimeoutIsShortened(t *testing.T) {
 	})
 }
 
-// What Raft logs for each failed attempt to reach a node is recognised by its text, and logged at debug level.
+// What Raft logs for each failed attempt to reach a node is recognised by its text, and logged at
+// debug level.
 func TestRaftMessagesAboutAbsentNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t)

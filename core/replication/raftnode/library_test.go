@@ -1,7 +1,7 @@
 package raftnode_test
 
-// These tests pin behaviour of hashicorp/raft that its documentation does not promise. What depends on each is listed in
-// docs/internals/decisions/0041-undocumented-behaviour-of-raft.md.
+// These tests pin behaviour of hashicorp/raft that its documentation does not promise. What depends
+// on each is listed in docs/internals/decisions/0041-undocumented-behaviour-of-raft.md.
 
 import (
 	"errors"
@@ -83,7 +83,8 @@ func (s *recordingStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// bareRaft starts the library by itself, as one of the voters a and b. It never campaigns unless it is told to.
+// bareRaft starts the library by itself, as one of the voters a and b. It never campaigns unless it
+// is told to.
 func bareRaft(t *testing.T, transport raft.Transport, stable raft.StableStore, fsm raft.FSM) *raft.Raft {
 	t.Helper()
 	return bareRaftOn(t, transport, stable, fsm, raft.NewInmemStore(), raft.NewInmemSnapshotStore())
@@ -155,7 +156,8 @@ func TestRaftGrantsNoVoteThatItCouldNotStore(t *testing.T) {
 	}
 }
 
-// An observer's filter sees a request for a vote before Raft acts on it, Raft waits for the filter, and no channel is needed.
+// An observer's filter sees a request for a vote before Raft acts on it, Raft waits for the filter,
+// and no channel is needed.
 func TestRaftObservesAVoteRequestFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, transport, stable := recordedVoter(t, "")
@@ -243,7 +245,8 @@ func (p shorteningPipeline) AppendEntries(request *raft.AppendEntriesRequest, re
 	return p.AppendPipeline.AppendEntries(request, response)
 }
 
-// Raft reads from a request, after the call, how far the follower got. It neither commits nor skips what the transport left out.
+// Raft reads from a request, after the call, how far the follower got. It neither commits nor skips
+// what the transport left out.
 func TestRaftContinuesAfterAShortenedRequest(t *testing.T) {
 	for _, pipelined := range []bool{false, true} {
 		t.Run(fmt.Sprint("pipelined=", pipelined), func(t *testing.T) {
@@ -298,7 +301,8 @@ func TestRaftDoesNotCopyAnEntry(t *testing.T) {
 	})
 }
 
-// bareLeader starts the voters a and b, and makes a the leader. Its own log and state machine are the given ones.
+// bareLeader starts the voters a and b, and makes a the leader. Its own log and state machine are
+// the given ones.
 func bareLeader(t *testing.T, logs raft.LogStore, snapshots raft.SnapshotStore, fsm raft.FSM) (leader, follower *raft.Raft) {
 	net := rafttest.New(1)
 	transport := net.Transport("a", 0)
@@ -327,7 +331,8 @@ func (l *watchedLog) StoreLogs(entries []*raft.Log) error {
 	return l.LogStore.StoreLogs(entries)
 }
 
-// A leader stores a configuration entry by itself. If that fails it steps down, but adopts the configuration.
+// A leader stores a configuration entry by itself. If that fails it steps down, but adopts the
+// configuration.
 func TestRaftAdoptsAConfigurationThatItCouldNotStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs := &watchedLog{LogStore: raft.NewInmemStore()}
@@ -348,7 +353,8 @@ func TestRaftAdoptsAConfigurationThatItCouldNotStore(t *testing.T) {
 	})
 }
 
-// While a leader stores an entry, it has neither sent it nor counted itself, and its configuration can be read.
+// While a leader stores an entry, it has neither sent it nor counted itself, and its configuration
+// can be read.
 func TestRaftStoresAnEntryBeforeItSendsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs := &watchedLog{LogStore: raft.NewInmemStore()}
@@ -366,7 +372,8 @@ func TestRaftStoresAnEntryBeforeItSendsIt(t *testing.T) {
 	})
 }
 
-// Adding a learner again writes a configuration, whose index a later change can require. Each has a slice of its own.
+// Adding a learner again writes a configuration, whose index a later change can require. Each has a
+// slice of its own.
 func TestRaftWritesAnUnchangedConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, _ := bareLeader(t, raft.NewInmemStore(), raft.NewInmemSnapshotStore(), &raft.MockFSM{})
@@ -399,7 +406,8 @@ func (s *watchedStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// That also holds for the first term of a new group and its first entry, and for the term that Raft starts with.
+// That also holds for the first term of a new group and its first entry, and for the term that Raft
+// starts with.
 func TestRaftStoresATermBeforeItUsesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen callLog
@@ -426,7 +434,8 @@ func TestRaftStoresATermBeforeItUsesIt(t *testing.T) {
 	})
 }
 
-// Raft reads the last vote before it votes, and accepts the error of a missing key only by its text.
+// Raft reads the last vote before it votes, and accepts the error of a missing key only by its
+// text.
 func TestRaftKnowsAMissingKeyByItsText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs, err := raftlog.Open(journal.Options{FS: faultfs.New(), Dir: "journal", Shards: 1, SegmentBytes: 256 << 10, OnFatal: func(err error) { t.Error(err) }})
@@ -457,7 +466,8 @@ func (l datalessLog) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// Raft passes what GetLog returns to the transport and to the state machine, and does not look at a command's data.
+// Raft passes what GetLog returns to the transport and to the state machine, and does not look at a
+// command's data.
 func TestRaftIgnoresTheDataOfCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, fsm, received := rafttest.New(1), &raft.MockFSM{}, raft.NewInmemStore()
@@ -549,7 +559,8 @@ func (p futurelessPipeline) AppendEntries(request *raft.AppendEntriesRequest, re
 	return nil, err
 }
 
-// Raft takes a pipeline's answers only from its Consumer. Heartbeats bypass the pipeline, and name no index.
+// Raft takes a pipeline's answers only from its Consumer. Heartbeats bypass the pipeline, and name
+// no index.
 func TestRaftsPipelinesAndHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a := raft.NewInmemTransport("a")

@@ -11,19 +11,23 @@ import (
 	"ursula/core/base/pacer"
 )
 
-// StateMachine is the state that a group replicates. Apply, Freeze and Restore are called from one goroutine.
+// StateMachine is the state that a group replicates. Apply, Freeze and Restore are called from one
+// goroutine.
 type StateMachine interface {
-	// Apply applies a committed entry, which may be an outline, and calls Owner.SetApplied. Owner.Submit returns its result.
+	// Apply applies a committed entry, which may be an outline, and calls Owner.SetApplied.
+	// Owner.Submit returns its result.
 	Apply(*raft.Log) any
 	Freeze() (Snapshot, error)
-	// Restore replaces the state with the decoded one, or if that is nil, with the stored one. It calls Owner.SetApplied too.
+	// Restore replaces the state with the decoded one, or if that is nil, with the stored one. It
+	// calls Owner.SetApplied too.
 	Restore(stored io.ReadCloser, decoded Decoder) error
 	NewDecoder() Decoder
-	// AwaitExport returns once a stored snapshot of the given size may be exported to a follower. Unless it fails, the caller calls
-	// release after the export.
+	// AwaitExport returns once a stored snapshot of the given size may be exported to a follower.
+	// Unless it fails, the caller calls release after the export.
 	AwaitExport(follower string, size int64) (release func(), err error)
-	// Export calls send with the portable form of a stored snapshot, and its size. It sets unreadable before it begins to convert the
-	// snapshot, so that a failure before send counts as damage.
+	// Export calls send with the portable form of a stored snapshot, and its size. It sets
+	// unreadable before it begins to convert the snapshot, so that a failure before send counts as
+	// damage.
 	Export(stored io.Reader, size int64, job *pacer.Job, unreadable *atomic.Bool, send func(io.Reader, int64) error) error
 }
 
@@ -56,7 +60,8 @@ type fsm struct {
 
 var _ raft.ConfigurationStore = (*fsm)(nil)
 
-// StoreConfiguration implements raft.ConfigurationStore. Raft calls it when a membership change is committed.
+// StoreConfiguration implements raft.ConfigurationStore. Raft calls it when a membership change is
+// committed.
 func (m *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 	m.node.check.committed(index, c)
 	m.node.configuration.alone.Store(onlyServer(c, m.node.options.NodeID))

@@ -24,10 +24,11 @@ type View struct {
 	Settled  bool     // this node leads, and the configuration in Voters and Learners is committed
 	Last     uint64   // index of the newest log entry here
 	Applied  uint64   // index of the newest command applied here
-	// Agreed is a committed part of the log in which the group had these Voters, or zero if none is known. Replicas whose
-	// spans overlap must have the same voters.
+	// Agreed is a committed part of the log in which the group had these Voters, or zero if none is
+	// known. Replicas whose spans overlap must have the same voters.
 	Agreed Span
-	// Successor is the first leader that followed this node's latest leadership, which may be this node again. It is "" until there has been one.
+	// Successor is the first leader that followed this node's latest leadership, which may be this
+	// node again. It is "" until there has been one.
 	Successor string
 }
 
@@ -39,20 +40,23 @@ func (n *Node) View() View {
 	commit := n.raft.CommitIndex()
 	v.Voters, v.Learners = n.configuration.servers()
 	v.Agreed = n.configuration.committedSpan(commit)
-	// On a serving leader, the configuration is committed unless one of the leader's own membership changes is in
-	// progress. Changes by earlier leaders need no check, because a leader serves only after it has committed all
-	// entries of earlier terms. A change also ends when Raft steps down, which n.leadership learns only later.
+	// On a serving leader, the configuration is committed unless one of the leader's own membership
+	// changes is in progress. Changes by earlier leaders need no check, because a leader serves
+	// only after it has committed all entries of earlier terms. A change also ends when Raft steps
+	// down, which n.leadership learns only later.
 	v.Settled = v.Leads && n.configuration.changing.Load() == 0 && n.raft.State() == raft.Leader && n.leadsIn(v.Term)
 	return v
 }
 
-// Voters returns the voters of the newest configuration, committed or not. Unlike View, it takes no lock.
+// Voters returns the voters of the newest configuration, committed or not. Unlike View, it takes no
+// lock.
 func (n *Node) Voters() []string {
 	voters, _ := n.configuration.servers()
 	return voters
 }
 
-// AddLearner adds a non-voting member, and returns once the change is committed. Only the leader can change the membership, one change at a time.
+// AddLearner adds a non-voting member, and returns once the change is committed. Only the leader
+// can change the membership, one change at a time.
 func (n *Node) AddLearner(ctx context.Context, id string) error {
 	n.configuration.alone.Store(false) // must never be true while the group has another member
 	return n.change(ctx, func() raft.IndexFuture {
@@ -60,8 +64,8 @@ func (n *Node) AddLearner(ctx context.Context, id string) error {
 	})
 }
 
-// Remove takes a node out of the group, unless the configuration changes first. A delayed request could otherwise remove a
-// second voter after another leader has removed the surplus one.
+// Remove takes a node out of the group, unless the configuration changes first. A delayed request
+// could otherwise remove a second voter after another leader has removed the surplus one.
 func (n *Node) Remove(ctx context.Context, id string) error {
 	current, err := n.configuration.storedConfiguration()
 	if err != nil {
@@ -72,15 +76,17 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	})
 }
 
-// Transfer makes another voter the leader. It fails at once if that voter is unreachable, because Raft would accept no
-// proposals while it waited for the voter.
+// Transfer makes another voter the leader. It fails at once if that voter is unreachable, because
+// Raft would accept no proposals while it waited for the voter.
 //
-// After a failed transfer, Transfer does not try the same target again in the same term. The reason is that Raft may still have a request of the
-// failed transfer queued for that target (see Raft.leadershipTransfer). A second transfer would block behind that request, and this node could not
-// serve meanwhile. If this node lost its leadership during the wait, the second transfer would block forever. A new term discards the queued request.
+// After a failed transfer, Transfer does not try the same target again in the same term. The reason
+// is that Raft may still have a request of the failed transfer queued for that target (see
+// Raft.leadershipTransfer). A second transfer would block behind that request, and this node could
+// not serve meanwhile. If this node lost its leadership during the wait, the second transfer would
+// block forever. A new term discards the queued request.
 //
-// So a retry for the same target takes two calls of Transfer. The first call only starts a new term, and returns an
-// error. The second call transfers the leadership.
+// So a retry for the same target takes two calls of Transfer. The first call only starts a new
+// term, and returns an error. The second call transfers the leadership.
 func (n *Node) Transfer(ctx context.Context, id string) error {
 	if to, ok := n.options.Transport.(waitingTransport); ok && !to.Reaches(id) {
 		return fmt.Errorf("%w: %s", errUnreachable, id)
@@ -103,8 +109,8 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 	})
 }
 
-// transfer makes one attempt to transfer the leadership to the node id. It fails unless this node still leads in the
-// given term. The caller holds n.proposalSlot.
+// transfer makes one attempt to transfer the leadership to the node id. It fails unless this node
+// still leads in the given term. The caller holds n.proposalSlot.
 func (n *Node) transfer(id string, term uint64) error {
 	if !n.leadsIn(term) {
 		return group.ErrNoLeader
@@ -125,7 +131,8 @@ var (
 	errRetryNextTerm = errors.New("node did not take over in this term: try again in the next one")
 )
 
-// change starts a membership change, and waits for its result or the end of ctx. The change may still take effect after ctx has ended.
+// change starts a membership change, and waits for its result or the end of ctx. The change may
+// still take effect after ctx has ended.
 func (n *Node) change(ctx context.Context, begin func() raft.IndexFuture) error {
 	n.configuration.changing.Add(1)
 	return n.await(ctx, func() error {
@@ -156,9 +163,10 @@ func (n *Node) await(ctx context.Context, run func() error) error {
 	}
 }
 
-// Votes reports whether both of these hold: this node is a voter in the newest configuration that it knows, and may vote (see
-// caughtUp). Callers use it to decide whether to serve requests from this replica. A node that was removed from the
-// group must not serve, because it receives no further entries, and its replica falls behind.
+// Votes reports whether both of these hold: this node is a voter in the newest configuration that
+// it knows, and may vote (see caughtUp). Callers use it to decide whether to serve requests from
+// this replica. A node that was removed from the group must not serve, because it receives no
+// further entries, and its replica falls behind.
 func (n *Node) Votes() bool { return n.configuration.newestVoters().self && n.caughtUp() == nil }
 
 // without returns list without id, and whether it contained id. It does not modify list.
@@ -170,16 +178,20 @@ func without(list []string, id string) ([]string, bool) {
 	return slices.Delete(slices.Clone(list), i, i+1), true
 }
 
-// Promote makes a learner a voter, provided that the learner's node consents. The agree function asks the node, and returns nil if it consents.
+// Promote makes a learner a voter, provided that the learner's node consents. The agree function
+// asks the node, and returns nil if it consents.
 //
-// The consent ensures that a node without a replica never becomes a voter. A node that is dropping its replica does not consent. A node that has
-// consented still has its replica, and can drop it only after the group's configuration has changed to exclude the node. So the consent is valid for
-// as long as the configuration stays the same. Promote makes sure that the configuration does not change between the consent and the promotion:
-//  1. It finds out the log index of the newest configuration. To do so, it adds the learner a second time, which writes
-//     a configuration with the same members and returns its index.
+// The consent ensures that a node without a replica never becomes a voter. A node that is dropping
+// its replica does not consent. A node that has consented still has its replica, and can drop it
+// only after the group's configuration has changed to exclude the node. So the consent is valid for
+// as long as the configuration stays the same. Promote makes sure that the configuration does not
+// change between the consent and the promotion:
+//  1. It finds out the log index of the newest configuration. To do so, it adds the learner a
+//     second time, which writes a configuration with the same members and returns its index.
 //  2. It asks the node for its consent.
-//  3. It tells Raft to promote the learner only if the configuration still has the index from step 1. Raft checks this
-//     when it handles the request, so the check works even if the request is delayed, perhaps into another term.
+//  3. It tells Raft to promote the learner only if the configuration still has the index from
+//     step 1. Raft checks this when it handles the request, so the check works even if the request
+//     is delayed, perhaps into another term.
 func (n *Node) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
 	if _, learners := n.configuration.servers(); !slices.Contains(learners, id) {
 		return fmt.Errorf("node %s is no learner of the group", id)
@@ -198,19 +210,21 @@ func (n *Node) Promote(ctx context.Context, id string, agree func(context.Contex
 	}
 	return n.change(ctx, func() raft.IndexFuture {
 		promotion := n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), learner.Index(), 0)
-		// Raft sends the promotion before it counts the new voter, and discards an acknowledgement in between. A further entry gets
-		// another one. It must not wait for proposalSlot, whose holder may need that acknowledgement too.
+		// Raft sends the promotion before it counts the new voter, and discards an acknowledgement
+		// in between. A further entry gets another one. It must not wait for proposalSlot, whose
+		// holder may need that acknowledgement too.
 		go func() { _ = n.barrier() }()
 		return promotion
 	})
 }
 
-// MayRelease returns a nil error if the given node may drop its replica of the group. Both of these must hold:
+// MayRelease returns a nil error if the given node may drop its replica of the group. Both of these
+// must hold:
 //   - A majority confirms, after the call began, that this node is the leader.
 //   - The committed configuration does not include the given node.
 //
-// MayRelease also returns the term and index of the last committed entry. The given node passes them to Release, so
-// that it never votes for a candidate whose log ends earlier.
+// MayRelease also returns the term and index of the last committed entry. The given node passes
+// them to Release, so that it never votes for a candidate whose log ends earlier.
 func (n *Node) MayRelease(ctx context.Context, id string) (at End, err error) {
 	if err := n.Confirm(ctx); err != nil {
 		return at, err
@@ -231,7 +245,8 @@ func (n *Node) MayRelease(ctx context.Context, id string) (at End, err error) {
 	return End{p.Term, p.Commit}, nil
 }
 
-// onlyMember reports whether this node is the group's only member: there is no other voter, and no learner either.
+// onlyMember reports whether this node is the group's only member: there is no other voter, and no
+// learner either.
 func (n *Node) onlyMember() bool {
 	f := n.raft.GetConfiguration()
 	return f.Error() == nil && onlyServer(f.Configuration(), n.options.NodeID)
@@ -241,8 +256,9 @@ func onlyServer(c raft.Configuration, id string) bool {
 	return len(c.Servers) == 1 && c.Servers[0].ID == raft.ServerID(id)
 }
 
-// awaitChanges waits until Raft has answered the membership changes in progress. A leader without a transport fails them
-// within two leases. The wait is limited, because an unanswered change costs only a goroutine.
+// awaitChanges waits until Raft has answered the membership changes in progress. A leader without a
+// transport fails them within two leases. The wait is limited, because an unanswered change costs
+// only a goroutine.
 func (n *Node) awaitChanges() {
 	deadline := time.Now().Add(5 * n.options.Timers.Lease)
 	for n.configuration.changing.Load() > 0 && time.Now().Before(deadline) {

@@ -174,8 +174,9 @@ func TestAloneEndsWithASecondVoter(t *testing.T) {
 	})
 }
 
-// A member was cut off while two others took the place of those that it knows. One of these comes back on an empty disk,
-// under its old id, and waits for the group's log. The two of them elect nobody.
+// A member was cut off while two others took the place of those that it knows. One of these comes
+// back on an empty disk, under its old id, and waits for the group's log. The two of them elect
+// nobody.
 func TestAnEmptyReplicaElectsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")
@@ -205,8 +206,8 @@ func TestAnEmptyReplicaElectsNobody(t *testing.T) {
 	})
 }
 
-// A voter has missed that d joined the group and b left it. Then the leader fails. d has the only complete log, and
-// needs the vote of a node whose configuration does not have it as a voter.
+// A voter has missed that d joined the group and b left it. Then the leader fails. d has the only
+// complete log, and needs the vote of a node whose configuration does not have it as a voter.
 func TestALaggingVoterElectsANodeThatItDoesNotKnow(t *testing.T) {
 	for _, knowsLearner := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -239,7 +240,8 @@ func TestALaggingVoterElectsANodeThatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-// A former voter that does not know of its removal campaigns without a pre-vote. The leader keeps its term.
+// A former voter that does not know of its removal campaigns without a pre-vote. The leader keeps
+// its term.
 func TestAFormerVoterDeposesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")
@@ -261,8 +263,8 @@ func TestAFormerVoterDeposesNobody(t *testing.T) {
 	})
 }
 
-// The leader's last entry reaches only a replica that it leaves without a vote. The voters need that replica's vote, and
-// their logs are shorter.
+// The leader's last entry reaches only a replica that it leaves without a vote. The voters need
+// that replica's vote, and their logs are shorter.
 func TestAReplicaWithoutAVoteCampaignsIfOnlyItCanWin(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -297,7 +299,8 @@ func TestAReplicaWithoutAVoteCampaignsIfOnlyItCanWin(t *testing.T) {
 	}
 }
 
-// b has a promotion of d that was never committed, and so needs d's vote. d has a later entry that no voter has.
+// b has a promotion of d that was never committed, and so needs d's vote. d has a later entry that
+// no voter has.
 func TestALearnerCampaignsIfOnlyItCanWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t)

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// The proof in core/replication/group/DESIGN.md for new disks, as a model that is run at random: members come and go, and come back on
-// empty disks under their old ids. One of the initial members hears nothing of it, and campaigns.
+// The proof in core/replication/group/DESIGN.md for new disks, as a model that is run at random:
+// members come and go, and come back on empty disks under their old ids. One of the initial members
+// hears nothing of it, and campaigns.
 
 // memberEntry is an entry with the configuration that it leaves in force.
 type memberEntry struct {
@@ -131,7 +132,8 @@ func (r *membersModel) campaign(n int, hears func(int) bool) error {
 	return nil
 }
 
-// renew gives a node that is no member an empty disk. By then the leases of former leaders have ended.
+// renew gives a node that is no member an empty disk. By then the leases of former leaders have
+// ended.
 func (r *membersModel) renew(n int) {
 	now := r.committed[len(r.committed)-1]
 	begins := func(m *memberModel) bool { return m.leads && has(m.last().learners, n) }
@@ -151,7 +153,8 @@ func (r *membersModel) propose(m *memberModel, next memberEntry) {
 	m.log = append(slices.Clip(m.log), next)
 }
 
-// change adds, promotes or removes a member, once the change before and an entry of the term are committed.
+// change adds, promotes or removes a member, once the change before and an entry of the term are
+// committed.
 func (r *membersModel) change(m *memberModel, n int) {
 	next, sure := m.last(), r.committed[len(r.committed)-1]
 	if !slices.Contains(m.log, sure) || sure.term != m.term || sure.voters != next.voters || sure.learners != next.learners {

@@ -32,8 +32,8 @@ func (l shortLog) StoreLogs(entries []*raft.Log) error {
 	return l.LogStore.StoreLogs(entries)
 }
 
-// renew gives a node an empty disk with room for so many entries, and has the leader add it as a learner. It returns when the
-// node has something.
+// renew gives a node an empty disk with room for so many entries, and has the leader add it as a
+// learner. It returns when the node has something.
 func renew(c *enginetest.Cluster, id string, room uint64) {
 	c.T.Helper()
 	c.Start(id)
@@ -71,8 +71,9 @@ func lead(c *enginetest.Cluster, id string) {
 	c.Leader(id)
 }
 
-// A member was cut off while others took the place of those that it knows. One of these comes back on an empty disk, under its
-// old id, and gets an old part of the group, in which it votes. The two of them elect nobody.
+// A member was cut off while others took the place of those that it knows. One of these comes back
+// on an empty disk, under its old id, and gets an old part of the group, in which it votes. The two
+// of them elect nobody.
 func TestAPartlyFilledReplicaElectsNobody(t *testing.T) {
 	for _, row := range []struct {
 		part     string
@@ -114,8 +115,8 @@ func TestAPartlyFilledReplicaElectsNobody(t *testing.T) {
 	}
 }
 
-// A leader of an earlier build makes a node a voter without asking it, before it has everything, and is gone. The node votes
-// for who has what it lacks.
+// A leader of an earlier build makes a node a voter without asking it, before it has everything,
+// and is gone. The node votes for who has what it lacks.
 func TestAPartlyFilledVoterElectsOneWithTheRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "c")
@@ -139,7 +140,8 @@ func TestAPartlyFilledVoterElectsOneWithTheRest(t *testing.T) {
 	})
 }
 
-// outgrown returns a group of b and c, which b leads. The first hundred entries are from when a was its only member.
+// outgrown returns a group of b and c, which b leads. The first hundred entries are from when a was
+// its only member.
 func outgrown(t *testing.T) *enginetest.Cluster {
 	c := enginetest.NewTrailing(t, 1, "a")
 	c.Create()
@@ -157,7 +159,8 @@ func outgrown(t *testing.T) *enginetest.Cluster {
 	return c
 }
 
-// A replica applies an old configuration in which it was the only member, and gets all later ones in snapshots.
+// A replica applies an old configuration in which it was the only member, and gets all later ones
+// in snapshots.
 func TestALeaderThatWasOnceAloneConfirmsItsLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := outgrown(t)
@@ -218,8 +221,9 @@ func (s forgetfulStore) Set(key, value []byte) error {
 	return s.StableStore.Set(key, value)
 }
 
-// An empty replica cannot note where its leader's log ends, and is restarted. The leader must name that end again, or the replica
-// would take the first part of the log, in which it is the only voter, for the whole.
+// An empty replica cannot note where its leader's log ends, and is restarted. The leader must name
+// that end again, or the replica would take the first part of the log, in which it is the only
+// voter, for the whole.
 func TestANewcomerThatFailedOnceDoesNotElectItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := outgrown(t)
@@ -255,7 +259,8 @@ func TestANewcomerThatFailedOnceDoesNotElectItself(t *testing.T) {
 	})
 }
 
-// refuseAndStop lets a refuse b's log or snapshot until b pauses long between its attempts, and then stops a.
+// refuseAndStop lets a refuse b's log or snapshot until b pauses long between its attempts, and
+// then stops a.
 func refuseAndStop(c *enginetest.Cluster, part string) {
 	if part == "snapshot" {
 		c.Net.Bulk(func(_, _ string, _ io.Reader) io.Reader { return strings.NewReader("") })
@@ -266,8 +271,8 @@ func refuseAndStop(c *enginetest.Cluster, part string) {
 	c.Stop("a")
 }
 
-// A newcomer loses its disk before it has stored anything, and is removed. The leader's last attempt to fill it reaches the
-// next disk, to which no leader has named the end of its log.
+// A newcomer loses its disk before it has stored anything, and is removed. The leader's last
+// attempt to fill it reaches the next disk, to which no leader has named the end of its log.
 func TestARemovedNewcomerGetsNoPartOfTheGroupOnItsNextDisk(t *testing.T) {
 	for _, part := range []string{"log", "snapshot"} {
 		t.Run(part, func(t *testing.T) {
@@ -298,8 +303,8 @@ func TestARemovedNewcomerGetsNoPartOfTheGroupOnItsNextDisk(t *testing.T) {
 	}
 }
 
-// A removed newcomer is added again at once, with a new disk. The leader's last attempt to fill the former member overtakes
-// its first request to the new one.
+// A removed newcomer is added again at once, with a new disk. The leader's last attempt to fill the
+// former member overtakes its first request to the new one.
 func TestAReturningNewcomerLearnsTheEndOfTheLogBeforeItIsFilled(t *testing.T) {
 	for _, part := range []string{"log", "snapshot"} {
 		t.Run(part, func(t *testing.T) {
@@ -356,8 +361,8 @@ func (s heldSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	return s.SnapshotStore.Open(id)
 }
 
-// Leader b is cut off while it prepares a snapshot for a. The others remove both, and a gets a new disk. With the snapshot, in
-// which it votes, it would elect b.
+// Leader b is cut off while it prepares a snapshot for a. The others remove both, and a gets a new
+// disk. With the snapshot, in which it votes, it would elect b.
 func TestAFormerLeaderFillsNoNewDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")

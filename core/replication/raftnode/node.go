@@ -1,29 +1,40 @@
-// Package raftnode is one member of a Raft group. It runs an unmodified hashicorp/raft, and counters the defects of that library, except
-// those that decision 0041 leaves to the log store and the transport. Entries and snapshots are bytes to it.
+// Package raftnode is one member of a Raft group. It runs an unmodified hashicorp/raft, and
+// counters the defects of that library, except those that decision 0041 leaves to the log store and
+// the transport. Entries and snapshots are bytes to it.
 //
-// A [Node] is for everyone who observes or administers the group. Its [Owner] is for the one who supplies the [StateMachine] and submits
-// entries. The guarantees of each job hold despite crashes, failed writes and lost messages, if the [Transport] meets its requirements.
-// The names in parentheses explain how.
+// A [Node] is for everyone who observes or administers the group. Its [Owner] is for the one who
+// supplies the [StateMachine] and submits entries. The guarantees of each job hold despite crashes,
+// failed writes and lost messages, if the [Transport] meets its requirements. The names in
+// parentheses explain how.
 //
-//   - Running: [New], [Owner.Start], [Owner.AwaitStart], [Node.Close], [Node.Closed]. Nothing depends on a term, vote or configuration that is
-//     not stored, and the stored term never decreases (voteStore, guardedLog, termFence). Close leaves no submitted entry unanswered.
-//   - Writing: [Owner.AwaitLeadership], [Owner.Submit]. A follower acknowledges only entries that it has stored, and catches up without
-//     further entries (follower, drivenPipeline). A failed write of the log needs no restart (tailLog, corrector).
-//   - Applying: [Owner.Size], [Owner.Load], [Owner.SetApplied], [Owner.Fail]. A leader serves only after it has applied all earlier entries,
-//     and begins to serve at most once in a term (leadership).
-//   - Reading: a read is linearizable after [Node.Confirm], or after [Node.WaitApplied] for the leader's [Node.ReadIndex] or
-//     [Node.TryReadIndex]. [Node.Advance] shortens that wait with the leader's [Node.Position].
-//   - Electing: [Node.Campaign], [Node.Compete] and [Owner.CampaignAfter] seek the leadership. [Node.Transfer], [Owner.Resign] and
-//     [Owner.Suspend] give it up, the last until [Node.Resume]. A connected majority whose replicas may vote and can write elects a leader,
-//     even in the middle of a membership change (elector, caughtUp).
-//   - Changing members: a node joins by [Node.AddLearner], [Node.Ready] and [Node.Promote], and leaves by [Node.Remove], [Node.MayRelease] and
-//     [Node.Release]. A node that has dropped its replica or lost its disk helps to elect nobody who lacks what it acknowledged (guardedLog).
-//   - Taking snapshots: [Owner.Compact], [Owner.Compacted], [Owner.Trailing], [Owner.DiscardLog], [Owner.Install]. No snapshot replaces a
-//     later one, or a log that has its entries (snapshotOrder, heldError).
-//   - Observing: [Node.View] describes the group, but allocates and takes locks. Each remaining method reports one fact, such as [Node.Leader].
+//   - Running: [New], [Owner.Start], [Owner.AwaitStart], [Node.Close], [Node.Closed]. Nothing
+//     depends on a term, vote or configuration that is not stored, and the stored term never
+//     decreases (voteStore, guardedLog, termFence). Close leaves no submitted entry unanswered.
+//   - Writing: [Owner.AwaitLeadership], [Owner.Submit]. A follower acknowledges only entries that
+//     it has stored, and catches up without further entries (follower, drivenPipeline). A failed
+//     write of the log needs no restart (tailLog, corrector).
+//   - Applying: [Owner.Size], [Owner.Load], [Owner.SetApplied], [Owner.Fail]. A leader serves only
+//     after it has applied all earlier entries, and begins to serve at most once in a term
+//     (leadership).
+//   - Reading: a read is linearizable after [Node.Confirm], or after [Node.WaitApplied] for the
+//     leader's [Node.ReadIndex] or [Node.TryReadIndex]. [Node.Advance] shortens that wait with the
+//     leader's [Node.Position].
+//   - Electing: [Node.Campaign], [Node.Compete] and [Owner.CampaignAfter] seek the leadership.
+//     [Node.Transfer], [Owner.Resign] and [Owner.Suspend] give it up, the last until [Node.Resume].
+//     A connected majority whose replicas may vote and can write elects a leader, even in the
+//     middle of a membership change (elector, caughtUp).
+//   - Changing members: a node joins by [Node.AddLearner], [Node.Ready] and [Node.Promote], and
+//     leaves by [Node.Remove], [Node.MayRelease] and [Node.Release]. A node that has dropped its
+//     replica or lost its disk helps to elect nobody who lacks what it acknowledged (guardedLog).
+//   - Taking snapshots: [Owner.Compact], [Owner.Compacted], [Owner.Trailing], [Owner.DiscardLog],
+//     [Owner.Install]. No snapshot replaces a later one, or a log that has its entries
+//     (snapshotOrder, heldError).
+//   - Observing: [Node.View] describes the group, but allocates and takes locks. Each remaining
+//     method reports one fact, such as [Node.Leader].
 //
-// Raft reaches its log through guardedLog, aheadLog, tailLog and outlinedLog, in this order. Package integration/sim/raftsim tests the
-// node under faults, and decision 0041 lists the tests that pin the library's behaviour.
+// Raft reaches its log through guardedLog, aheadLog, tailLog and outlinedLog, in this order.
+// Package integration/sim/raftsim tests the node under faults, and decision 0041 lists the tests
+// that pin the library's behaviour.
 package raftnode
 
 import (
@@ -58,10 +69,11 @@ type Node struct {
 	turns         keptTurns
 	sending       atomic.Int32 // snapshots that have their turn
 	check         selfCheck
-	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has proposed is in flight,
-	// and during a leadership transfer. This has two effects:
+	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has
+	// proposed is in flight, and during a leadership transfer. This has two effects:
 	//   - Entries are proposed one at a time. Position relies on that to compute the read index.
-	//   - A transfer does not start while an entry is in flight. That would leave the entry's outcome unknown.
+	//   - A transfer does not start while an entry is in flight. That would leave the entry's
+	//     outcome unknown.
 	proposalSlot chan struct{}
 	// arrived is the snapshot for the next Restore, or nil if Restore must read the stored one.
 	arrived       atomic.Pointer[decodedSnapshot]
@@ -72,7 +84,8 @@ type Node struct {
 	closeOnce     sync.Once
 }
 
-// New returns a node that has not started, so that the state machine can have it before Start restores a snapshot.
+// New returns a node that has not started, so that the state machine can have it before Start
+// restores a snapshot.
 func New(o Options) Owner {
 	if o.Elections == nil {
 		o.Elections = new(Elections)
@@ -86,7 +99,8 @@ func New(o Options) Owner {
 	return Owner{n}
 }
 
-// Start starts the node from its stores, or from initial if that is not nil. An only voter elects itself at once.
+// Start starts the node from its stores, or from initial if that is not nil. An only voter elects
+// itself at once.
 func (n Owner) Start(initial *Initial) error {
 	if err := n.start(n.options.config(), initial); err != nil {
 		n.options.Stopped()
@@ -155,8 +169,8 @@ func (n *Node) start(config *raft.Config, initial *Initial) (err error) {
 	return nil
 }
 
-// bootstrap writes the initial configuration entry of a group that has no state yet. If a crash interrupts the
-// bootstrap, the next start repeats all of its writes (see bootstrapStore).
+// bootstrap writes the initial configuration entry of a group that has no state yet. If a crash
+// interrupts the bootstrap, the next start repeats all of its writes (see bootstrapStore).
 func (n *Node) bootstrap(config *raft.Config) error {
 	o := &n.options
 	if len(o.Bootstrap) == 0 {
@@ -180,9 +194,11 @@ func (n *Node) bootstrap(config *raft.Config) error {
 	return nil
 }
 
-// bootstrapStore is a stable store that reports a stored term of 1 as 0. To create a group, Raft first stores term 1 and then the initial
-// configuration entry. After a crash between the two writes, Raft would see the term and consider the group created, although it has no voters.
-// Hiding the term makes Raft repeat both writes. No vote can have been cast in the hidden term, because the first election is for term 2.
+// bootstrapStore is a stable store that reports a stored term of 1 as 0. To create a group, Raft
+// first stores term 1 and then the initial configuration entry. After a crash between the two
+// writes, Raft would see the term and consider the group created, although it has no voters. Hiding
+// the term makes Raft repeat both writes. No vote can have been cast in the hidden term, because
+// the first election is for term 2.
 type bootstrapStore struct{ raft.StableStore }
 
 const bootstrapTerm = 1
@@ -196,12 +212,14 @@ func (s bootstrapStore) GetUint64(key []byte) (uint64, error) {
 	return value, err
 }
 
-// Close stops the node. It waits for proposals, barriers and membership changes in flight before it shuts Raft down, because
-// Raft's shutdown discards committed entries that are not applied yet, and never answers their proposers.
+// Close stops the node. It waits for proposals, barriers and membership changes in flight before it
+// shuts Raft down, because Raft's shutdown discards committed entries that are not applied yet, and
+// never answers their proposers.
 //
-// The entry in flight may never commit: the followers may have no disk space for it, but still answer heartbeats, so
-// that this node stays the leader. To avoid waiting forever, Close stops the transport after Timers.Lease. The leader
-// then loses contact with its followers, steps down, and fails the entry.
+// The entry in flight may never commit: the followers may have no disk space for it, but still
+// answer heartbeats, so that this node stays the leader. To avoid waiting forever, Close stops the
+// transport after Timers.Lease. The leader then loses contact with its followers, steps down, and
+// fails the entry.
 func (n *Node) Close() (err error) {
 	n.closeOnce.Do(func() {
 		stuck := time.AfterFunc(n.options.Timers.Lease, n.stopTransport)

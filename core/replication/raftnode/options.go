@@ -18,11 +18,13 @@ import (
 
 // Transport carries a group's messages to the other voters.
 //
-// In each AppendEntries request, the transport must cap the commit index at the index of the request's last entry. A request verifies the follower's
-// log only up to that entry. Beyond it, the follower may still have entries that differ from the leader's, and without the cap it could commit them.
+// In each AppendEntries request, the transport must cap the commit index at the index of the
+// request's last entry. A request verifies the follower's log only up to that entry. Beyond it, the
+// follower may still have entries that differ from the leader's, and without the cap it could
+// commit them.
 //
-// In a group with several members, it must also implement responder, reviser and injectableTransport, and treat heldError as a success.
-// The node does not check that.
+// In a group with several members, it must also implement responder, reviser and
+// injectableTransport, and treat heldError as a success. The node does not check that.
 type Transport = raft.Transport
 
 // Options configures a Node. Fields are required unless they say otherwise.
@@ -36,7 +38,8 @@ type Options struct {
 	Timers    Timers
 	Machine   StateMachine
 	Logger    *slog.Logger
-	// Dropping reports whether Machine skips committed entries. The node then does not begin to serve.
+	// Dropping reports whether Machine skips committed entries. The node then does not begin to
+	// serve.
 	Dropping func() bool
 	Led      func(leads bool) // called when the node begins or ceases to serve as the leader
 	OnFatal  func(error)      // called when the node cannot continue
@@ -44,23 +47,28 @@ type Options struct {
 	// Drain is the first step of Close. It must cancel Closing, and wait for the calls of Submit.
 	Drain   func()
 	Stopped func() // the last step of Close, or of a failed Start
-	// Bootstrap lists the initial voters, for a group that has no state yet. Every initial voter must be given the same list. Optional.
+	// Bootstrap lists the initial voters, for a group that has no state yet. Every initial voter
+	// must be given the same list. Optional.
 	Bootstrap []string
 	// Pacer paces the snapshots that are sent to learners. Optional.
 	Pacer *pacer.Pacer
-	// Elections is where the node counts campaigns, won elections and leader changes. Several nodes may share the same counters. Optional.
+	// Elections is where the node counts campaigns, won elections and leader changes. Several nodes
+	// may share the same counters. Optional.
 	Elections *Elections
-	// Verify asks other voters to confirm that this node is still the leader. It is required unless this node will always be the group's only voter.
+	// Verify asks other voters to confirm that this node is still the leader. It is required unless
+	// this node will always be the group's only voter.
 	Verify Verify
-	// TrailingLogs is how many of the newest entries stay in the log when a Raft snapshot is taken, for followers that lag slightly.
+	// TrailingLogs is how many of the newest entries stay in the log when a Raft snapshot is taken,
+	// for followers that lag slightly.
 	TrailingLogs uint64
-	// TrailingBytes returns how large those entries may be together at the moment, because the journal would copy them
-	// again and again. The newest entry always stays. Optional.
+	// TrailingBytes returns how large those entries may be together at the moment, because the
+	// journal would copy them again and again. The newest entry always stays. Optional.
 	TrailingBytes func() int64
-	// LeaderChanged is called when the leader changes to a different node, which may be this one. It runs on Raft's
-	// goroutines and must not block. Optional.
+	// LeaderChanged is called when the leader changes to a different node, which may be this one.
+	// It runs on Raft's goroutines and must not block. Optional.
 	LeaderChanged func()
-	// Silent is called when this node has not heard from its leader for Timers.Heartbeat. It must not block. Optional.
+	// Silent is called when this node has not heard from its leader for Timers.Heartbeat. It must
+	// not block. Optional.
 	Silent func(leader string)
 	// Violations records when the replica sees one of Raft's rules broken. Optional.
 	Violations *invariants.Violations
@@ -86,9 +94,10 @@ type Timers struct {
 	Commit    time.Duration // time until an idle leader resends its commit index
 }
 
-// Contact returns the longest gap that a follower normally sees between two heartbeats of a healthy leader. It is much
-// shorter than t.Heartbeat, which is the follower's timeout: the leader sends at least five heartbeats in that time.
-// Contact adds a margin, because a heartbeat may queue behind those of other groups.
+// Contact returns the longest gap that a follower normally sees between two heartbeats of a healthy
+// leader. It is much shorter than t.Heartbeat, which is the follower's timeout: the leader sends at
+// least five heartbeats in that time. Contact adds a margin, because a heartbeat may queue behind
+// those of other groups.
 func (t Timers) Contact() time.Duration { return t.Heartbeat/5 + 250*time.Millisecond }
 
 func (o *Options) config() *raft.Config {
@@ -100,7 +109,8 @@ func (o *Options) config() *raft.Config {
 	c.CommitTimeout = o.Timers.Commit
 	c.MaxAppendEntries = maxAppendEntries
 	c.TrailingLogs = o.TrailingLogs
-	// Disable Raft's automatic snapshots. Instead, core/storage/journal/shard requests a snapshot when the journal has grown too large.
+	// Disable Raft's automatic snapshots. Instead, core/storage/journal/shard requests a snapshot
+	// when the journal has grown too large.
 	c.SnapshotInterval = never
 	c.SnapshotThreshold = 1 << 62
 	c.ShutdownOnRemove = false // the node may be added again before it drops its replica
@@ -119,8 +129,9 @@ func newLogger(to *slog.Logger) hclog.Logger {
 	})
 }
 
-// repeatedMessages lists the messages that Raft logs while a node is unreachable or cannot store entries. Each group
-// repeats them on every retry. They are demoted to debug level, because the transport or the journal logs the cause once.
+// repeatedMessages lists the messages that Raft logs while a node is unreachable or cannot store
+// entries. Each group repeats them on every retry. They are demoted to debug level, because the
+// transport or the journal logs the cause once.
 func repeatedMessages() []string {
 	return []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC",
 		"failed to make requestPreVote RPC", "failed to pipeline appendEntries", "failed to start pipeline replication",

@@ -6,13 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft bounds what it reads from the log by the number of entries, whatever their size: 64 for each request to a follower, and 8,192 for the state
-// machine. So it gets outlines, which are entries with commands but without their data. The data is read when an entry is sent or applied.
+// Raft bounds what it reads from the log by the number of entries, whatever their size: 64 for each
+// request to a follower, and 8,192 for the state machine. So it gets outlines, which are entries
+// with commands but without their data. The data is read when an entry is sent or applied.
 
 // outliner is a log store that can describe an entry with commands without reading it.
 type outliner interface {
-	// Outline returns the term of an entry and about the size of its data. ok is false for other kinds of entries,
-	// and for those that the log does not hold.
+	// Outline returns the term of an entry and about the size of its data. ok is false for other
+	// kinds of entries, and for those that the log does not hold.
 	Outline(index uint64) (term uint64, size int, ok bool)
 }
 
@@ -50,8 +51,9 @@ func (l outlinedLog) size(e *raft.Log) int {
 	return size
 }
 
-// load returns an entry with its data, and leaves e unchanged. It fails if the log has dropped or replaced the entry.
-// Entries with the same index and term are the same (Raft's log matching property).
+// load returns an entry with its data, and leaves e unchanged. It fails if the log has dropped or
+// replaced the entry. Entries with the same index and term are the same (Raft's log matching
+// property).
 func (l outlinedLog) load(e *raft.Log) (*raft.Log, error) {
 	if l.outliner == nil || !IsOutline(e) {
 		return e, nil
@@ -83,7 +85,8 @@ func (n Owner) Trailing() uint64 {
 	return o.TrailingLogs
 }
 
-// entryLoader is a transport that takes outlines in requests, and loads only those that it is about to send.
+// entryLoader is a transport that takes outlines in requests, and loads only those that it is about
+// to send.
 type entryLoader interface {
 	LoadEntries(size func(*raft.Log) int, load func(*raft.Log) (*raft.Log, error))
 }

@@ -15,8 +15,9 @@ import (
 // Owner has the operations that only the owner of a node's state machine may use.
 type Owner struct{ *Node }
 
-// Submit replicates one log entry, and returns the result of StateMachine.Apply. It returns group.ErrNoLeader only if Raft
-// refused to take the entry, so that no command was executed. After any other error, the outcome is unknown.
+// Submit replicates one log entry, and returns the result of StateMachine.Apply. It returns
+// group.ErrNoLeader only if Raft refused to take the entry, so that no command was executed. After
+// any other error, the outcome is unknown.
 func (n Owner) Submit(entry []byte) (any, error) {
 	n.proposalSlot <- struct{}{}
 	defer func() { <-n.proposalSlot }()
@@ -32,7 +33,8 @@ func (n Owner) Submit(entry []byte) (any, error) {
 	return f.Response(), nil
 }
 
-// AwaitLeadership returns nil once this node serves as the leader, and group.ErrNoLeader once another node leads.
+// AwaitLeadership returns nil once this node serves as the leader, and group.ErrNoLeader once
+// another node leads.
 func (n Owner) AwaitLeadership(ctx context.Context) error {
 	return n.leadership.wait(ctx, n.otherLeader)
 }
@@ -46,14 +48,16 @@ func (n Owner) Size(entry *raft.Log) int { return n.log.size(entry) }
 // Load returns the entry for an outline.
 func (n Owner) Load(outline *raft.Log) (*raft.Log, error) { return n.log.load(outline) }
 
-// AwaitStart waits until Raft runs. Before that, the state machine may use only Applied, SetApplied, Size, Load and Fail.
+// AwaitStart waits until Raft runs. Before that, the state machine may use only Applied,
+// SetApplied, Size, Load and Fail.
 func (n Owner) AwaitStart() { <-n.started }
 
 // Elected reports whether this node is Raft's leader, even if it does not serve.
 func (n Owner) Elected() bool { return n.raft.State() == raft.Leader }
 
-// Alone reports whether this node is the only member, as of the last applied configuration. It becomes false before this node adds
-// another. While the log is replayed, it may describe a past configuration.
+// Alone reports whether this node is the only member, as of the last applied configuration. It
+// becomes false before this node adds another. While the log is replayed, it may describe a past
+// configuration.
 func (n Owner) Alone() bool { return n.configuration.alone.Load() }
 
 // LastIndex returns the index of the newest entry.
@@ -70,7 +74,8 @@ func (n Owner) Install(content io.Reader, size int64) error {
 	return n.raft.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: size}, content, 0)
 }
 
-// Compact takes a snapshot, and deletes what it covers, except for the newest keepEntries of the log. Calls must not overlap.
+// Compact takes a snapshot, and deletes what it covers, except for the newest keepEntries of the
+// log. Calls must not overlap.
 func (n Owner) Compact(ctx context.Context, keepEntries uint64) error {
 	if usual := n.raft.ReloadableConfig(); keepEntries != usual.TrailingLogs {
 		if err := n.setTrailing(keepEntries); err != nil {
@@ -90,7 +95,8 @@ func (n *Node) setTrailing(entries uint64) error {
 	return n.reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = entries })
 }
 
-// Compacted reports whether the newest snapshot has all applied commands, and Compact would not shorten the log.
+// Compacted reports whether the newest snapshot has all applied commands, and Compact would not
+// shorten the log.
 func (n Owner) Compacted(keepEntries uint64) (bool, error) {
 	newest, err := n.options.Snapshots.List()
 	if err != nil || len(newest) == 0 {
@@ -110,8 +116,9 @@ func (n Owner) DiscardLog(index uint64) error {
 	if len(newest) == 0 || newest[0].ID == firstID || newest[0].Index < index {
 		return errors.New("the newest snapshot does not reach the entries to discard")
 	}
-	// Delete directly from the underlying log store. The tailLog wrapper could mistake this call for Raft deleting the whole log to install a
-	// snapshot. Bypassing it is safe, because committed entries that a durable snapshot covers may be deleted at any time.
+	// Delete directly from the underlying log store. The tailLog wrapper could mistake this call
+	// for Raft deleting the whole log to install a snapshot. Bypassing it is safe, because
+	// committed entries that a durable snapshot covers may be deleted at any time.
 	if err := n.options.Logs.DeleteRange(0, max(index, 1)-1); err != nil {
 		return fmt.Errorf("discard the log before %d: %w", index, err)
 	}

@@ -41,8 +41,9 @@ func TestASlowVoterElectsALeader(t *testing.T) {
 	})
 }
 
-// A transfer has reached b late, and b lacks an entry. While it campaigns, a request of the leader of that term arrives,
-// which then fails. b cannot win, so it must not refuse c for that leader's sake.
+// A transfer has reached b late, and b lacks an entry. While it campaigns, a request of the leader
+// of that term arrives, which then fails. b cannot win, so it must not refuse c for that leader's
+// sake.
 func TestACandidateForgetsASilentLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")

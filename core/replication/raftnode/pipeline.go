@@ -9,21 +9,24 @@ import (
 	"ursula/core/base/iolock"
 )
 
-// Pipeline is what Transport.AppendEntriesPipeline must return, if the transport supports pipelines. It ends instead of passing a failed request to
-// its Consumer, and also after passing on a rejection. Its AppendEntries blocks while too many requests are unanswered.
+// Pipeline is what Transport.AppendEntriesPipeline must return, if the transport supports
+// pipelines. It ends instead of passing a failed request to its Consumer, and also after passing on
+// a rejection. Its AppendEntries blocks while too many requests are unanswered.
 type Pipeline interface {
 	raft.AppendPipeline
 	// AfterEnd calls f in a new goroutine once the pipeline has failed or is closed.
 	AfterEnd(f func())
-	// Delivered returns the last entry whose acknowledgement went to the Consumer, or zeros, and whether a rejection went there.
+	// Delivered returns the last entry whose acknowledgement went to the Consumer, or zeros, and
+	// whether a rejection went there.
 	Delivered() (term, index uint64, rejected bool)
-	// Reopen returns another Pipeline to the same follower, with the same Consumer. That first gets the given request, which the
-	// follower has just answered.
+	// Reopen returns another Pipeline to the same follower, with the same Consumer. That first gets
+	// the given request, which the follower has just answered.
 	Reopen(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendPipeline, error)
 }
 
-// The requests for a backlog have up to backlogEntries, and end once they have backlogBytes. Each may have backlogGrowth times the
-// entries of the one before, so that little is wasted on a follower that fails again.
+// The requests for a backlog have up to backlogEntries, and end once they have backlogBytes. Each
+// may have backlogGrowth times the entries of the one before, so that little is wasted on a
+// follower that fails again.
 const (
 	backlogEntries = 512
 	backlogBytes   = 1 << 20
@@ -35,11 +38,13 @@ var (
 	errEmptyReplica = errors.New("a pipeline does not fill an empty replica")
 )
 
-// drivenPipeline is the pipeline that Raft uses. Raft sends one request for each new entry or commit timeout, however far the
-// follower lags, and notices a failure only at its next request. drivenPipeline sends the whole backlog, paced by the follower's
-// acknowledgements, and resends what a failed Pipeline has lost. Raft consumes these acknowledgements like any others.
+// drivenPipeline is the pipeline that Raft uses. Raft sends one request for each new entry or
+// commit timeout, however far the follower lags, and notices a failure only at its next request.
+// drivenPipeline sends the whole backlog, paced by the follower's acknowledgements, and resends
+// what a failed Pipeline has lost. Raft consumes these acknowledgements like any others.
 //
-// It fails only if Raft has to act: the follower needs a snapshot, has another log or is removed, or the term is over.
+// It fails only if Raft has to act: the follower needs a snapshot, has another log or is removed,
+// or the term is over.
 type drivenPipeline struct {
 	consumer <-chan raft.AppendFuture
 	open     context.Context // ends with Close
@@ -61,7 +66,8 @@ func newDrivenPipeline(f follower, first Pipeline) *drivenPipeline {
 	return p
 }
 
-// use makes a Pipeline the current one. If that fails between two of Raft's requests, a goroutine resends the lost entries.
+// use makes a Pipeline the current one. If that fails between two of Raft's requests, a goroutine
+// resends the lost entries.
 func (p *drivenPipeline) use(next Pipeline) {
 	p.current = next
 	stop := context.AfterFunc(p.open, func() { _ = next.Close() })
@@ -75,7 +81,8 @@ func (p *drivenPipeline) use(next Pipeline) {
 	})
 }
 
-// AppendEntries implements raft.AppendPipeline. Raft ignores the future, and continues after the last entry that it finds in the request afterwards.
+// AppendEntries implements raft.AppendPipeline. Raft ignores the future, and continues after the
+// last entry that it finds in the request afterwards.
 func (p *drivenPipeline) AppendEntries(request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,14 +106,15 @@ func (p *drivenPipeline) appendEntries(request *raft.AppendEntriesRequest) error
 	if err := p.sendUpTo(endOf(request).Index, working); err != nil {
 		return err
 	}
-	// The log may have grown and been compacted meanwhile. If that fails this call, Raft still has the notification of the new
-	// entries, and sends a snapshot at once.
+	// The log may have grown and been compacted meanwhile. If that fails this call, Raft still has
+	// the notification of the new entries, and sends a snapshot at once.
 	err := p.sendUpTo(p.follower.transport.sender.Load().LastIndex(), true)
 	request.Entries = []*raft.Log{{Term: p.sent.Term, Index: p.sent.Index}}
 	return err
 }
 
-// send passes a request to the current Pipeline, which may shorten it, and reports whether that has worked.
+// send passes a request to the current Pipeline, which may shorten it, and reports whether that has
+// worked.
 func (p *drivenPipeline) send(request *raft.AppendEntriesRequest) bool {
 	if p.follower.transport.check(request) != nil {
 		return false
@@ -138,8 +146,8 @@ func (p *drivenPipeline) sendUpTo(last uint64, working bool) (err error) {
 	return nil
 }
 
-// reopen replaces the current Pipeline once the follower works again. It returns the first request for the new one, or nil if
-// the follower is already gone again.
+// reopen replaces the current Pipeline once the follower works again. It returns the first request
+// for the new one, or nil if the follower is already gone again.
 func (p *drivenPipeline) reopen(last uint64) (*raft.AppendEntriesRequest, error) {
 	_ = p.current.Close()
 	term, index, rejected := p.current.Delivered()

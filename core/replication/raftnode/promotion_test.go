@@ -29,8 +29,9 @@ func (i interceptedEntries) AppendEntries(
 	return i.Transport.AppendEntries(id, to, request, response)
 }
 
-// One voter is down and an append is in flight. The learner acknowledges its promotion before the leader counts it as a voter.
-// No test can hold Raft between these two steps, so the promotion joins the append's request while the leader stores it.
+// One voter is down and an append is in flight. The learner acknowledges its promotion before the
+// leader counts it as a voter. No test can hold Raft between these two steps, so the promotion
+// joins the append's request while the leader stores it.
 func TestAnEarlyAcknowledgementOfAPromotionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")

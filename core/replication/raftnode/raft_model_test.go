@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// The proof in core/replication/group/DESIGN.md, as a model that is run at random: a few voters that
-// follow hashicorp/raft's rules, any of which can fail to store what takes the place of
-// what it cleared, or all but a beginning of it. Until it is corrected such a voter asks
-// for votes, and gives them, by the end that it has cleared.
+// The proof in core/replication/group/DESIGN.md, as a model that is run at random: a few voters
+// that follow hashicorp/raft's rules, any of which can fail to store what takes the place of what
+// it cleared, or all but a beginning of it. Until it is corrected such a voter asks for votes, and
+// gives them, by the end that it has cleared.
 
 // voterModel is one of the voters. An entry is the term of its leader.
 type voterModel struct {

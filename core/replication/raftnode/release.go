@@ -10,14 +10,18 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// releasedKey is the key of the release position (see Node.Release) in Raft's stable store, next to Raft's own keys.
+// releasedKey is the key of the release position (see Node.Release) in Raft's stable store, next to
+// Raft's own keys.
 const releasedKey = "Released"
 
-// Release durably records that the node is dropping this replica, by storing a release position. The position is the later of the replica's last
-// entry and the argument, which comes from the leader's MayRelease. A replica of the group that the node opens afterwards on this stable store does
-// not vote for a candidate whose log ends before that position. Release never lowers a stored position, and may be called after Close.
+// Release durably records that the node is dropping this replica, by storing a release position.
+// The position is the later of the replica's last entry and the argument, which comes from the
+// leader's MayRelease. A replica of the group that the node opens afterwards on this stable store
+// does not vote for a candidate whose log ends before that position. Release never lowers a stored
+// position, and may be called after Close.
 //
-// After Release, the caller deletes the log and the snapshots. It must keep the stable store, including Raft's term and vote.
+// After Release, the caller deletes the log and the snapshots. It must keep the stable store,
+// including Raft's term and vote.
 func (n *Node) Release(at End) error {
 	last, _, err := lastEntry(n.options.Logs, n.options.Snapshots)
 	if err != nil {
@@ -54,9 +58,11 @@ func ReleasedAt(stable raft.StableStore) (at End, err error) {
 	return End{binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])}, nil
 }
 
-// Forget drops a replica that cannot be opened. Release is of no use then, because it needs an open Node.
+// Forget drops a replica that cannot be opened. Release is of no use then, because it needs an open
+// Node.
 //
-// Forget stores the replica's last entry as the release position, unless a later position is already stored. It then deletes the log, like Clear.
+// Forget stores the replica's last entry as the release position, unless a later position is
+// already stored. It then deletes the log, like Clear.
 func Forget(o *Options) error {
 	at, err := ReleasedAt(o.Stable)
 	if err != nil {
@@ -72,8 +78,9 @@ func Forget(o *Options) error {
 	return Clear(o.Logs)
 }
 
-// Reasons why a replica may not vote yet. A node that has dropped its replica or lost its disk no longer has all
-// entries that it once acknowledged. With an ordinary vote, it could help elect a candidate that lacks those entries.
+// Reasons why a replica may not vote yet. A node that has dropped its replica or lost its disk no
+// longer has all entries that it once acknowledged. With an ordinary vote, it could help elect a
+// candidate that lacks those entries.
 var (
 	errEmpty    = errors.New("this replica is empty")
 	errReleased = errors.New("an earlier replica was released here, and this one does not have all that the group had committed by then")
@@ -81,11 +88,12 @@ var (
 
 // mayVote returns nil if this replica may vote in the given term. It may vote in two cases:
 //   - caughtUp returns nil.
-//   - caughtUp fails only because this replica's log has not reached the release position, and the candidate's log has
-//     reached it. Such a candidate has the entries that this node dropped.
+//   - caughtUp fails only because this replica's log has not reached the release position, and the
+//     candidate's log has reached it. Such a candidate has the entries that this node dropped.
 //
-// The second case applies only to a vote for another node. mayVote finds the end of that node's log in s.candidate,
-// where observeCandidate has stored the vote request. Both functions run on Raft's main loop.
+// The second case applies only to a vote for another node. mayVote finds the end of that node's log
+// in s.candidate, where observeCandidate has stored the vote request. Both functions run on Raft's
+// main loop.
 func (s *voteStore) mayVote(term uint64) error {
 	err := s.node.caughtUp()
 	c := &s.candidate
@@ -98,8 +106,9 @@ func (s *voteStore) mayVote(term uint64) error {
 	return nil
 }
 
-// Ready returns nil if this node may agree to Promote: its replica may vote (see caughtUp), and could restart from its own stores.
-// An empty replica could not, nor could the child of a split before it has stored its first snapshot.
+// Ready returns nil if this node may agree to Promote: its replica may vote (see caughtUp), and
+// could restart from its own stores. An empty replica could not, nor could the child of a split
+// before it has stored its first snapshot.
 func (n *Node) Ready() error {
 	err := n.caughtUp()
 	if !n.stored.Load() || n.raft.LastIndex() == 0 {
@@ -109,11 +118,13 @@ func (n *Node) Ready() error {
 }
 
 // caughtUp returns nil if this replica may vote like any Raft voter. Both of these must hold:
-//   - The replica is not empty. An empty replica may have lost entries that this node acknowledged earlier.
+//   - The replica is not empty. An empty replica may have lost entries that this node acknowledged
+//     earlier.
 //   - If this node has a release position for the group, the replica's log has reached it.
 //
-// The voters of a new group are not empty, so they can hold its first election: each initial member starts with the
-// group's first configuration entry in its log. Other nodes become voters only after they have received the log.
+// The voters of a new group are not empty, so they can hold its first election: each initial member
+// starts with the group's first configuration entry in its log. Other nodes become voters only
+// after they have received the log.
 func (n *Node) caughtUp() error {
 	if n.votes.ready.Load() {
 		return nil
@@ -131,7 +142,8 @@ func (n *Node) caughtUp() error {
 	return nil
 }
 
-// releasedEnd returns the release position, or the zero End if there is none. It comes from Release or recordLeaderLogEnd.
+// releasedEnd returns the release position, or the zero End if there is none. It comes from Release
+// or recordLeaderLogEnd.
 func (s *voteStore) releasedEnd() (at End) {
 	if p := s.released.Load(); p != nil {
 		at = *p
@@ -139,9 +151,10 @@ func (s *voteStore) releasedEnd() (at End) {
 	return at
 }
 
-// openVoteStore returns the stable store for Raft, and loads the release position if there is one. If the stored term
-// is below that position's term, openVoteStore raises the stored term to match. Raft then rejects leaders of earlier
-// terms, which may not know that this node has dropped its replica.
+// openVoteStore returns the stable store for Raft, and loads the release position if there is one.
+// If the stored term is below that position's term, openVoteStore raises the stored term to match.
+// Raft then rejects leaders of earlier terms, which may not know that this node has dropped its
+// replica.
 func (n *Node) openVoteStore() (*voteStore, error) {
 	stable := n.options.Stable
 	s := &voteStore{StableStore: stable, node: n}
@@ -162,8 +175,9 @@ func (n *Node) openVoteStore() (*voteStore, error) {
 	return s, nil
 }
 
-// recordLeaderLogEnd keeps an empty replica from voting for a candidate that lacks entries of the current leader's log. index is the last index of
-// that log. It does nothing unless this replica is empty. It stores the current term and that index as the release position (see Release).
+// recordLeaderLogEnd keeps an empty replica from voting for a candidate that lacks entries of the
+// current leader's log. index is the last index of that log. It does nothing unless this replica is
+// empty. It stores the current term and that index as the release position (see Release).
 func (s *voteStore) recordLeaderLogEnd(index uint64) {
 	last, err := s.node.options.Logs.LastIndex()
 	if last > 0 {

@@ -51,8 +51,8 @@ func leadWithPausingLog(c *enginetest.Cluster, id string) *pausingLog {
 	return l
 }
 
-// The leader compacts its log between reading two entries for a follower. The second entry is the last one of the snapshot
-// that the leader started with, of which only index and term are left.
+// The leader compacts its log between reading two entries for a follower. The second entry is the
+// last one of the snapshot that the leader started with, of which only index and term are left.
 func TestCompactionDuringReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")
@@ -79,8 +79,9 @@ func TestCompactionDuringReplication(t *testing.T) {
 	})
 }
 
-// A leader is deposed between reading two entries for a follower, and the new leader overwrites both. A request with the old
-// first entry and the new second one would make the follower's log look like the new leader's.
+// A leader is deposed between reading two entries for a follower, and the new leader overwrites
+// both. A request with the old first entry and the new second one would make the follower's log
+// look like the new leader's.
 func TestLogIsOverwrittenDuringReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c", "d", "e")
@@ -121,7 +122,8 @@ func TestLogIsOverwrittenDuringReplication(t *testing.T) {
 		close(log.resume)
 		synctest.Wait()
 
-		// Another leader compares logs from its own end, and so finds the last entry that b has in common with it.
+		// Another leader compares logs from its own end, and so finds the last entry that b has in
+		// common with it.
 		c.Take(map[string]string{"c": "d", "d": "e", "e": "c"}[next])
 		c.Net.Heal()
 		time.Sleep(time.Minute)
@@ -146,7 +148,8 @@ func (slowEntries) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNo
 	return rafttest.ErrLost
 }
 
-// leaderAfterFailedTransfer returns a leader with slowEntries whose transfer to b has failed in the current term.
+// leaderAfterFailedTransfer returns a leader with slowEntries whose transfer to b has failed in the
+// current term.
 func leaderAfterFailedTransfer(t *testing.T) (*enginetest.Cluster, *raftgroup.Engine) {
 	c := enginetest.NewCluster(t, "a", "b", "c")
 	c.Create()
@@ -187,7 +190,8 @@ func TestRetriedTransferWaitsForTheEntryInProgress(t *testing.T) {
 	})
 }
 
-// A second attempt that has waited does not campaign against a leader that was elected in the meantime.
+// A second attempt that has waited does not campaign against a leader that was elected in the
+// meantime.
 func TestRetriedTransferAfterTheTermEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, leader := leaderAfterFailedTransfer(t)

@@ -57,8 +57,9 @@ func wantApplied(t *testing.T, e *raftgroup.Engine, index uint64, limit time.Dur
 	}
 }
 
-// A follower of release 0.4 installs a snapshot, stores the next entries, and compacts them while its response is lost. It still knows
-// the snapshot's last entry but not the next one, so it rejects the repetition without NoRetryBackoff.
+// A follower of release 0.4 installs a snapshot, stores the next entries, and compacts them while
+// its response is lost. It still knows the snapshot's last entry but not the next one, so it
+// rejects the repetition without NoRetryBackoff.
 func TestAnOldFollowerThatCompactedUnacknowledgedEntriesCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewTrailing(t, 1, "a", "b", "c")
@@ -86,7 +87,8 @@ func TestAnOldFollowerThatCompactedUnacknowledgedEntriesCatchesUp(t *testing.T) 
 	})
 }
 
-// Each request that makes the follower write times out, although the write succeeds. 300 entries need five or six writes.
+// Each request that makes the follower write times out, although the write succeeds. 300 entries
+// need five or six writes.
 func TestRequestsThatTimeOutStillAdvanceByWholeBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")
@@ -106,7 +108,8 @@ func TestRequestsThatTimeOutStillAdvanceByWholeBatches(t *testing.T) {
 	})
 }
 
-// A follower can free its log only after applying it, and a restart makes it forget the commit index.
+// A follower can free its log only after applying it, and a restart makes it forget the commit
+// index.
 func TestAFollowerThatRestartsOnAFullDiskAppliesWhatItHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")

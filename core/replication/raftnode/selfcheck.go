@@ -9,8 +9,8 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// selfCheck reports the violations of Raft's rules that a replica can see without reading its disk. It changes nothing:
-// the damage is done by then, and stopping could take the majority with it.
+// selfCheck reports the violations of Raft's rules that a replica can see without reading its disk.
+// It changes nothing: the damage is done by then, and stopping could take the majority with it.
 type selfCheck struct {
 	group      uint32
 	violations *invariants.Violations
@@ -18,7 +18,8 @@ type selfCheck struct {
 	mu     sync.Mutex
 	term   uint64 // the latest with a known leader
 	leader string
-	// members is the newest committed configuration that Raft has read from the log or from a snapshot.
+	// members is the newest committed configuration that Raft has read from the log or from a
+	// snapshot.
 	members      raft.Configuration
 	membersIndex uint64
 }
@@ -43,7 +44,8 @@ func (c *selfCheck) leads(term uint64, id []byte) {
 	}
 }
 
-// committed is called with the configuration of each entry that is applied, and of each snapshot that is opened.
+// committed is called with the configuration of each entry that is applied, and of each snapshot
+// that is opened.
 func (c *selfCheck) committed(index uint64, members raft.Configuration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,7 +54,8 @@ func (c *selfCheck) committed(index uint64, members raft.Configuration) {
 	}
 }
 
-// checkMembers compares the configuration of a new leader with that of its log. Call it once all entries up to the given index are applied.
+// checkMembers compares the configuration of a new leader with that of its log. Call it once all
+// entries up to the given index are applied.
 func (n *Node) checkMembers(term, applied uint64) {
 	c := &n.check
 	c.mu.Lock()

@@ -14,12 +14,16 @@ import (
 
 // snapshotOrder keeps a replica's own snapshots apart from those that it installs.
 //
-// Raft takes a snapshot on one goroutine and installs one on another, without coordinating them. After storing either, it records that snapshot as
-// its last one and deletes entries. An own snapshot that ended during or after an installation would lower Raft's last index, and its compaction
-// would be taken for the deletion of the replaced log (see tailLog.deleteLimit). Two rules prevent that:
-//   - A received snapshot is not stored between the storing of an own one and the end of its compaction.
-//   - An own snapshot is discarded if a later one is stored. One that is not discarded has the installed state. Raft
-//     consults its main loop after freezing the state, so the installation, which runs on that loop, has then ended.
+// Raft takes a snapshot on one goroutine and installs one on another, without coordinating them.
+// After storing either, it records that snapshot as its last one and deletes entries. An own
+// snapshot that ended during or after an installation would lower Raft's last index, and its
+// compaction would be taken for the deletion of the replaced log (see tailLog.deleteLimit). Two
+// rules prevent that:
+//   - A received snapshot is not stored between the storing of an own one and the end of its
+//     compaction.
+//   - An own snapshot is discarded if a later one is stored. One that is not discarded has the
+//     installed state. Raft consults its main loop after freezing the state, so the installation,
+//     which runs on that loop, has then ended.
 type snapshotOrder struct {
 	taking  iolock.Mutex  // held by take
 	storing iolock.Mutex  // held by storeReceived, and from storeOwn until take returns
@@ -32,8 +36,8 @@ type snapshotOrder struct {
 
 var errOvertaken = errors.New("a later snapshot was installed meanwhile")
 
-// take has Raft take a snapshot and compact its log. Nothing else may call raft.Raft.Snapshot. take also succeeds if a
-// later snapshot was installed meanwhile.
+// take has Raft take a snapshot and compact its log. Nothing else may call raft.Raft.Snapshot. take
+// also succeeds if a later snapshot was installed meanwhile.
 func (o *snapshotOrder) take(r *raft.Raft) error {
 	o.taking.Lock()
 	defer o.taking.Unlock()
@@ -78,7 +82,8 @@ func (o *snapshotOrder) record(index uint64, err error) error {
 	return err
 }
 
-// compactMemoryLog takes a snapshot whenever an in-memory log exceeds its size limit, until the node closes.
+// compactMemoryLog takes a snapshot whenever an in-memory log exceeds its size limit, until the
+// node closes.
 func (n *Node) compactMemoryLog() {
 	for {
 		select {

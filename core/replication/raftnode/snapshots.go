@@ -17,7 +17,8 @@ import (
 func IsStored(err error) bool { return err == nil || errors.Is(err, raftsnap.ErrLeftover) }
 
 // snapshotStore wraps the snapshot store that Raft uses, and adds four things:
-//   - It keeps the error of the last Open call, so that Node.start can report why Raft failed to start. Raft itself only logs that error.
+//   - It keeps the error of the last Open call, so that Node.start can report why Raft failed to
+//     start. Raft itself only logs that error.
 //   - It counts how often a snapshot is sent, to detect a stuck follower (see renew).
 //   - It validates snapshots that arrive from the leader (see snapshotSink).
 //   - It keeps those apart from the replica's own snapshots (see snapshotOrder).
@@ -33,8 +34,9 @@ type snapshotStore struct {
 	sendCount int
 }
 
-// Open implements raft.SnapshotStore. It does not fail for a snapshot that has arrived and waits to be restored. That
-// snapshot already replaces the log, so Raft must not give up, and the state machine takes its state from memory.
+// Open implements raft.SnapshotStore. It does not fail for a snapshot that has arrived and waits to
+// be restored. That snapshot already replaces the log, so Raft must not give up, and the state
+// machine takes its state from memory.
 func (w *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	index := w.node.snapshotOrder.newest.Load()
 	meta, content, err := w.SnapshotStore.Open(id)
@@ -75,15 +77,20 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.sender = r
 }
 
-// renew takes a new snapshot if some follower seems unable to use the snapshot id. The sign of that is that the leader has sent the snapshot more
-// times than it has followers. renew is called whenever Raft opens a snapshot, usually to send it. That send still uses the old snapshot.
+// renew takes a new snapshot if some follower seems unable to use the snapshot id. The sign of that
+// is that the leader has sent the snapshot more times than it has followers. renew is called
+// whenever Raft opens a snapshot, usually to send it. That send still uses the old snapshot.
 //
 // A follower of release 0.4 or earlier, which lacks Node.skipCompacted, gets stuck like this:
-//  1. It already has a later snapshot, from a former leader. So it does not install this leader's snapshot.
-//  2. The leader goes on to send the entries after its own snapshot. That request names the snapshot's last entry as the previous entry.
-//  3. The follower's log no longer has that entry, so the follower rejects the request. The leader then sends the same snapshot again.
+//  1. It already has a later snapshot, from a former leader. So it does not install this leader's
+//     snapshot.
+//  2. The leader goes on to send the entries after its own snapshot. That request names the
+//     snapshot's last entry as the previous entry.
+//  3. The follower's log no longer has that entry, so the follower rejects the request. The leader
+//     then sends the same snapshot again.
 //
-// New snapshots resolve this, because eventually one of them is at least as recent as the follower's.
+// New snapshots resolve this, because eventually one of them is at least as recent as the
+// follower's.
 func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender
@@ -94,8 +101,8 @@ func (w *snapshotStore) renew(id string) {
 	_ = w.node.snapshotOrder.take(r) // if it fails, a later send tries again
 }
 
-// countSend counts one send of the given snapshot. If the snapshot has now been sent more times than the leader has
-// followers, countSend resets the count and returns true.
+// countSend counts one send of the given snapshot. If the snapshot has now been sent more times
+// than the leader has followers, countSend resets the count and returns true.
 func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -114,11 +121,13 @@ func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	return true
 }
 
-// heldError rejects a leader's snapshot because this replica already has all of the snapshot's entries. Either the entries arrived by normal
-// replication while the snapshot was in transit, or the leader resent the snapshot after a lost response.
+// heldError rejects a leader's snapshot because this replica already has all of the snapshot's
+// entries. Either the entries arrived by normal replication while the snapshot was in transit, or
+// the leader resent the snapshot after a lost response.
 //
-// Installing such a snapshot would make Raft delete the whole log, including acknowledged entries after the snapshot.
-// Transports turn this error into a success for the leader, since the logs match up to the snapshot's index.
+// Installing such a snapshot would make Raft delete the whole log, including acknowledged entries
+// after the snapshot. Transports turn this error into a success for the leader, since the logs
+// match up to the snapshot's index.
 type heldError struct{ index uint64 }
 
 func (e heldError) Error() string {
@@ -142,8 +151,9 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return &snapshotSink{SnapshotSink: sink, meta: meta, store: w, resumePacing: func() {}}, nil
 }
 
-// snapshotSink is the sink to which Raft writes a snapshot. The leader's is decoded as it arrives, and Close stores the decoded
-// state in its local form. This node's own is written directly to the underlying sink (see ownSnapshot).
+// snapshotSink is the sink to which Raft writes a snapshot. The leader's is decoded as it arrives,
+// and Close stores the decoded state in its local form. This node's own is written directly to the
+// underlying sink (see ownSnapshot).
 type snapshotSink struct {
 	raft.SnapshotSink
 	meta         raft.SnapshotMeta
@@ -153,9 +163,10 @@ type snapshotSink struct {
 	received     Decoder  // nil until the first byte from the leader
 }
 
-// held reports whether a snapshot from the leader is redundant, because this replica already has all of its entries
-// (see heldError), in its log or in its newest snapshot. held runs on Raft's main loop, so no entry is appended
-// concurrently. A compaction may run, so the log comes first: what it no longer has is in a snapshot by then.
+// held reports whether a snapshot from the leader is redundant, because this replica already has
+// all of its entries (see heldError), in its log or in its newest snapshot. held runs on Raft's
+// main loop, so no entry is appended concurrently. A compaction may run, so the log comes first:
+// what it no longer has is in a snapshot by then.
 //
 // A failed read is an error, because the log may have the entry, and acknowledged ones after it.
 func (s *snapshotSink) held() (bool, error) {

@@ -102,8 +102,9 @@ func (c *receiving) beginSnapshot() (wait func()) {
 	return taking.Wait
 }
 
-// Undocumented: Raft takes and installs snapshots concurrently. It calls an own snapshot its last one, and compacts the log,
-// unless closing the sink fails. Entries that wait for the state machine must stay, and the end of the log must not go back.
+// Undocumented: Raft takes and installs snapshots concurrently. It calls an own snapshot its last
+// one, and compacts the log, unless closing the sink fails. Entries that wait for the state machine
+// must stay, and the end of the log must not go back.
 func TestAnOwnSnapshotYieldsToALaterInstalledOne(t *testing.T) {
 	for name, restored := range map[string]bool{"before the restore": false, "after the restore": true} {
 		t.Run(name, func(t *testing.T) {
@@ -135,7 +136,8 @@ func TestAnOwnSnapshotYieldsToALaterInstalledOne(t *testing.T) {
 	}
 }
 
-// Undocumented: Raft answers the future of a snapshot after the compaction, which does not need the main loop.
+// Undocumented: Raft answers the future of a snapshot after the compaction, which does not need the
+// main loop.
 func TestAnInstallationWaitsForACompaction(t *testing.T) {
 	onReceiving(t, func(t *testing.T, c *receiving) {
 		var once sync.Once
@@ -158,8 +160,8 @@ func TestAnInstallationWaitsForACompaction(t *testing.T) {
 	})
 }
 
-// Undocumented: Raft consults its main loop between freezing the state and storing it. So a snapshot of the installed
-// state is not stored before the installation has ended.
+// Undocumented: Raft consults its main loop between freezing the state and storing it. So a
+// snapshot of the installed state is not stored before the installation has ended.
 func TestAnOwnSnapshotWaitsForTheMainLoop(t *testing.T) {
 	onReceiving(t, func(t *testing.T, c *receiving) {
 		arriving := enginetest.NewHoldup()
@@ -189,7 +191,8 @@ func (r heldReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// The replica compacts its log after Raft has opened the sink for an old snapshot, and before the first byte arrives.
+// The replica compacts its log after Raft has opened the sink for an old snapshot, and before the
+// first byte arrives.
 func TestASnapshotThatAnOwnOneOvertakesIsNotInstalled(t *testing.T) {
 	onReceiving(t, func(t *testing.T, c *receiving) {
 		c.Compact("a")
@@ -219,8 +222,8 @@ func TestASnapshotThatAnOwnOneOvertakesIsNotInstalled(t *testing.T) {
 	})
 }
 
-// Undocumented: Raft opens a received snapshot again to restore it, and keeps its old state and log if that or closing the
-// sink fails. A snapshot that counts as held must therefore be restored.
+// Undocumented: Raft opens a received snapshot again to restore it, and keeps its old state and log
+// if that or closing the sink fails. A snapshot that counts as held must therefore be restored.
 func TestAReceivedSnapshotIsRestoredDespiteAFailure(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpRename, faultfs.OpSyncDir, faultfs.OpRemove, faultfs.OpOpen, faultfs.OpRead} {
 		t.Run(string(op), func(t *testing.T) {

@@ -85,7 +85,8 @@ func TestASuspendedLeaderIsReplaced(t *testing.T) {
 	})
 }
 
-// spoiledSnapshots is a store whose snapshots cannot be opened, or cannot be read, once the respective flag is set.
+// spoiledSnapshots is a store whose snapshots cannot be opened, or cannot be read, once the
+// respective flag is set.
 type spoiledSnapshots struct {
 	raft.SnapshotStore
 	header, content atomic.Bool
@@ -102,7 +103,8 @@ func (s *spoiledSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, e
 	return meta, content, err
 }
 
-// leadWithoutC has node a lead with a stream index, and take a snapshot that the stopped node c needs.
+// leadWithoutC has node a lead with a stream index, and take a snapshot that the stopped node c
+// needs.
 func leadWithoutC(c *enginetest.Cluster) *spoiledSnapshots {
 	c.T.Helper()
 	c.Take("b")
@@ -129,7 +131,8 @@ func leadWithoutC(c *enginetest.Cluster) *spoiledSnapshots {
 	return snapshots
 }
 
-// Node a restarts with damage, and is elected for its longer log. With d dead, it can commit nothing without c.
+// Node a restarts with damage, and is elected for its longer log. With d dead, it can commit
+// nothing without c.
 func TestALeaderThatCannotSendItsSnapshotToAMajorityResigns(t *testing.T) {
 	for _, damaged := range []string{"table", "header", "content"} {
 		t.Run(damaged, func(t *testing.T) {

@@ -200,7 +200,8 @@ func TestALongerLogIsReplaced(t *testing.T) {
 	}
 }
 
-// A replaced log that can be neither deleted nor read is not continued. The next start would drop the new entries with it.
+// A replaced log that can be neither deleted nor read is not continued. The next start would drop
+// the new entries with it.
 func TestAnUnreadableLogIsReplaced(t *testing.T) {
 	x := newTailTest(t)
 	x.store(true, run(1, 9, 1))
@@ -253,8 +254,8 @@ func TestAReplacedLogIsDroppedAtTheStart(t *testing.T) {
 	}
 }
 
-// Raft deletes nothing when a snapshot replaces an empty log. The next deletion is then a compaction, which may run while
-// the first entry is being stored.
+// Raft deletes nothing when a snapshot replaces an empty log. The next deletion is then a
+// compaction, which may run while the first entry is being stored.
 func TestACompactionAfterASnapshotKeepsANewEntry(t *testing.T) {
 	x := newTailTest(t)
 	x.snapshot(20, 3)

@@ -226,7 +226,8 @@ func TestALogThatIsAsLongIsReplaced(t *testing.T) {
 	})
 }
 
-// A candidate refuses the stored configuration until its campaign ends. A loop without a pause would stop the test's clock.
+// A candidate refuses the stored configuration until its campaign ends. A loop without a pause
+// would stop the test's clock.
 func TestARefusedCorrectionIsRetriedAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t, "a", "b", "c")

@@ -20,7 +20,8 @@ import (
 	"ursula/core/stream"
 )
 
-// termlessStore cannot store a term while full is set. Other writes succeed, as when a disk has room again a moment later.
+// termlessStore cannot store a term while full is set. Other writes succeed, as when a disk has
+// room again a moment later.
 type termlessStore struct {
 	*raft.InmemStore
 	full atomic.Bool
@@ -33,7 +34,8 @@ func (s *termlessStore) SetUint64(key []byte, value uint64) error {
 	return s.InmemStore.SetUint64(key, value)
 }
 
-// fullFollower runs node a of the voters a, b and c. It has acknowledged entry 3 to b in term 2, and its disk is full since.
+// fullFollower runs node a of the voters a, b and c. It has acknowledged entry 3 to b in term 2,
+// and its disk is full since.
 type fullFollower struct {
 	*enginetest.Cluster
 	store *termlessStore
@@ -67,7 +69,8 @@ func (f fullFollower) wantDisk(want raftgroup.End) {
 	}
 }
 
-// Peers remember the term of an acknowledgement, and refuse a node that restarts with an earlier term or a shorter log.
+// Peers remember the term of an acknowledgement, and refuse a node that restarts with an earlier
+// term or a shorter log.
 func TestNoResponseInATermThatIsNotStored(t *testing.T) {
 	const term = 3
 	appending := func(request raft.AppendEntriesRequest) func(*rafttest.Transport) (bool, error) {
@@ -189,7 +192,8 @@ func (f *fastHeartbeats) confirms(term uint64) bool {
 	return response != nil && response.Success
 }
 
-// A heartbeat finds a new candidate, and is delayed before it assigns its term. The main loop goes on to later terms.
+// A heartbeat finds a new candidate, and is delayed before it assigns its term. The main loop goes
+// on to later terms.
 func TestAHeartbeatDoesNotLowerTheTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := enginetest.NewCluster(t)

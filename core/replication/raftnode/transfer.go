@@ -13,8 +13,9 @@ import (
 
 // InstallSnapshot implements raft.Transport. It sends a local snapshot in its portable form.
 //
-// After a failure it waits until the follower responds, and reports a rejection. Raft then tries again without waiting for its commit
-// timeout, and its backoff does not grow while the follower is away.
+// After a failure it waits until the follower responds, and reports a rejection. Raft then tries
+// again without waiting for its commit timeout, and its backoff does not grow while the follower is
+// away.
 func (t *checkedTransport) InstallSnapshot(
 	id raft.ServerID, to raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
@@ -66,10 +67,11 @@ func (s openSnapshot) Close() error { return s.close() }
 
 var errReplaced = errors.New("the snapshot was replaced while it waited for its turn")
 
-// sendSnapshot waits for its turn, and calls send with the portable form of data. It sets unreadable if the snapshot cannot be read.
+// sendSnapshot waits for its turn, and calls send with the portable form of data. It sets
+// unreadable if the snapshot cannot be read.
 //
-// A snapshot that was replaced meanwhile is not sent, because its tables and the entries after it may be gone. Raft's next
-// attempt inherits the turn, but does not pass it on.
+// A snapshot that was replaced meanwhile is not sent, because its tables and the entries after it
+// may be gone. Raft's next attempt inherits the turn, but does not pass it on.
 func (t *checkedTransport) sendSnapshot(
 	id raft.ServerID, request *raft.InstallSnapshotRequest, data io.Reader, unreadable *atomic.Bool, send func(io.Reader) error,
 ) (err error) {
@@ -113,8 +115,8 @@ func (t *checkedTransport) sendSnapshot(
 // SendsSnapshot reports whether this node is encoding or sending a snapshot for a follower.
 func (n *Node) SendsSnapshot() bool { return n.sending.Load() > 0 }
 
-// transferUrgency returns the urgency of a snapshot for a follower. Only learners get theirs slowly: while a voter waits for one, its
-// group is under-replicated, and may have no quorum.
+// transferUrgency returns the urgency of a snapshot for a follower. Only learners get theirs
+// slowly: while a voter waits for one, its group is under-replicated, and may have no quorum.
 func (t *checkedTransport) transferUrgency(to raft.ServerID) func() float64 {
 	if r := t.sender.Load(); r != nil && !votes(r.GetConfiguration().Configuration(), to) {
 		return nil

@@ -7,10 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// keptTurns holds the turn to send a snapshot (see StateMachine.AwaitExport) between two attempts of Raft.
+// keptTurns holds the turn to send a snapshot (see StateMachine.AwaitExport) between two attempts
+// of Raft.
 //
-// A busy group replaces its snapshot during any long wait. If it then queued again, it would wait for as long as another group has
-// something to send.
+// A busy group replaces its snapshot during any long wait. If it then queued again, it would wait
+// for as long as another group has something to send.
 type keptTurns struct {
 	of sync.Map // maps a raft.ServerID to the *func() that releases its turn
 }

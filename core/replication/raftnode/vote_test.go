@@ -47,7 +47,8 @@ func (v loneVoter) grants(candidate string, term uint64, log raftgroup.End) bool
 	return response.Granted
 }
 
-// leaveBehind has the node vote for b in term 2, and then store an entry from c in term 3. It returns the ends of their logs.
+// leaveBehind has the node vote for b in term 2, and then store an entry from c in term 3. It
+// returns the ends of their logs.
 func (v loneVoter) leaveBehind() (b, c raftgroup.End) {
 	v.T.Helper()
 	b, c = raftgroup.End{Term: 1, Index: 1}, raftgroup.End{Term: 3, Index: 2}
@@ -80,8 +81,8 @@ func voteIn(t *testing.T, stable raft.StableStore) storedVote {
 	return storedVote{term, string(candidate)}
 }
 
-// Power is lost at every disk operation of a vote. The disk has the old vote or the new one, and the previous candidate, which
-// lacks a committed entry, gets no vote in the new term.
+// Power is lost at every disk operation of a vote. The disk has the old vote or the new one, and
+// the previous candidate, which lacks a committed entry, gets no vote in the new term.
 func TestVoteIsStoredAtomically(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, rng := faultfs.New(), rand.New(rand.NewPCG(1, 1))
@@ -118,7 +119,8 @@ func TestVoteIsStoredAtomically(t *testing.T) {
 	})
 }
 
-// Earlier releases stored a vote in two writes, so their disks may have the new term with the previous candidate.
+// Earlier releases stored a vote in two writes, so their disks may have the new term with the
+// previous candidate.
 func TestTornVoteOfAnEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := faultfs.New()

@@ -10,7 +10,8 @@ import (
 	"ursula/core/base/iolock"
 )
 
-// These are the keys that hashicorp/raft uses in its stable store. It does not export them, so TestRaftStableKeys checks that they still match.
+// These are the keys that hashicorp/raft uses in its stable store. It does not export them, so
+// TestRaftStableKeys checks that they still match.
 const (
 	termKey          = "CurrentTerm"
 	voteTermKey      = "LastVoteTerm"
@@ -22,16 +23,22 @@ type atomicStore interface {
 	SetAll(values map[string][]byte) error
 }
 
-// voteStore is the stable store that Raft uses. It protects votes in ways that the library does not:
+// voteStore is the stable store that Raft uses. It protects votes in ways that the library does
+// not:
 //
-//   - Raft stores a vote's term and then its candidate, in two calls. voteStore writes them together, because the new term
-//     with the previous candidate would be a vote for a node whose log was never compared.
-//   - Earlier releases did not write the two together, so a crash may have left such a false vote on disk (see Get).
-//   - A replica that has dropped acknowledged entries votes only for candidates that have them (voteStore.mayVote).
-//   - It never lowers the stored term, and allows no vote for an earlier term. termFence guards the term in memory.
-//   - Raft panics if it cannot store a term, so voteStore hides that error. Until the term is stored, the replica sends
-//     no response and no vote request, and accepts no entry or snapshot from a leader (requireTerm). So no other node
-//     can depend on the term, and it is safe to forget the term in a crash.
+//   - Raft stores a vote's term and then its candidate, in two calls. voteStore writes them
+//     together, because the new term with the previous candidate would be a vote for a node whose
+//     log was never compared.
+//   - Earlier releases did not write the two together, so a crash may have left such a false vote
+//     on disk (see Get).
+//   - A replica that has dropped acknowledged entries votes only for candidates that have them
+//     (voteStore.mayVote).
+//   - It never lowers the stored term, and allows no vote for an earlier term. termFence guards the
+//     term in memory.
+//   - Raft panics if it cannot store a term, so voteStore hides that error. Until the term is
+//     stored, the replica sends no response and no vote request, and accepts no entry or snapshot
+//     from a leader (requireTerm). So no other node can depend on the term, and it is safe to
+//     forget the term in a crash.
 //
 // Raft stores a vote before it grants it, and does not grant it if the write fails.
 type voteStore struct {
@@ -70,8 +77,9 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// storeTerm writes the given term to the stable store, but never lowers the stored term. If the write fails, storeTerm
-// keeps the term in s.unstored. The next call then writes that term or its own argument, whichever is higher.
+// storeTerm writes the given term to the stable store, but never lowers the stored term. If the
+// write fails, storeTerm keeps the term in s.unstored. The next call then writes that term or its
+// own argument, whichever is higher.
 func (s *voteStore) storeTerm(term uint64) error {
 	s.termWrite.Lock()
 	defer s.termWrite.Unlock()
@@ -84,7 +92,8 @@ func (s *voteStore) storeTerm(term uint64) error {
 	return err
 }
 
-// requireTerm returns an error unless Raft's current term is stored. It first retries a write that has failed.
+// requireTerm returns an error unless Raft's current term is stored. It first retries a write that
+// has failed.
 func (s *voteStore) requireTerm() error {
 	if s.unstored.Load() == 0 {
 		return nil
@@ -92,8 +101,9 @@ func (s *voteStore) requireTerm() error {
 	return s.storeTerm(0)
 }
 
-// mayRespond returns an error if a response could depend on something that is not stored. A leader names the end of its log
-// to an empty replica only until that has rejected a request (see guardedLog.GetLog).
+// mayRespond returns an error if a response could depend on something that is not stored. A leader
+// names the end of its log to an empty replica only until that has rejected a request (see
+// guardedLog.GetLog).
 func (s *voteStore) mayRespond() error {
 	if s.unrecorded.Load() {
 		return errUnrecorded
@@ -101,7 +111,8 @@ func (s *voteStore) mayRespond() error {
 	return s.requireTerm()
 }
 
-// requireStored is like requireTerm, and also fails while Raft's configuration is not stored (see guardedLog).
+// requireStored is like requireTerm, and also fails while Raft's configuration is not stored (see
+// guardedLog).
 func (s *voteStore) requireStored() error {
 	if s.node.configuration.unstored.Load() {
 		return errUnstoredConfiguration
@@ -109,7 +120,8 @@ func (s *voteStore) requireStored() error {
 	return s.requireTerm()
 }
 
-// beginVote checks that a vote in the given term is allowed. It keeps the term in memory, so that Set can write it together with the candidate.
+// beginVote checks that a vote in the given term is allowed. It keeps the term in memory, so that
+// Set can write it together with the candidate.
 func (s *voteStore) beginVote(term uint64) error {
 	if err := s.requireStored(); err != nil {
 		return err
@@ -141,20 +153,24 @@ func (s *voteStore) Set(key, value []byte) error {
 	if store, ok := s.StableStore.(atomicStore); ok {
 		return store.SetAll(map[string][]byte{voteTermKey: binary.BigEndian.AppendUint64(nil, term), voteCandidateKey: value})
 	}
-	// In-memory stores cannot write both keys atomically, so write the candidate first and the term last. If only the
-	// first write succeeds, the store shows a vote for the new candidate in the term of the previous vote. That is
-	// harmless, because this node has moved on to a later term, and grants no vote for an earlier one.
+	// In-memory stores cannot write both keys atomically, so write the candidate first and the term
+	// last. If only the first write succeeds, the store shows a vote for the new candidate in the
+	// term of the previous vote. That is harmless, because this node has moved on to a later term,
+	// and grants no vote for an earlier one.
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
 	return s.StableStore.SetUint64([]byte(voteTermKey), term)
 }
 
-// Get implements raft.StableStore. It keeps Raft from repeating a vote without checking the candidate's log.
+// Get implements raft.StableStore. It keeps Raft from repeating a vote without checking the
+// candidate's log.
 //
-// Raft reads voteCandidateKey only for a vote request, and before each grant, to see whom it last voted for. If the same candidate is asking again in
-// the same term, Raft repeats the vote without comparing logs. But the stored vote may be a false one that an earlier release left behind in a crash
-// (see voteStore). So unless mayRepeat allows the vote, Get returns a value that matches no candidate, and Raft refuses the request.
+// Raft reads voteCandidateKey only for a vote request, and before each grant, to see whom it last
+// voted for. If the same candidate is asking again in the same term, Raft repeats the vote without
+// comparing logs. But the stored vote may be a false one that an earlier release left behind in a
+// crash (see voteStore). So unless mayRepeat allows the vote, Get returns a value that matches no
+// candidate, and Raft refuses the request.
 func (s *voteStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)
 	if string(key) != voteCandidateKey || err != nil || value == nil {
@@ -170,8 +186,8 @@ func (s *voteStore) Get(key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// mayRepeat reports whether the vote that is stored for the given term may be granted again, in answer to the vote
-// request that Raft is handling (voteStore.candidate).
+// mayRepeat reports whether the vote that is stored for the given term may be granted again, in
+// answer to the vote request that Raft is handling (voteStore.candidate).
 func (s *voteStore) mayRepeat(term uint64) bool {
 	request := &s.candidate
 	if request.Term != term || s.mayVote(term) != nil {

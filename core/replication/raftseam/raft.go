@@ -14,8 +14,9 @@ import (
 	"ursula/core/replication/group"
 )
 
-// The wrappers of this file are the outermost ones: they can delay each call that Raft makes, before and after it, and fail those to peers. Raft
-// holds no mutex during any of them. They embed no interface, so a new method does not compile until it is wrapped.
+// The wrappers of this file are the outermost ones: they can delay each call that Raft makes,
+// before and after it, and fail those to peers. Raft holds no mutex during any of them. They embed
+// no interface, so a new method does not compile until it is wrapped.
 
 // NewRaft is raft.NewRaft with the wrappers.
 func (s Seam) NewRaft(c *raft.Config, m raft.FSM, logs raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStore, t raft.Transport) (*raft.Raft, error) {
@@ -42,8 +43,9 @@ func (l seamLog) LastIndex() (uint64, error) {
 	return l.logs.LastIndex()
 }
 
-// GetLog implements raft.LogStore. Where Raft would panic because the disk has failed, it crashes the server instead, and
-// lets Raft go on with an empty entry. A missing entry is a bug, so that panic stays.
+// GetLog implements raft.LogStore. Where Raft would panic because the disk has failed, it crashes
+// the server instead, and lets Raft go on with an empty entry. A missing entry is a bug, so that
+// panic stays.
 func (l seamLog) GetLog(index uint64, entry *raft.Log) error {
 	defer l.seam.Delay("GetLog")()
 	err := l.logs.GetLog(index, entry)
@@ -56,7 +58,8 @@ func (l seamLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// callerPanics reports whether the innermost function of Raft on the stack is one that panics if GetLog fails.
+// callerPanics reports whether the innermost function of Raft on the stack is one that panics if
+// GetLog fails.
 func callerPanics() bool {
 	var callers [8]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
@@ -226,7 +229,8 @@ type transport interface {
 	raft.WithClose
 }
 
-// seamTransport fails requests before or after they are sent. The simulated network makes them arrive late.
+// seamTransport fails requests before or after they are sent. The simulated network makes them
+// arrive late.
 type seamTransport struct {
 	transport transport
 	seam      Seam

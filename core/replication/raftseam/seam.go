@@ -1,5 +1,6 @@
-// Package raftseam lets the simulation delay and fail the calls into Raft (seam.go), those that Raft makes (raft.go), and those that
-// reach the stores (stores.go). Every use is behind invariants.Enabled, so other builds have none of it.
+// Package raftseam lets the simulation delay and fail the calls into Raft (seam.go), those that
+// Raft makes (raft.go), and those that reach the stores (stores.go). Every use is behind
+// invariants.Enabled, so other builds have none of it.
 package raftseam
 
 import (
@@ -49,8 +50,8 @@ func (s Seam) Delay(name string) (after func()) {
 	return func() { s.After(c) }
 }
 
-// Propose is Batcher.Propose. Each operation is a kind of call. A late command stays in the batcher, as when that has
-// given up on a stalled log, so it keeps its place among the others.
+// Propose is Batcher.Propose. Each operation is a kind of call. A late command stays in the
+// batcher, as when that has given up on a stalled log, so it keeps its place among the others.
 func (s Seam) Propose(ctx context.Context, b *group.Batcher, c *stream.Command) (stream.Result, error) {
 	call := buggify.Call{Name: fmt.Sprint("propose operation ", c.Op), Group: s.group, Possible: buggify.Refused | buggify.Unconfirmed | buggify.Late}
 	fault, late := s.Before(call)

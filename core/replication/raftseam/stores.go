@@ -10,8 +10,9 @@ import (
 	"ursula/core/base/buggify"
 )
 
-// The wrappers of this file fail the calls of the stores, below everything that the engine puts around them. A write fails as on a full disk, and a
-// read by an I/O error. What the stores answer from memory never fails. The simulated disk causes the other failures of snapshots.
+// The wrappers of this file fail the calls of the stores, below everything that the engine puts
+// around them. A write fails as on a full disk, and a read by an I/O error. What the stores answer
+// from memory never fails. The simulated disk causes the other failures of snapshots.
 
 type outliner interface {
 	Outline(uint64) (uint64, int, bool)
@@ -126,7 +127,8 @@ func (s *failingSink) Close() error {
 
 func injected(cause error) error { return fmt.Errorf("%w: %w", buggify.ErrInjected, cause) }
 
-// rarestType names entries by their type, so that a change of the members is a kind of call of its own.
+// rarestType names entries by their type, so that a change of the members is a kind of call of its
+// own.
 func rarestType(entries []*raft.Log) string {
 	rarest := raft.LogCommand
 	for _, e := range entries {

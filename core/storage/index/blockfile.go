@@ -14,12 +14,14 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// The layout of an sstable, as far as it is needed without the table's metadata. Blocks follow one another from the start of the
-// file, those of rows first. Each ends with a byte that names its compression, and the masked CRC32C of the block and that byte.
+// The layout of an sstable, as far as it is needed without the table's metadata. Blocks follow one
+// another from the start of the file, those of rows first. Each ends with a byte that names its
+// compression, and the masked CRC32C of the block and that byte.
 const (
 	checksumMask = 0xa282ead8
-	// rowsSignature is at rowsSignatureAt in a block of rows: the upper half of its longest key's length, its version, and its number
-	// of columns. Snappy keeps it as a literal, after at most snappyPrefix more bytes.
+	// rowsSignature is at rowsSignatureAt in a block of rows: the upper half of its longest key's
+	// length, its version, and its number of columns. Snappy keeps it as a literal, after at most
+	// snappyPrefix more bytes.
 	rowsSignature   = "\x00\x00\x01\x07\x00"
 	rowsSignatureAt = 2
 	snappyPrefix    = 8
@@ -35,7 +37,8 @@ func hasRows(data []byte) bool {
 	return len(data) > rowsSignatureAt && bytes.HasPrefix(data[rowsSignatureAt:], []byte(rowsSignature))
 }
 
-// blockFile reads single blocks of a table. It records the first I/O error, which must not be mistaken for corruption.
+// blockFile reads single blocks of a table. It records the first I/O error, which must not be
+// mistaken for corruption.
 type blockFile struct {
 	file vfs.File
 	size int64
@@ -54,7 +57,8 @@ func (f *blockFile) ReadAt(p []byte, offset int64) (int, error) {
 // Close implements io.Closer. The file belongs to the caller.
 func (f *blockFile) Close() error { return nil }
 
-// read returns the content of a block, or nil if it is damaged. With correct it undoes one flipped bit.
+// read returns the content of a block, or nil if it is damaged. With correct it undoes one flipped
+// bit.
 func (f *blockFile) read(h block.Handle, correct bool) (data []byte, corrected bool) {
 	if h.Length == 0 || h.Length > maxBlock {
 		return nil, false
@@ -97,7 +101,8 @@ func decompress(how block.CompressionIndicator, stored []byte) []byte {
 	return data
 }
 
-// scan finds the blocks of rows by their checksums. An empty handle marks a damaged range that may have held more blocks.
+// scan finds the blocks of rows by their checksums. An empty handle marks a damaged range that may
+// have held more blocks.
 func (f *blockFile) scan() (blocks []block.Handle) {
 	for offset := int64(0); ; {
 		h, found := f.blockAt(offset, maxBlock)

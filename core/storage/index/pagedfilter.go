@@ -12,16 +12,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// A large table has a paged filter: a Bloom filter in which all bits of a key are in one small page with a checksum of its own. A
-// lookup reads that page from the file. So the filter takes no memory, and a key that the table lacks costs the block cache nothing.
+// A large table has a paged filter: a Bloom filter in which all bits of a key are in one small page
+// with a checksum of its own. A lookup reads that page from the file. So the filter takes no
+// memory, and a key that the table lacks costs the block cache nothing.
 //
-// Pebble stores the pages as the table's filter block, but never reads that, because no reader knows the filter's name.
+// Pebble stores the pages as the table's filter block, but never reads that, because no reader
+// knows the filter's name.
 const (
 	pageBytes    = 256
 	pageBitBytes = pageBytes - crc32.Size
 	rowsPerPage  = pageBitBytes * 8 / 10
 	bitsPerKey   = 6
-	// pagedName is followed by the offset of the first page, which Pebble tells only after reading all index blocks.
+	// pagedName is followed by the offset of the first page, which Pebble tells only after reading
+	// all index blocks.
 	pagedName = "ursula.PagedFilter@"
 )
 
@@ -70,7 +73,8 @@ func (w *pagedFilterWriter) AddKey(key []byte) {
 	}
 }
 
-// Finish implements sstable.FilterWriter. Pebble has written all earlier blocks, and writes the result next, without compression.
+// Finish implements sstable.FilterWriter. Pebble has written all earlier blocks, and writes the
+// result next, without compression.
 func (w *pagedFilterWriter) Finish(dst []byte) []byte {
 	w.offset = w.out.size
 	for at := 0; at < len(w.pages); at += pageBytes {
@@ -98,7 +102,8 @@ func newPagedFilter(properties *sstable.Properties, file readable) pagedFilter {
 	return pagedFilter{file, offset, int64(properties.FilterSize / pageBytes)}
 }
 
-// excludes reports whether the table certainly lacks a key. A page that is damaged or cannot be read excludes none.
+// excludes reports whether the table certainly lacks a key. A page that is damaged or cannot be
+// read excludes none.
 func (f *pagedFilter) excludes(key []byte) bool {
 	n, bits := locateKey(key, f.pages)
 	page, offset := make([]byte, pageBytes), f.offset+n*pageBytes

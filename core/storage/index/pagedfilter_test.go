@@ -14,7 +14,8 @@ import (
 
 const pagedRows = 20_000
 
-// writePaged returns a table with a paged filter and its file. The number of rows that Write is told is only an upper bound.
+// writePaged returns a table with a paged filter and its file. The number of rows that Write is
+// told is only an upper bound.
 func writePaged(t *testing.T) (stream.Table, []byte) {
 	disk := newDisk(t)
 	table, err := open(t, index.Options{FS: disk}).Write(300_000, func(add func(key, value []byte) error) (err error) {

@@ -15,8 +15,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Salvage copies the rows in the intact blocks of a damaged table to a new table in into. With correct it also copies blocks in
-// which the checksum locates one flipped bit. It fails only on I/O errors; a missing file is reported as one gap.
+// Salvage copies the rows in the intact blocks of a damaged table to a new table in into. With
+// correct it also copies blocks in which the checksum locates one flipped bit. It fails only on I/O
+// errors; a missing file is reported as one gap.
 func (s *Store) Salvage(id uint64, correct bool, into stream.Tables) (*stream.Remains, error) {
 	v := &salvage{Remains: stream.Remains{File: s.path(id)}, correct: correct}
 	f, err := s.o.FS.Open(v.File)
@@ -44,7 +45,8 @@ type salvage struct {
 	stream.Remains
 	file    blockFile
 	correct bool
-	// blocks lists the row blocks in order. An empty handle stands for any number that were not found.
+	// blocks lists the row blocks in order. An empty handle stands for any number that were not
+	// found.
 	blocks []block.Handle
 }
 
@@ -113,7 +115,8 @@ func (v *salvage) copyRows(add func(key, value []byte) error) error {
 
 type row struct{ key, value []byte }
 
-// decodeRows returns the rows of a block, or nil unless it is a block of rows with ascending keys after a given one.
+// decodeRows returns the rows of a block, or nil unless it is a block of rows with ascending keys
+// after a given one.
 func decodeRows(schema *colblk.KeySchema, data, after []byte) (rows []row) {
 	if !hasRows(data) {
 		return nil

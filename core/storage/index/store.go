@@ -1,8 +1,10 @@
-// Package index stores the tables of a node's stream index (stream.Tables) as Pebble sstables, behind one block cache.
+// Package index stores the tables of a node's stream index (stream.Tables) as Pebble sstables,
+// behind one block cache.
 //
-// Tables count references: machines, their frozen snapshots, cursors, and the owner of a snapshot file that names the table each
-// have one. Releasing the last one closes the table, and the next Sweep deletes its file. State without a single owner, such as
-// that of a split's child or of a dropped replica, keeps its references; Sweep deletes those tables once they are unreachable.
+// Tables count references: machines, their frozen snapshots, cursors, and the owner of a snapshot
+// file that names the table each have one. Releasing the last one closes the table, and the next
+// Sweep deletes its file. State without a single owner, such as that of a split's child or of a
+// dropped replica, keeps its references; Sweep deletes those tables once they are unreachable.
 //
 // The package does not know what rows mean, or which tables belong together.
 package index
@@ -44,10 +46,12 @@ type Options struct {
 	CacheBytes int64  // 0: DefaultCacheBytes
 	// Scratch makes tables temporary: their files are unlinked at once, and never synced.
 	Scratch bool
-	// MaxOpen limits the files that are kept open between reads. Others are opened by name when they are read, so the directory
-	// must not move. With 0, and with Scratch, each table keeps its file open.
+	// MaxOpen limits the files that are kept open between reads. Others are opened by name when
+	// they are read, so the directory must not move. With 0, and with Scratch, each table keeps its
+	// file open.
 	MaxOpen int
-	// Pacer paces the writing of tables, by their Urgency (see pacer.Pacer.Begin). Both are optional.
+	// Pacer paces the writing of tables, by their Urgency (see pacer.Pacer.Begin). Both are
+	// optional.
 	Pacer   *pacer.Pacer
 	Urgency func() float64
 	// Released is called when Sweep has a table to delete. It must not block. Optional.
@@ -73,7 +77,8 @@ type Store struct {
 	serial  uint64 // serial number of the last file that was opened
 }
 
-// file is the part of a table that Store.mu guards. It outlives a table that is no longer reachable.
+// file is the part of a table that Store.mu guards. It outlives a table that is no longer
+// reachable.
 type file struct {
 	table   weak.Pointer[table]
 	refs    int
@@ -110,7 +115,8 @@ func (s *Store) path(id uint64) string {
 	return path.Join(s.o.Dir, fmt.Sprintf("%016x%s", id, suffix))
 }
 
-// enter pins the block cache until leave. The cache's memory is managed manually, so Close must not free it during a read.
+// enter pins the block cache until leave. The cache's memory is managed manually, so Close must not
+// free it during a read.
 func (s *Store) enter() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,7 +134,8 @@ func (s *Store) leave() {
 	s.release()
 }
 
-// Close closes the files and frees the cache, once the reads in progress have ended. Later ones fail.
+// Close closes the files and frees the cache, once the reads in progress have ended. Later ones
+// fail.
 func (s *Store) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -187,7 +194,8 @@ func (s *Store) newTable(id uint64, size int64) *table {
 	return t
 }
 
-// register makes t the table of its id, and returns it. If there is one already, it retains that and returns it once it is open.
+// register makes t the table of its id, and returns it. If there is one already, it retains that
+// and returns it once it is open.
 func (s *Store) register(t *table, written bool) *table {
 	t.opened.Add(1)
 	s.mu.Lock()
@@ -207,7 +215,8 @@ func (s *Store) register(t *table, written bool) *table {
 	return t
 }
 
-// Write implements stream.Tables. Ids are random, so a snapshot that names a lost table never gets another one instead.
+// Write implements stream.Tables. Ids are random, so a snapshot that names a lost table never gets
+// another one instead.
 func (s *Store) Write(rows int, fill func(add func(key, value []byte) error) error) (stream.Table, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
@@ -224,8 +233,8 @@ func (s *Store) Write(rows int, fill func(add func(key, value []byte) error) err
 	return t, nil
 }
 
-// Sweep deletes the tables that were released or are unreachable. Until Clean, it leaves those of earlier processes: their
-// group may have failed to open.
+// Sweep deletes the tables that were released or are unreachable. Until Clean, it leaves those of
+// earlier processes: their group may have failed to open.
 func (s *Store) Sweep() error {
 	var unused []uint64
 	s.mu.Lock()
@@ -244,8 +253,8 @@ func (s *Store) Sweep() error {
 	return errors.Join(errs...)
 }
 
-// Clean is Sweep that also deletes what an earlier process left, and makes the deletions durable. Call it only after all snapshots
-// that may name tables have been read.
+// Clean is Sweep that also deletes what an earlier process left, and makes the deletions durable.
+// Call it only after all snapshots that may name tables have been read.
 func (s *Store) Clean() error {
 	s.mu.Lock()
 	s.cleaned = true

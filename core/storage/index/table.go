@@ -168,7 +168,8 @@ func (t *table) Get(key []byte) (value []byte, found bool, err error) {
 	return value, found, c.Close()
 }
 
-// excludes asks the paged filter. It leaves it to a cursor to report that the table has failed or is closed.
+// excludes asks the paged filter. It leaves it to a cursor to report that the table has failed or
+// is closed.
 func (t *table) excludes(key []byte) bool {
 	if t.paged.pages == 0 || t.Err() != nil || t.enter() != nil {
 		return false

@@ -12,8 +12,9 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// filterRows is the number of rows up to which a table gets Pebble's Bloom filter. That is read in one piece, so those of large
-// tables would crowd everything else out of the cache. They get a paged filter instead.
+// filterRows is the number of rows up to which a table gets Pebble's Bloom filter. That is read in
+// one piece, so those of large tables would crowd everything else out of the cache. They get a
+// paged filter instead.
 const filterRows = 1 << 18
 
 // rowBytes is about the size of a row.
@@ -66,7 +67,8 @@ func (s *Store) syncParent() error {
 }
 
 func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) error) error, job *pacer.Job) (size int64, err error) {
-	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which testing/synctest would refuse.
+	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which
+	// testing/synctest would refuse.
 	options := sstable.WriterOptions{
 		TableFormat:        sstable.TableFormatPebblev6,
 		Compression:        sstable.SnappyCompression,
@@ -96,8 +98,8 @@ func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) err
 	return out.size, err
 }
 
-// writable implements objstorage.Writable. It records errors instead of returning them: Pebble's writer cannot continue after one, and
-// its goroutine exits only in Close.
+// writable implements objstorage.Writable. It records errors instead of returning them: Pebble's
+// writer cannot continue after one, and its goroutine exits only in Close.
 type writable struct {
 	to      *bufio.Writer
 	size    int64

@@ -195,9 +195,9 @@ func goOnAndCrashAgain(t *testing.T, fsys *faultfs.FS, found map[uint32][]string
 	}
 }
 
-// A failed sync leaves pages that the next process can read, and that are not on the disk. Each sync of a
-// workload fails in turn: those of headers, frames, seals and trims. So does each sync of the next start.
-// What a start has replayed at last must survive a power loss.
+// A failed sync leaves pages that the next process can read, and that are not on the disk. Each
+// sync of a workload fails in turn: those of headers, frames, seals and trims. So does each sync of
+// the next start. What a start has replayed at last must survive a power loss.
 func TestRestartAfterAFailedSync(t *testing.T) {
 	t.Run("the pages stay cached", func(t *testing.T) { restartAfterFailedSyncs(t, 0, func(*faultfs.FS) {}) })
 	t.Run("one page is written and the others are evicted", func(t *testing.T) {
@@ -205,7 +205,8 @@ func TestRestartAfterAFailedSync(t *testing.T) {
 	})
 }
 
-// restartAfterFailedSyncs lets each failing sync write so many bytes, and calls between before the last start.
+// restartAfterFailedSyncs lets each failing sync write so many bytes, and calls between before the
+// last start.
 func restartAfterFailedSyncs(t *testing.T, written int, between func(*faultfs.FS)) {
 	// With the first size a frame crosses a page, and with the second one a seal does.
 	for _, size := range []int{5000, faultfs.PageSize - 64 - 32 - 16 - 8} {
@@ -232,7 +233,8 @@ func restartAfterFailedSyncs(t *testing.T, written int, between func(*faultfs.FS
 	}
 }
 
-// A frame whose sync failed may have the new copies of records. The next start releases the old ones, and removes their segment.
+// A frame whose sync failed may have the new copies of records. The next start releases the old
+// ones, and removes their segment.
 func TestOlderCopiesOutliveAFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys, vote := faultfs.New(), []journal.Record{record(1, strings.Repeat("v", 5000))}
@@ -262,7 +264,8 @@ func TestOlderCopiesOutliveAFailedSync(t *testing.T) {
 	})
 }
 
-// failSync runs a process that appends records, and whose nth sync fails. It returns what the next process finds.
+// failSync runs a process that appends records, and whose nth sync fails. It returns what the next
+// process finds.
 func failSync(t *testing.T, fsys *faultfs.FS, nth, written, size, records int) (after *faultfs.FS, acked int, met bool) {
 	fsys.Inject(faultfs.Rule{Op: faultfs.OpSync, Nth: nth, Short: written, Err: errBroken})
 	j, err := journal.Open(options(fsys, 1), ignore)

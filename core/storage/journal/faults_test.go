@@ -237,8 +237,9 @@ func TestASpareThatCannotBePublishedTakesNoSpace(t *testing.T) {
 	}
 }
 
-// After a crash the unused ends of the open segments are all the space that there is. However little accepted work has left
-// of them, every shard must take some more, so that its groups can elect leaders.
+// After a crash the unused ends of the open segments are all the space that there is. However
+// little accepted work has left of them, every shard must take some more, so that its groups can
+// elect leaders.
 func TestStartOnAFullDisk(t *testing.T) {
 	for name, exhaust := range map[string]bool{"nearly empty segments": false, "exhausted segments": true} {
 		t.Run(name, func(t *testing.T) {
@@ -368,7 +369,8 @@ func TestRoomIsKeptForWhatFreesTheJournal(t *testing.T) {
 	}
 }
 
-// Headroom stops new work only. Work that may free the disk goes on for longer than the reserve of one segment lasts.
+// Headroom stops new work only. Work that may free the disk goes on for longer than the reserve of
+// one segment lasts.
 func TestAcceptedWorkGoesOnWithinTheHeadroom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const headroom = 1 << 20

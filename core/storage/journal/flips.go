@@ -10,8 +10,8 @@ import (
 	"ursula/core/storage/vfs/flipfs"
 )
 
-// FindFlips adds the single flipped bits of a journal to flips: at most one in each segment header and each frame. It skips other
-// damage, which OpenReadOnly reports.
+// FindFlips adds the single flipped bits of a journal to flips: at most one in each segment header
+// and each frame. It skips other damage, which OpenReadOnly reports.
 func FindFlips(files vfs.FS, dir string, flips flipfs.Flips) error {
 	names, err := files.List(dir)
 	if err != nil {
@@ -83,8 +83,9 @@ func frameFlip(b []byte, salt uint64) (_ bitflip.Bit, found bool) {
 // sectorSize is the unit in which a disk may keep or lose the parts of an interrupted write.
 const sectorSize = 512
 
-// mayBeTorn reports whether a crash can explain a frame of a segment that is one bit away from being valid. The part of a write that
-// did not reach the disk reads as zeros, up to the edge of a sector or of the frame.
+// mayBeTorn reports whether a crash can explain a frame of a segment that is one bit away from
+// being valid. The part of a write that did not reach the disk reads as zeros, up to the edge of a
+// sector or of the frame.
 func mayBeTorn(data []byte, at int, flip bitflip.Bit, salt uint64) bool {
 	flip.Flip(data[at:])
 	f, _ := decodeFrame(data[at:], salt)

@@ -12,7 +12,8 @@ import (
 	"ursula/core/storage/vfs/flipfs"
 )
 
-// After a crash no seal follows the last frame. It was acknowledged all the same, so a flipped bit must not pass for a torn write.
+// After a crash no seal follows the last frame. It was acknowledged all the same, so a flipped bit
+// must not pass for a torn write.
 func TestAFlippedBitInTheLastFrameIsNoTornWrite(t *testing.T) {
 	disk := faultfs.New()
 	j := open(t, disk, 1)

@@ -35,7 +35,8 @@ type Record struct {
 	Kind    uint8
 	Payload []byte
 
-	// Rest is stored directly after Payload, which saves the caller a copy. A record that was read has all bytes in Payload.
+	// Rest is stored directly after Payload, which saves the caller a copy. A record that was read
+	// has all bytes in Payload.
 	Rest []byte
 }
 
@@ -166,7 +167,8 @@ func appendRecord(b []byte, r Record) []byte {
 	return b
 }
 
-// decodeRecord returns the record at the front of b and its unpadded length. It does not verify the checksum. The payload aliases b.
+// decodeRecord returns the record at the front of b and its unpadded length. It does not verify the
+// checksum. The payload aliases b.
 func decodeRecord(b []byte) (Record, int, error) {
 	if len(b) < recordHeaderSize {
 		return Record{}, 0, errBounds

@@ -15,8 +15,9 @@ func isCorruption(err error) bool {
 	return ok
 }
 
-// OpenIntact is OpenReadOnly for a damaged journal. It replays every intact frame, so any records may be missing between two others.
-// Only a segment's salt distinguishes frames from payloads that look like them, so one that has lost both its header and its seal is skipped.
+// OpenIntact is OpenReadOnly for a damaged journal. It replays every intact frame, so any records
+// may be missing between two others. Only a segment's salt distinguishes frames from payloads that
+// look like them, so one that has lost both its header and its seal is skipped.
 func OpenIntact(files vfs.FS, dir string, replay Replay) (*Journal, error) {
 	names, err := files.List(dir)
 	if err != nil {
@@ -34,8 +35,8 @@ func OpenIntact(files vfs.FS, dir string, replay Replay) (*Journal, error) {
 	return j, nil
 }
 
-// saltOfSeal returns the salt of a segment that was trimmed to its seal. No payload can be the last bytes of a file, because a segment
-// always has room for the seal.
+// saltOfSeal returns the salt of a segment that was trimmed to its seal. No payload can be the last
+// bytes of a file, because a segment always has room for the seal.
 func saltOfSeal(data []byte) (uint64, error) {
 	if len(data) < headerSize+sealSize {
 		return 0, errBounds

@@ -1,4 +1,5 @@
-// Package journal is a write-ahead log for many groups. Each shard appends to one segment file at a time, with group commit.
+// Package journal is a write-ahead log for many groups. Each shard appends to one segment file at a
+// time, with group commit.
 //
 // Writer.Append returns when its records are on disk. A caller that finds no
 // sync under way writes one frame with the records of all waiting callers; later
@@ -8,19 +9,20 @@
 // Invariants:
 //   - The records of one Append are contiguous, in order, and all or none of
 //     them survive a crash.
-//   - A segment gets its first frame only once the previous segment's seal is durable. So an invalid frame is discarded as a torn
-//     tail only at the very end of a shard's last segment. Anywhere else it is damage to acknowledged records, and Open returns
-//     a CorruptionError.
+//   - A segment gets its first frame only once the previous segment's seal is durable. So an
+//     invalid frame is discarded as a torn tail only at the very end of a shard's last segment.
+//     Anywhere else it is damage to acknowledged records, and Open returns a CorruptionError.
 //   - Every Open writes fresh segments with higher numbers. A group belongs to
 //     one writer until the next Open, so replay in segment order is replay in
 //     append order, whatever the number of shards was.
-//   - Segments are removed in order: one that could hold an older record of the same group goes first. So replay always delivers
-//     a suffix of the history, and a record need not be kept merely because it overrides an older one.
+//   - Segments are removed in order: one that could hold an older record of the same group goes
+//     first. So replay always delivers a suffix of the history, and a record need not be kept
+//     merely because it overrides an older one.
 //   - After a failed write or sync nothing is acknowledged any more.
 //   - What Open has replayed is on disk when it returns.
 //
-// Records are opaque: the journal knows neither logs nor streams. DESIGN.md lists its assumptions about disks and the rejected designs;
-// docs/internals/formats/journal.md describes the format.
+// Records are opaque: the journal knows neither logs nor streams. DESIGN.md lists its assumptions
+// about disks and the rejected designs; docs/internals/formats/journal.md describes the format.
 package journal
 
 import (
@@ -38,8 +40,9 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// Replay receives every recovered record, in append order within its group. It returns the positions that the record makes obsolete,
-// including its own if it need not be kept. The payload is valid only during the call. An error aborts Open.
+// Replay receives every recovered record, in append order within its group. It returns the
+// positions that the record makes obsolete, including its own if it need not be kept. The payload
+// is valid only during the call. An error aborts Open.
 type Replay func(Record, Position) (obsolete []Position, err error)
 
 // Journal is an open journal. All methods may be called concurrently.
@@ -66,8 +69,9 @@ type Journal struct {
 	count Stats
 }
 
-// Open locks the directory, replays its records and prepares a fresh segment for each shard. It returns a CorruptionError if
-// acknowledged records are damaged, and vfs.ErrLocked if the directory is in use.
+// Open locks the directory, replays its records and prepares a fresh segment for each shard. It
+// returns a CorruptionError if acknowledged records are damaged, and vfs.ErrLocked if the directory
+// is in use.
 func Open(o Options, replay Replay) (*Journal, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -90,8 +94,8 @@ func Open(o Options, replay Replay) (*Journal, error) {
 	return j, nil
 }
 
-// Trim frees the preallocated space that a crash has left in the segments. Open does that too, so Trim is only for callers that need
-// disk space before Open. It reads the whole journal.
+// Trim frees the preallocated space that a crash has left in the segments. Open does that too, so
+// Trim is only for callers that need disk space before Open. It reads the whole journal.
 func Trim(files vfs.FS, dir string) error {
 	lock, err := files.Lock(filepath.Join(dir, lockName))
 	if err != nil {
@@ -138,8 +142,8 @@ func (j *Journal) start(replay Replay) error {
 	return nil
 }
 
-// firstCapacity returns the size of each shard's first segment. Together they use at most half of the free space, which leaves some for
-// the rest of startup.
+// firstCapacity returns the size of each shard's first segment. Together they use at most half of
+// the free space, which leaves some for the rest of startup.
 func (j *Journal) firstCapacity() int64 {
 	capacity := min(firstSegmentBytes, j.options.SegmentBytes)
 	free, err := j.fs.Free(j.options.Dir)
@@ -231,7 +235,8 @@ type Options struct {
 	Dir    string
 	Shards int
 
-	// SegmentBytes is the size of a segment, DefaultSegmentBytes when zero. A larger Append gets a segment that fits it.
+	// SegmentBytes is the size of a segment, DefaultSegmentBytes when zero. A larger Append gets a
+	// segment that fits it.
 	SegmentBytes int64
 	// KeepFree returns how many bytes must stay free on the disk for work that lets the
 	// journal release records, such as snapshots. Optional.
@@ -239,30 +244,34 @@ type Options struct {
 	// Headroom returns how many more bytes must stay free before Reserve admits new work, for
 	// freeing other files on the disk. It counts only with KeepFree. Optional.
 	Headroom func() int64
-	// QueueBytes limits the bytes queued for a shard's next frame, 16 MiB when zero. Append blocks while the queue is full.
+	// QueueBytes limits the bytes queued for a shard's next frame, 16 MiB when zero. Append blocks
+	// while the queue is full.
 	QueueBytes int64
-	// ReserveBytes is the space that Reserve withholds for appends that must not fail. The default is 1 MiB or a quarter of a segment,
-	// whichever is less. After a start on a full disk the reserve may be smaller.
+	// ReserveBytes is the space that Reserve withholds for appends that must not fail. The default
+	// is 1 MiB or a quarter of a segment, whichever is less. After a start on a full disk the
+	// reserve may be smaller.
 	ReserveBytes int64
-	// RetryAfter is how long after a failure to create a spare segment Reserve triggers a retry: 500 ms when zero, at once when negative.
+	// RetryAfter is how long after a failure to create a spare segment Reserve triggers a retry:
+	// 500 ms when zero, at once when negative.
 	RetryAfter time.Duration
 	// OnFatal is called once, when a disk operation failed for another reason
 	// than lack of space. All later appends fail, so the process should end. It runs
 	// on a goroutine of the journal or of an appender, and must not call Close.
 	OnFatal func(error)
-	// OnSegment is called when a writer switches to its next segment, and when the disk has no space for another one: it may be time to
-	// release records. It must not block. Optional.
+	// OnSegment is called when a writer switches to its next segment, and when the disk has no
+	// space for another one: it may be time to release records. It must not block. Optional.
 	OnSegment func()
 	// OnSync is called after each frame, with its size and the time that write
 	// and sync took, on the goroutine of an appender.
 	OnSync func(bytes int, took time.Duration)
-	// Fits is called before Open reads a segment into memory, with its size and the number of live records so far. Its
-	// error makes Open fail. Optional.
+	// Fits is called before Open reads a segment into memory, with its size and the number of live
+	// records so far. Its error makes Open fail. Optional.
 	Fits func(segment, records int64) error
 	// Pacer is notified of every write, and paces the zeroing of spare segments. Optional.
 	Pacer *pacer.Pacer
-	// Phase, from 0 to 1, is the share by which each shard's first spare is smaller than the later ones. Replicas fill their
-	// journals alike, so with different phases they prepare their segments at different times.
+	// Phase, from 0 to 1, is the share by which each shard's first spare is smaller than the later
+	// ones. Replicas fill their journals alike, so with different phases they prepare their
+	// segments at different times.
 	Phase float64
 	// Rand is the source of segment salts, crypto/rand when nil.
 	Rand io.Reader
@@ -287,7 +296,8 @@ func (o Options) withDefaults() (Options, error) {
 }
 
 var (
-	// ErrNoSpace means that the disk is too full for the records. Appends succeed again once space is freed.
+	// ErrNoSpace means that the disk is too full for the records. Appends succeed again once space
+	// is freed.
 	ErrNoSpace = errors.New("journal: no space left on disk")
 	// ErrTooLarge says that records do not fit into one segment together.
 	ErrTooLarge = errors.New("journal: records do not fit into a segment")
@@ -302,7 +312,8 @@ var (
 	errVersion  = errors.New("unknown format version")
 )
 
-// CorruptionError means that acknowledged bytes are missing or changed. An I/O error on a read is not corruption.
+// CorruptionError means that acknowledged bytes are missing or changed. An I/O error on a read is
+// not corruption.
 type CorruptionError struct {
 	File   string
 	Offset int64

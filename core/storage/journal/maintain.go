@@ -11,11 +11,13 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// recheckEvery is how often a full disk is polled. No event signals that another program has freed space.
+// recheckEvery is how often a full disk is polled. No event signals that another program has freed
+// space.
 const recheckEvery = time.Second
 
-// maintain is the journal's background loop. It trims closed segments to their seals, removes segments without live records, and keeps a
-// spare ready for every writer, so that appenders need not wait for any of that.
+// maintain is the journal's background loop. It trims closed segments to their seals, removes
+// segments without live records, and keeps a spare ready for every writer, so that appenders need
+// not wait for any of that.
 func (j *Journal) maintain() {
 	defer close(j.stopped)
 	var recheck <-chan time.Time // nil unless the disk is full
@@ -59,7 +61,8 @@ func (j *Journal) signal() {
 	}
 }
 
-// reclaim frees disk space, and reports whether it freed any. It runs before spares are created, so that they can use the space.
+// reclaim frees disk space, and reports whether it freed any. It runs before spares are created, so
+// that they can use the space.
 func (j *Journal) reclaim() bool {
 	j.registry.reclaiming.Lock()
 	defer j.registry.reclaiming.Unlock()
@@ -68,7 +71,8 @@ func (j *Journal) reclaim() bool {
 	return removed || trimmed
 }
 
-// forEach calls do for each segment from next, until that returns nil or the journal fails. It reports whether there were any.
+// forEach calls do for each segment from next, until that returns nil or the journal fails. It
+// reports whether there were any.
 func (j *Journal) forEach(next func() *segment, do func(*segment) error) (any bool) {
 	for ; j.failed() == nil; any = true {
 		s := next()
@@ -107,7 +111,8 @@ func (j *Journal) trim(s *segment) error {
 	return nil
 }
 
-// prepareSpare creates a spare segment if the writer has requested one. An existing spare is then too small, and is replaced.
+// prepareSpare creates a spare segment if the writer has requested one. An existing spare is then
+// too small, and is replaced.
 func (w *Writer) prepareSpare() {
 	if w.keepSmallSpare() {
 		w.journal.segmentsChanged()
@@ -129,7 +134,8 @@ func (w *Writer) prepareSpare() {
 	}
 }
 
-// keepSmallSpare cancels the replacement of a small spare if a full-size one still does not fit on the disk.
+// keepSmallSpare cancels the replacement of a small spare if a full-size one still does not fit on
+// the disk.
 func (w *Writer) keepSmallSpare() bool {
 	replacing := func() bool { return w.space.wanted && w.space.spare != nil && w.space.minBytes == 0 }
 	w.mu.Lock()
@@ -164,15 +170,17 @@ func (w *Writer) setSpare(s *segment, err error) {
 	close(w.space.prepared)
 }
 
-// minShare is the smallest fraction of a segment to which Options.Phase reduces a spare, so that it stays larger than the reserve.
+// minShare is the smallest fraction of a segment to which Options.Phase reduces a spare, so that it
+// stays larger than the reserve.
 const minShare = 1.0 / 3
 
-// createSpare discards small, and creates a segment that can hold least bytes of records. A full disk is a transient error; any other
-// error fails the journal.
+// createSpare discards small, and creates a segment that can hold least bytes of records. A full
+// disk is a transient error; any other error fails the journal.
 //
-// If a full-size segment does not fit, it may return a smaller one together with the error. A waiting append gets one slightly larger
-// than itself, because it was already accepted or helps to free the journal. Otherwise the spare holds just the reserve: Reserve then
-// rejects new work, but deletions continue, however many it takes to free the disk.
+// If a full-size segment does not fit, it may return a smaller one together with the error. A
+// waiting append gets one slightly larger than itself, because it was already accepted or helps to
+// free the journal. Otherwise the spare holds just the reserve: Reserve then rejects new work, but
+// deletions continue, however many it takes to free the disk.
 func (j *Journal) createSpare(shard int, least int64, small *segment, expected frameSizes) (*segment, error) {
 	if err := j.failed(); err != nil {
 		return nil, err
@@ -198,8 +206,9 @@ func (j *Journal) createSpare(shard int, least int64, small *segment, expected f
 	return nil, j.fail(err)
 }
 
-// checkSpace returns an error unless the disk can hold a new segment, a copy of every live record, and KeepFree. Without that margin a
-// full journal could never be emptied, because releasing records first needs space.
+// checkSpace returns an error unless the disk can hold a new segment, a copy of every live record,
+// and KeepFree. Without that margin a full journal could never be emptied, because releasing
+// records first needs space.
 func (j *Journal) checkSpace(capacity int64) error {
 	free, err := j.fs.Free(j.options.Dir)
 	if err != nil {
@@ -225,7 +234,8 @@ func (j *Journal) fits(capacity, free int64) error {
 	return nil
 }
 
-// hasSpaceForReserve reports whether a spare of the reserve's size leaves enough free space to empty the journal.
+// hasSpaceForReserve reports whether a spare of the reserve's size leaves enough free space to
+// empty the journal.
 func (j *Journal) hasSpaceForReserve() bool {
 	free, err := j.fs.Free(j.options.Dir)
 	if err != nil || j.options.KeepFree == nil {
@@ -235,7 +245,8 @@ func (j *Journal) hasSpaceForReserve() bool {
 	return free >= j.options.ReserveBytes+j.options.SegmentBytes+live+j.options.KeepFree()
 }
 
-// createSegment creates a zero-filled segment. It is renamed into place only once durable, so an invalid header always means damage.
+// createSegment creates a zero-filled segment. It is renamed into place only once durable, so an
+// invalid header always means damage.
 func (j *Journal) createSegment(shard int, capacity int64, expected frameSizes) (*segment, error) {
 	h, err := j.nextHeader(shard, capacity)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// appendPaced appends 2 KiB to each shard in turn after each pause. It returns the appends at which shard 0 began a segment. The disk
-// takes no time, so an append that takes some has waited for a rest.
+// appendPaced appends 2 KiB to each shard in turn after each pause. It returns the appends at which
+// shard 0 began a segment. The disk takes no time, so an append that takes some has waited for a
+// rest.
 func appendPaced(t *testing.T, shards int, phase float64, pause func(n int) time.Duration) (rolls []int, zeroing time.Duration) {
 	o := options(faultfs.New(), shards)
 	o.SegmentBytes, o.Pacer, o.Phase = 2<<20, pacer.New(2<<20), phase

@@ -60,12 +60,12 @@ func (j *Journal) recover(replay Replay) error {
 	return j.fs.SyncDir(j.options.Dir)
 }
 
-// rewriteLast makes the last frame and the seal of a segment durable. What follows from them, such as a seal, a trim or the
-// removal of older copies, must not survive a power loss without them.
+// rewriteLast makes the last frame and the seal of a segment durable. What follows from them, such
+// as a seal, a trim or the removal of older copies, must not survive a power loss without them.
 //
-// The process that wrote them may have been killed before its sync, or that may have failed. Linux then keeps the pages, and
-// marks them clean, so another sync alone would write nothing. It may also evict them at any time, so the bytes come from
-// data, which was replayed.
+// The process that wrote them may have been killed before its sync, or that may have failed. Linux
+// then keeps the pages, and marks them clean, so another sync alone would write nothing. It may
+// also evict them at any time, so the bytes come from data, which was replayed.
 func (j *Journal) rewriteLast(o *opened, data []byte) error {
 	end := o.scan.end
 	if o.scan.sealed {
@@ -207,8 +207,8 @@ func checkContiguous(before, o *opened) error {
 	return nil
 }
 
-// sealRecovered seals a segment that a crash left open, or removes it if it has no frames. The seal overwrites a torn tail, and makes
-// the next recovery treat the last frame as acknowledged.
+// sealRecovered seals a segment that a crash left open, or removes it if it has no frames. The seal
+// overwrites a torn tail, and makes the next recovery treat the last frame as acknowledged.
 func (j *Journal) sealRecovered(o *opened) error {
 	if o.scan.frames == 0 {
 		j.registry.drop(o.segment)
@@ -299,7 +299,8 @@ var (
 	errFlipped   = errors.New("the last frame was written whole, and has a flipped bit")
 )
 
-// endOfFrames classifies the bytes after the last valid frame. It returns nil for zeros or a torn tail, and an error for damage.
+// endOfFrames classifies the bytes after the last valid frame. It returns nil for zeros or a torn
+// tail, and an error for damage.
 func (s *scan) endOfFrames(name string, data []byte, cause error) error {
 	rest := data[s.end:]
 	s.torn = !allZero(rest)
@@ -337,7 +338,8 @@ func findFrame(data []byte, salt uint64) (at int, found bool) {
 	return 0, false
 }
 
-// allZero compares b with itself shifted by one byte, because bytes.Equal is much faster than a loop.
+// allZero compares b with itself shifted by one byte, because bytes.Equal is much faster than a
+// loop.
 func allZero(b []byte) bool {
 	return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1])
 }

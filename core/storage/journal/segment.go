@@ -58,8 +58,8 @@ func (s *segment) canHold(size int64) bool {
 	return s != nil && size <= int64(s.capacity)-segmentOverhead
 }
 
-// open returns the segment's file. It opens it lazily, so recovered segments use no descriptor until they are read. Errors are not
-// cached, because they may come from a shortage of descriptors.
+// open returns the segment's file. It opens it lazily, so recovered segments use no descriptor
+// until they are read. Errors are not cached, because they may come from a shortage of descriptors.
 func (s *segment) open(fsys vfs.FS) (vfs.File, error) {
 	s.opening.Lock()
 	defer s.opening.Unlock()

@@ -49,8 +49,8 @@ func (j *Journal) Held() (disk, live int64) {
 	return disk, live
 }
 
-// Short reports whether the last attempt to create a segment found the disk full. Releasing records helps. The condition clears by
-// itself once there is free space.
+// Short reports whether the last attempt to create a segment found the disk full. Releasing records
+// helps. The condition clears by itself once there is free space.
 func (j *Journal) Short() bool {
 	return slices.ContainsFunc(j.writers, func(w *Writer) bool { return w.short.Load() })
 }
@@ -69,8 +69,9 @@ func (j *Journal) Release(positions ...Position) {
 	}
 }
 
-// ReadAt reads and verifies one record. The payload aliases dst if that is large enough. It returns ErrReleased if the record's segment
-// was removed. It may be called concurrently, and holds no lock while it reads.
+// ReadAt reads and verifies one record. The payload aliases dst if that is large enough. It returns
+// ErrReleased if the record's segment was removed. It may be called concurrently, and holds no lock
+// while it reads.
 func (j *Journal) ReadAt(p Position, dst []byte) (Record, error) {
 	s, err := j.registry.acquire(p.Segment)
 	if err != nil {
@@ -98,7 +99,8 @@ func (j *Journal) ReadAt(p Position, dst []byte) (Record, error) {
 	return r, nil
 }
 
-// readFailed returns the error for a record that was not read. Only a segment that is missing or too short proves damage.
+// readFailed returns the error for a record that was not read. Only a segment that is missing or
+// too short proves damage.
 func readFailed(name string, p Position, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
 		return &CorruptionError{File: name, Offset: int64(p.Offset), Err: err}
@@ -137,9 +139,10 @@ type writerSpace struct {
 	prepared chan struct{} // closed when the attempt under way ends
 }
 
-// Reserve checks that n bytes of records, by RecordSize, fit without using the reserve for appends that must not fail. If the disk is
-// known to be full, it returns ErrNoSpace and triggers a recheck. It waits for no write and allocates nothing: it is an admission check
-// for work that will append soon.
+// Reserve checks that n bytes of records, by RecordSize, fit without using the reserve for appends
+// that must not fail. If the disk is known to be full, it returns ErrNoSpace and triggers a
+// recheck. It waits for no write and allocates nothing: it is an admission check for work that will
+// append soon.
 func (w *Writer) Reserve(n int64) error { return w.reserve(n, 1) }
 
 // ReserveAccepted is Reserve for work that was already accepted, which may use half of the reserve.
@@ -163,8 +166,8 @@ func (w *Writer) reserve(n, parts int64) error {
 	return nil
 }
 
-// hasPreallocated reports whether n more bytes and 1/parts of the reserve fit into the preallocated space. If they do not and the disk
-// is known to be full, it returns ErrNoSpace.
+// hasPreallocated reports whether n more bytes and 1/parts of the reserve fit into the preallocated
+// space. If they do not and the disk is known to be full, it returns ErrNoSpace.
 func (w *Writer) hasPreallocated(n, parts int64) (bool, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -189,7 +192,8 @@ type freeQuery struct {
 	err      error
 }
 
-// queryFree returns the free bytes of the disk, unless that fails or hangs. Concurrent callers share a query.
+// queryFree returns the free bytes of the disk, unless that fails or hangs. Concurrent callers
+// share a query.
 func (j *Journal) queryFree() (bytes int64, known bool) {
 	q := j.query.Load()
 	for ; q == nil; q = j.query.Load() {
@@ -223,7 +227,8 @@ func (w *Writer) publishSpace() {
 	w.space.segment, w.space.free, w.space.capacity = w.current.number, w.freeBytes(), int64(w.current.capacity)
 }
 
-// spareUrgency is the urgency of preparing the writer's spare. It reaches 1 when the current segment is half full.
+// spareUrgency is the urgency of preparing the writer's spare. It reaches 1 when the current
+// segment is half full.
 func (w *Writer) spareUrgency() float64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -247,8 +252,8 @@ func (w *Writer) preallocated() int64 {
 	return w.space.free
 }
 
-// reserveBytes is the size of the reserve. A smaller first segment without a spare is all reserve: accepted work, such as a new
-// leader's first entry, must find room in it.
+// reserveBytes is the size of the reserve. A smaller first segment without a spare is all reserve:
+// accepted work, such as a new leader's first entry, must find room in it.
 func (w *Writer) reserveBytes() int64 {
 	if w.space.spare != nil {
 		return w.journal.options.ReserveBytes
@@ -256,7 +261,8 @@ func (w *Writer) reserveBytes() int64 {
 	return min(w.journal.options.ReserveBytes, w.space.capacity)
 }
 
-// retrySpareIfDue requests a spare unless the last attempt failed within Options.RetryAfter. The caller holds w.mu.
+// retrySpareIfDue requests a spare unless the last attempt failed within Options.RetryAfter. The
+// caller holds w.mu.
 func (w *Writer) retrySpareIfDue() {
 	if !w.space.wanted && time.Since(w.space.tried) >= w.journal.options.RetryAfter {
 		w.requestSpare()
@@ -286,7 +292,8 @@ func (w *Writer) setSpareErr(err error) {
 
 func (w *Writer) noSpace() error { return fmt.Errorf("%w: %w", ErrNoSpace, w.space.spareErr) }
 
-// freeBytes is the space left for records in the current segment, excluding a frame header and the seal.
+// freeBytes is the space left for records in the current segment, excluding a frame header and the
+// seal.
 func (w *Writer) freeBytes() int64 {
 	return int64(w.current.capacity) - w.offset - frameHeaderSize - sealSize
 }
@@ -315,7 +322,8 @@ func (w *Writer) advance(size int64) error {
 	return nil
 }
 
-// takeSpare waits for a spare that can hold size bytes of records. It gives up when an attempt for that size fails.
+// takeSpare waits for a spare that can hold size bytes of records. It gives up when an attempt for
+// that size fails.
 func (w *Writer) takeSpare(size int64) (*segment, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -333,8 +341,8 @@ func (w *Writer) takeSpare(size int64) (*segment, error) {
 	return next, nil
 }
 
-// awaitSpare waits for one attempt to create a spare. It reports whether it requested that attempt itself; one that was already in
-// progress may be for a smaller size. The caller holds w.mu.
+// awaitSpare waits for one attempt to create a spare. It reports whether it requested that attempt
+// itself; one that was already in progress may be for a smaller size. The caller holds w.mu.
 func (w *Writer) awaitSpare(size int64) (asked bool) {
 	w.space.minBytes = size
 	defer func() { w.space.minBytes = 0 }()

@@ -140,7 +140,8 @@ func (w *Writer) drain() {
 	}
 }
 
-// finish closes a writer's segments. Call it after the last append, and after maintain has returned.
+// finish closes a writer's segments. Call it after the last append, and after maintain has
+// returned.
 func (w *Writer) finish() error {
 	j := w.journal
 	if err := j.discard(w.space.spare); err != nil {
@@ -289,8 +290,8 @@ func (w *Writer) successor() *batch {
 	return w.queue[0]
 }
 
-// Roll closes the segments that take records now, and continues in new ones. A closed segment is removed once its records are
-// released. It returns the errors of Append.
+// Roll closes the segments that take records now, and continues in new ones. A closed segment is
+// removed once its records are released. It returns the errors of Append.
 func (j *Journal) Roll() error {
 	for _, w := range j.writers {
 		b := &batch{rolls: true, wake: make(chan bool, 1)}
@@ -316,7 +317,8 @@ func (w *Writer) roll() error {
 	return w.advance(1)
 }
 
-// Reclaim returns once the files of all segments that can be removed now are gone. It must not run during Close.
+// Reclaim returns once the files of all segments that can be removed now are gone. It must not run
+// during Close.
 func (j *Journal) Reclaim() error {
 	if j.reclaim() {
 		for _, w := range j.writers {

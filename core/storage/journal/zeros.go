@@ -13,8 +13,8 @@ const (
 	zeroChunk  = 1 << 20   // zeros in one write while a segment is prepared
 	zeroAhead  = 256 << 10 // the most zeros that follow a frame
 
-	// largeFrame is the average size of frames from which writing each block twice costs more than the metadata update
-	// that it saves each sync.
+	// largeFrame is the average size of frames from which writing each block twice costs more than
+	// the metadata update that it saves each sync.
 	largeFrame = 64 << 10
 )
 
@@ -25,8 +25,8 @@ func (f *frameSizes) add(bytes int64) { f.average += (bytes - f.average) / 16 }
 
 func (f frameSizes) large() bool { return f.average >= largeFrame }
 
-// fill allocates a new segment, writes its header and syncs it. The rest reads as zeros. It reports whether it wrote those zeros
-// explicitly, which it avoids if large frames are expected.
+// fill allocates a new segment, writes its header and syncs it. The rest reads as zeros. It reports
+// whether it wrote those zeros explicitly, which it avoids if large frames are expected.
 func (j *Journal) fill(f vfs.File, h header, expected frameSizes) (zeroed bool, err error) {
 	size := int64(h.capacity)
 	zeroed = !expected.large()
@@ -49,8 +49,8 @@ func (j *Journal) fill(f vfs.File, h header, expected frameSizes) (zeroed bool, 
 	return zeroed, f.Sync()
 }
 
-// writeZeros syncs after each zeroChunk, so that neither an appender's sync nor Close waits for a whole segment. The paced
-// writes in between are small, and need no sync to reach the disk.
+// writeZeros syncs after each zeroChunk, so that neither an appender's sync nor Close waits for a
+// whole segment. The paced writes in between are small, and need no sync to reach the disk.
 func (j *Journal) writeZeros(f vfs.File, size int64) error {
 	job := j.options.Pacer.Begin(pacer.Zeroing, size, j.spareUrgency)
 	defer job.End()
@@ -78,7 +78,8 @@ func (j *Journal) writeZeros(f vfs.File, size int64) error {
 	return nil
 }
 
-// spareUrgency is the highest urgency among the writers, because their spares are prepared one after the other.
+// spareUrgency is the highest urgency among the writers, because their spares are prepared one
+// after the other.
 func (j *Journal) spareUrgency() (urgency float64) {
 	if j.firstSegments == 0 { // Open waits
 		return 1
@@ -89,10 +90,12 @@ func (j *Journal) spareUrgency() (urgency float64) {
 	return urgency
 }
 
-// pad returns the frame in the buffer, followed by the zeros to write with it. They replace only zeros.
+// pad returns the frame in the buffer, followed by the zeros to write with it. They replace only
+// zeros.
 //
-// The first write to a block fills it, because the kernel would otherwise read the block from disk first. In a segment
-// that was only allocated, small frames write further ahead, so that few of their syncs update metadata.
+// The first write to a block fills it, because the kernel would otherwise read the block from disk
+// first. In a segment that was only allocated, small frames write further ahead, so that few of
+// their syncs update metadata.
 func (w *Writer) pad() []byte {
 	end := w.offset + int64(len(w.buffer))
 	if end <= w.written {

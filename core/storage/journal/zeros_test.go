@@ -72,7 +72,8 @@ func (f *spaceFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
-// openSpace returns a journal, and a function that appends frames of one size and waits for the spare.
+// openSpace returns a journal, and a function that appends frames of one size and waits for the
+// spare.
 func openSpace(t *testing.T, fsys *spaceFS, h *history) (*journal.Journal, func(frames, size int)) {
 	o := options(fsys, 1)
 	o.SegmentBytes = oddSegment

@@ -11,17 +11,18 @@ import (
 const (
 	// cacheBytes limits the data in the caches of all logs together.
 	cacheBytes = 8 << 20
-	// cacheEntries limits the entries in one cache. A group has one entry in flight, and Raft reads that entry and
-	// the one before it. The third is for a replication goroutine that runs late.
+	// cacheEntries limits the entries in one cache. A group has one entry in flight, and Raft reads
+	// that entry and the one before it. The third is for a replication goroutine that runs late.
 	cacheEntries = 3
 )
 
-// cacheShare returns the byte limit of each cache in a set of n logs. With fixed shares, idle groups cannot take the
-// space of busy ones, and groups share no lock. The result changes only when n doubles.
+// cacheShare returns the byte limit of each cache in a set of n logs. With fixed shares, idle
+// groups cannot take the space of busy ones, and groups share no lock. The result changes only when
+// n doubles.
 func cacheShare(n int) int { return cacheBytes >> bits.Len(uint(n-1)) }
 
-// cache holds the last entries of a log. Raft reads each entry right after storing it: twice for each follower on the
-// leader, and once on each follower. The zero value caches no data.
+// cache holds the last entries of a log. Raft reads each entry right after storing it: twice for
+// each follower on the leader, and once on each follower. The zero value caches no data.
 type cache struct {
 	entries []raft.Log // consecutive
 	bytes   int

@@ -40,7 +40,8 @@ type index struct {
 	first     uint64 // log index of positions[0]
 	positions []entryRef
 
-	// moved holds entries that replay found out of order, because MoveForward had copied them. It is nil after endReplay.
+	// moved holds entries that replay found out of order, because MoveForward had copied them. It
+	// is nil after endReplay.
 	moved   map[uint64]entryRef
 	highest uint64 // no key of moved is higher
 }
@@ -115,7 +116,8 @@ func (x *index) replayAppend(i uint64, p entryRef) ([]journal.Position, error) {
 	return dropped, nil
 }
 
-// replayMoved adds an entry that was copied to the head. Its older copy may be gone, and its neighbours may be replayed later.
+// replayMoved adds an entry that was copied to the head. Its older copy may be gone, and its
+// neighbours may be replayed later.
 func (x *index) replayMoved(i uint64, p entryRef) []journal.Position {
 	if x.contains(i) {
 		return []journal.Position{x.relocate(i, p.Position)}

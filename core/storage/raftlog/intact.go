@@ -12,8 +12,8 @@ import (
 
 // Intact is the entries in all intact frames of a damaged journal. Its logs may have gaps.
 //
-// It is only for the journal of a standalone node, which never overwrites an entry. In a cluster, skipping a damaged frame could
-// resurrect the entries that it overwrote.
+// It is only for the journal of a standalone node, which never overwrites an entry. In a cluster,
+// skipping a damaged frame could resurrect the entries that it overwrote.
 type Intact struct {
 	set     *Set
 	entries map[uint32]map[uint64]journal.Position // by group and index
@@ -55,7 +55,8 @@ func (in *Intact) Log(group uint32) raft.LogStore {
 // Close closes the journal's files.
 func (in *Intact) Close() error { return in.set.Close() }
 
-// sparseLog is a log with gaps. Its FirstIndex is 0, so that a missing entry says nothing about the others.
+// sparseLog is a log with gaps. Its FirstIndex is 0, so that a missing entry says nothing about the
+// others.
 type sparseLog struct {
 	*Log
 	entries map[uint64]journal.Position

@@ -21,14 +21,15 @@ var (
 	_ raft.MonotonicLogStore = (*Log)(nil)
 )
 
-// Log is the Raft log and the stable store of one group. It is safe for concurrent use; readers never wait for a writer's I/O.
+// Log is the Raft log and the stable store of one group. It is safe for concurrent use; readers
+// never wait for a writer's I/O.
 type Log struct {
 	set    *Set
 	group  uint32
 	writer *journal.Writer
 
-	// writeMu is held during each change of this log, including the journal's sync, so that changes happen in the same order in the journal
-	// and in memory. Readers never take it.
+	// writeMu is held during each change of this log, including the journal's sync, so that changes
+	// happen in the same order in the journal and in memory. Readers never take it.
 	writeMu   iolock.Mutex
 	admit     func() error // may be nil; guarded by writeMu
 	overdraft Overdraft    // may be nil; guarded by writeMu
@@ -39,9 +40,10 @@ type Log struct {
 	index  index
 	cache  cache
 	stable values
-	// partial is the first index of a StoreLogs that has stored only some of its entries, or 0. It is written under
-	// writeMu and mu. Readers do not see those entries: Raft would acknowledge them without having processed their
-	// configurations. They stay in index, which mirrors the journal, until the next change deletes them.
+	// partial is the first index of a StoreLogs that has stored only some of its entries, or 0. It
+	// is written under writeMu and mu. Readers do not see those entries: Raft would acknowledge
+	// them without having processed their configurations. They stay in index, which mirrors the
+	// journal, until the next change deletes them.
 	partial uint64
 }
 
@@ -118,8 +120,9 @@ func (l *Log) position(i uint64) (journal.Position, bool) {
 	return p.Position, ok && !l.hidden(i)
 }
 
-// Outline returns the term of an entry with commands and, to within a few bytes, the size of its data. It does not
-// read the disk. ok is false for other kinds of entries, and for those that the log does not hold.
+// Outline returns the term of an entry with commands and, to within a few bytes, the size of its
+// data. It does not read the disk. ok is false for other kinds of entries, and for those that the
+// log does not hold.
 func (l *Log) Outline(i uint64) (term uint64, size int, ok bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -127,11 +130,12 @@ func (l *Log) Outline(i uint64) (term uint64, size int, ok bool) {
 	return p.term, int(p.Length), p.term != 0 && !l.hidden(i)
 }
 
-// Reserve returns journal.ErrNoSpace if the disk is known to be too full for n bytes. Call it before a proposal (journal.Writer.Reserve).
+// Reserve returns journal.ErrNoSpace if the disk is known to be too full for n bytes. Call it
+// before a proposal (journal.Writer.Reserve).
 func (l *Log) Reserve(n int) error { return l.writer.Reserve(int64(n)) }
 
-// Refusal returns journal.ErrNoSpace if the last StoreLogs failed for lack of space, and its entries still do not fit. Smaller ones
-// may fit, but the log cannot skip any.
+// Refusal returns journal.ErrNoSpace if the last StoreLogs failed for lack of space, and its
+// entries still do not fit. Smaller ones may fit, but the log cannot skip any.
 func (l *Log) Refusal() error {
 	size := l.refused.Load()
 	if size == 0 {
@@ -144,16 +148,17 @@ func (l *Log) Refusal() error {
 // would have to wait for that frame anyway.
 func (l *Log) AwaitSync() { l.writer.AwaitSync() }
 
-// SetAdmissionCheck sets an admission check that StoreLogs runs before it stores entries with commands. Its error fails StoreLogs. Calls do not
-// overlap. Nil removes the check.
+// SetAdmissionCheck sets an admission check that StoreLogs runs before it stores entries with
+// commands. Its error fails StoreLogs. Calls do not overlap. Nil removes the check.
 func (l *Log) SetAdmissionCheck(admissionCheck func() error) {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	l.admit = admissionCheck
 }
 
-// Overdraft reports whether a log may take so many bytes from the journal's reserve. A call of StoreLogs asks at most once, for all
-// entries that it has yet to store. commands is the data of those with commands. Calls for one log do not overlap.
+// Overdraft reports whether a log may take so many bytes from the journal's reserve. A call of
+// StoreLogs asks at most once, for all entries that it has yet to store. commands is the data of
+// those with commands. Calls for one log do not overlap.
 type Overdraft func(bytes int64, commands [][]byte) bool
 
 func (l *Log) mayOverdraw(entries []*raft.Log) bool {
@@ -168,7 +173,8 @@ func (l *Log) mayOverdraw(entries []*raft.Log) bool {
 	return l.overdraft != nil && l.overdraft(bytes, commands)
 }
 
-// SetOverdraft has StoreLogs ask allow before it refuses entries to protect the journal's reserve. Nil allows none.
+// SetOverdraft has StoreLogs ask allow before it refuses entries to protect the journal's reserve.
+// Nil allows none.
 func (l *Log) SetOverdraft(allow Overdraft) {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -363,7 +369,8 @@ func (v values) set(key string, b []byte, p journal.Position) []journal.Position
 // Set implements raft.StableStore. It returns when the value is on disk.
 func (l *Log) Set(key, val []byte) error { return l.SetAll(map[string][]byte{string(key): val}) }
 
-// SetAll sets several values in one write, so that a crash keeps all of them or none. It returns when they are on disk.
+// SetAll sets several values in one write, so that a crash keeps all of them or none. It returns
+// when they are on disk.
 func (l *Log) SetAll(values map[string][]byte) error {
 	keys := slices.Sorted(maps.Keys(values))
 	records := make([]journal.Record, len(keys))

@@ -7,7 +7,8 @@ import (
 	"ursula/core/storage/journal"
 )
 
-// LiveBefore returns the log's bytes in segments with a lower number. A snapshot may free them, and MoveForward copies the rest.
+// LiveBefore returns the log's bytes in segments with a lower number. A snapshot may free them, and
+// MoveForward copies the rest.
 func (l *Log) LiveBefore(segment uint64) (bytes int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -95,7 +96,8 @@ func (l *Log) moveSome(segment uint64) (bytes int64, err error) {
 	return m.bytes, nil
 }
 
-// collect reads the records to copy. Its caller holds writeMu, so the log cannot change and mu is not needed.
+// collect reads the records to copy. Its caller holds writeMu, so the log cannot change and mu is
+// not needed.
 func (l *Log) collect(m *move, segment uint64) error {
 	for n, p := range l.index.positions {
 		if p.Segment >= segment {

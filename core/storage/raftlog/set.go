@@ -10,10 +10,11 @@
 //   - The entries of a log have consecutive indexes.
 //   - A method that changes something returns when the change is on disk; only
 //     then do readers see it.
-//   - The live records are a log's entries and the newest value of each stable key. Truncation and compaction records are released
-//     as soon as they are written: the journal removes segments in order, so they outlast the entries that they delete.
-//   - MoveForward copies live records from old segments to the head, marked as moved. A moved entry replaces its older copy and
-//     truncates nothing.
+//   - The live records are a log's entries and the newest value of each stable key. Truncation and
+//     compaction records are released as soon as they are written: the journal removes segments in
+//     order, so they outlast the entries that they delete.
+//   - MoveForward copies live records from old segments to the head, marked as moved. A moved entry
+//     replaces its older copy and truncates nothing.
 //
 // The package knows nothing of streams, nor of when a group should snapshot.
 package raftlog
@@ -130,7 +131,8 @@ func (s *Set) Entries() (n int64) {
 	return n
 }
 
-// Written returns how many bytes were appended since Open, and how many MoveForward copied beside them.
+// Written returns how many bytes were appended since Open, and how many MoveForward copied beside
+// them.
 func (s *Set) Written() (appended, copied int64) {
 	copied = s.copied.Load()
 	return int64(s.journal.Stats().Bytes) - copied, copied
@@ -152,8 +154,8 @@ type ReadOnly struct {
 	Damage error
 }
 
-// OpenReadOnly rebuilds the logs of a journal that no process has open. A damaged journal is read up
-// to the damage.
+// OpenReadOnly rebuilds the logs of a journal that no process has open. A damaged journal is read
+// up to the damage.
 func OpenReadOnly(files vfs.FS, dir string) (*ReadOnly, error) {
 	s := &Set{logs: make(map[uint32]*Log)}
 	j, err := journal.OpenReadOnly(files, dir, func(r journal.Record, p journal.Position) ([]journal.Position, error) {
@@ -188,8 +190,8 @@ func (r *ReadOnly) Groups() []uint32 { return r.set.Groups() }
 // Close closes the journal's files.
 func (r *ReadOnly) Close() error { return r.set.Close() }
 
-// Rewrite copies all live records to new segments and removes the old ones. Afterwards no file has an entry that was deleted
-// from its log before the call. The logs can be used meanwhile.
+// Rewrite copies all live records to new segments and removes the old ones. Afterwards no file has
+// an entry that was deleted from its log before the call. The logs can be used meanwhile.
 func (s *Set) Rewrite() error {
 	if err := s.journal.Roll(); err != nil {
 		return fmt.Errorf("wal: begin new segments: %w", err)

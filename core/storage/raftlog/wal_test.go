@@ -217,7 +217,8 @@ func TestFullDiskRefusesEntriesAndPasses(t *testing.T) {
 	expectLog(t, l, last-2, last+5, "a")
 }
 
-// A batch of several chunks fills the disk. Raft has not processed any of its entries, so it must not find them.
+// A batch of several chunks fills the disk. Raft has not processed any of its entries, so it must
+// not find them.
 func TestAPartlyStoredBatchIsNotVisible(t *testing.T) {
 	for name, test := range map[string]struct {
 		before      uint64 // last index before the batch
@@ -261,8 +262,8 @@ func TestAPartlyStoredBatchIsNotVisible(t *testing.T) {
 	}
 }
 
-// A follower's overdraft allows an entry with data once in a term. If it were asked about that entry for each chunk, it would use
-// that up on the entries before it, in every term.
+// A follower's overdraft allows an entry with data once in a term. If it were asked about that
+// entry for each chunk, it would use that up on the entries before it, in every term.
 func TestAnOverdraftCoversAllChunksOfABatch(t *testing.T) {
 	fsys := faultfs.New()
 	o := options(fsys, 1)

@@ -12,8 +12,9 @@ import (
 	"ursula/core/storage/vfs/flipfs"
 )
 
-// FindFlips adds the single flipped bits of the newest snapshot in a directory to flips: at most one in the header and one in each
-// block. It stops at other damage, which reading the snapshot reports.
+// FindFlips adds the single flipped bits of the newest snapshot in a directory to flips: at most
+// one in the header and one in each block. It stops at other damage, which reading the snapshot
+// reports.
 func FindFlips(files vfs.FS, dir string, flips flipfs.Flips) error {
 	ids, err := OpenReadOnly(files, dir).List()
 	if err != nil || len(ids) == 0 {

@@ -51,8 +51,9 @@ func (e *CorruptionError) Error() string {
 // Unwrap returns ErrCorrupt.
 func (e *CorruptionError) Unwrap() error { return ErrCorrupt }
 
-// contentSize returns the payload size, given the total size of the blocks. All but the last are full, and an empty one follows. For a
-// damaged file the result is arbitrary; reading detects the damage.
+// contentSize returns the payload size, given the total size of the blocks. All but the last are
+// full, and an empty one follows. For a damaged file the result is arbitrary; reading detects the
+// damage.
 func contentSize(blocks int64) int64 {
 	const full = blockHeader + blockBytes
 	blocks = max(0, blocks-blockHeader)
@@ -77,7 +78,8 @@ func blockSum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:4], castagnoli), castagnoli, b[blockHeader:])
 }
 
-// Writer writes one snapshot. It is not safe for concurrent use. Call exactly one of Commit and Abort.
+// Writer writes one snapshot. It is not safe for concurrent use. Call exactly one of Commit and
+// Abort.
 type Writer struct {
 	store  *Store
 	file   vfs.File
@@ -116,8 +118,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 // Size is how many bytes were written to the file so far.
 func (w *Writer) Size() int64 { return w.offset }
 
-// Commit makes the snapshot durable and then visible. After an error other than ErrLeftover it is not visible, though
-// the next process may find it.
+// Commit makes the snapshot durable and then visible. After an error other than ErrLeftover it is
+// not visible, though the next process may find it.
 func (w *Writer) Commit() error {
 	defer w.end()
 	if len(w.block) > blockHeader {
@@ -235,8 +237,8 @@ func (r *reader) next() error {
 	return nil
 }
 
-// readFull fills b from the file. A short file is corrupt, because it was synced before it was renamed into place. part is the offset of
-// the current header or block, for the error.
+// readFull fills b from the file. A short file is corrupt, because it was synced before it was
+// renamed into place. part is the offset of the current header or block, for the error.
 func (r *reader) readFull(b []byte, part int64) ([]byte, error) {
 	n, err := r.file.ReadAt(b, r.offset)
 	if n < len(b) {

@@ -152,7 +152,8 @@ func TestTwoWritersOfOneIDDoNotShareAFile(t *testing.T) {
 	wantSnapshot(t, s, first, "own", content(1, 400_000))
 }
 
-// An unfinished snapshot may have deleted bytes, and a scrub takes a successful commit as proof that those are gone.
+// An unfinished snapshot may have deleted bytes, and a scrub takes a successful commit as proof
+// that those are gone.
 func TestACommitRemovesWhatAnAbortHasLeft(t *testing.T) {
 	disk := faultfs.New()
 	s := open(t, disk)

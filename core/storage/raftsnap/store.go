@@ -30,7 +30,8 @@ const (
 	temporary = ".tmp"
 )
 
-// ErrLeftover says that a snapshot is committed, but that older or unfinished ones could not be removed.
+// ErrLeftover says that a snapshot is committed, but that older or unfinished ones could not be
+// removed.
 var ErrLeftover = errors.New("an old snapshot is left")
 
 // Store is the snapshots of one group. Its methods may be called concurrently.
@@ -49,8 +50,8 @@ type Store struct {
 	size   atomic.Int64 // size of the newest snapshot
 }
 
-// Open opens a store, makes its directory, and removes what unfinished writers
-// left. The directory itself is durable from the first commit on. A caller that needs that earlier syncs the parent.
+// Open opens a store, makes its directory, and removes what unfinished writers left. The directory
+// itself is durable from the first commit on. A caller that needs that earlier syncs the parent.
 func Open(fs vfs.FS, dir string) (*Store, error) {
 	s := &Store{fs: fs, dir: dir}
 	if err := fs.MkdirAll(dir); err != nil {
@@ -86,8 +87,8 @@ func IsSnapshot(name string) bool { return strings.HasSuffix(name, suffix) }
 // Size is how many bytes the newest snapshot takes on the disk, 0 if there is none.
 func (s *Store) Size() int64 { return s.size.Load() }
 
-// List returns the id of the newest durable snapshot, if there is one. It does not use the disk, and cannot fail.
-// A read-only store lists its directory instead, newest first.
+// List returns the id of the newest durable snapshot, if there is one. It does not use the disk,
+// and cannot fail. A read-only store lists its directory instead, newest first.
 func (s *Store) List() ([]string, error) {
 	switch newest := s.newest.Load(); {
 	case newest == nil:
@@ -118,7 +119,8 @@ func idsOf(names []string) (ids []string) {
 	return ids
 }
 
-// Create begins a snapshot. A later snapshot must have a greater order, from which its id is derived. Open returns meta.
+// Create begins a snapshot. A later snapshot must have a greater order, from which its id is
+// derived. Open returns meta.
 func (s *Store) Create(order uint64, meta []byte) (*Writer, error) {
 	if len(meta) > maxMeta {
 		return nil, errors.New("snapshot description is too long")
@@ -182,7 +184,8 @@ func (s *Store) publish(draft, id string) error {
 		err = vfs.Publish(s.fs, draft, name)
 	}
 	if err != nil {
-		// The file has one of the two names. A leftover is not listed, and the next commit or Open handles it.
+		// The file has one of the two names. A leftover is not listed, and the next commit or Open
+		// handles it.
 		if s.fs.Remove(draft) != nil && id != newest {
 			_ = s.fs.Remove(name)
 		}
@@ -195,7 +198,8 @@ func (s *Store) publish(draft, id string) error {
 	return nil
 }
 
-// syncParents is not part of Open, where a node with many groups would wait for it. The caller holds s.mu.
+// syncParents is not part of Open, where a node with many groups would wait for it. The caller
+// holds s.mu.
 func (s *Store) syncParents() (err error) {
 	if !s.rooted {
 		err = vfs.SyncParents(s.fs, s.dir)

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// Handles is an LRU cache of open files, so that reading a range of a cached file takes one system call. An evicted file is closed only
-// after its last reader is done. It is safe for concurrent use.
+// Handles is an LRU cache of open files, so that reading a range of a cached file takes one system
+// call. An evicted file is closed only after its last reader is done. It is safe for concurrent
+// use.
 type Handles struct {
 	fs  FS
 	max int
@@ -30,7 +31,8 @@ func NewHandles(fsys FS, max int) *Handles {
 	return &Handles{fs: fsys, max: max, byKey: make(map[string]*list.Element), order: list.New()}
 }
 
-// Use calls read with a file that is open for reading, and returns its error or that of opening the file.
+// Use calls read with a file that is open for reading, and returns its error or that of opening the
+// file.
 func (h *Handles) Use(name string, read func(File) error) error {
 	used, err := h.acquire(name)
 	if err != nil {

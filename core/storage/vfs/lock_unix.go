@@ -22,7 +22,8 @@ func flock(f *os.File) error {
 // lock is a file on which flock has succeeded.
 type lock struct{ file *os.File }
 
-// Close unlocks explicitly: a child process shares the open file, and so the lock, between fork and exec.
+// Close unlocks explicitly: a child process shares the open file, and so the lock, between fork and
+// exec.
 func (l lock) Close() error {
 	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
 }

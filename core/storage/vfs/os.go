@@ -9,8 +9,9 @@ import (
 
 // OS is the operating system's file system. For root, it follows the rules of OpenFile.
 type OS struct {
-	// RetryTimeout is how long an operation is retried while the system lacks a resource, such as a file descriptor; 0: a second. A longer time
-	// suits a server, where closing connections free descriptors, but not a short-lived command.
+	// RetryTimeout is how long an operation is retried while the system lacks a resource, such as a
+	// file descriptor; 0: a second. A longer time suits a server, where closing connections free
+	// descriptors, but not a short-lived command.
 	RetryTimeout time.Duration
 }
 
@@ -42,8 +43,8 @@ func (o OS) MkdirAll(dir string) error {
 	return o.retry(func() error { return MkdirAll(dir, 0o750) })
 }
 
-// LostAndFound is the directory that mkfs creates at the root of a volume. It belongs to the file system, and usually
-// only root may read it.
+// LostAndFound is the directory that mkfs creates at the root of a volume. It belongs to the file
+// system, and usually only root may read it.
 const LostAndFound = "lost+found"
 
 // List implements FS.

@@ -8,15 +8,18 @@ import (
 	"syscall"
 )
 
-// ErrForeignLink means that root refused to write through a user's symbolic link to a target with another owner.
+// ErrForeignLink means that root refused to write through a user's symbolic link to a target with
+// another owner.
 var ErrForeignLink = errors.New("a user's symbolic link leads to a place that is not that user's: name its target instead, or give the link to root with chown -h")
 
-// OpenFile is os.OpenFile without O_EXCL, and with two rules for root on Linux, which all changes through OS follow too:
+// OpenFile is os.OpenFile without O_EXCL, and with two rules for root on Linux, which all changes
+// through OS follow too:
 //
-//   - A new file or directory belongs to the owner of the directory that it is in, unless that is sticky like /tmp. So a
-//     command that is run with sudo leaves nothing that the service cannot open. Nothing that exists changes its owner.
-//   - A symbolic link of another user is followed for writing only to what belongs to that user. Otherwise the error
-//     wraps ErrForeignLink.
+//   - A new file or directory belongs to the owner of the directory that it is in, unless that is
+//     sticky like /tmp. So a command that is run with sudo leaves nothing that the service cannot
+//     open. Nothing that exists changes its owner.
+//   - A symbolic link of another user is followed for writing only to what belongs to that user.
+//     Otherwise the error wraps ErrForeignLink.
 //
 // The process keeps its privileges, for keys, ports and source directories that only root can use.
 func OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
@@ -37,7 +40,8 @@ type writer interface {
 	rename(from, to string) error
 }
 
-// writerFor returns a rootWriter if this process is root and another user owns a part of one of the paths.
+// writerFor returns a rootWriter if this process is root and another user owns a part of one of the
+// paths.
 func writerFor(names ...string) writer {
 	if os.Geteuid() != 0 {
 		return osWriter{}

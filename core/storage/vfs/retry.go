@@ -18,8 +18,8 @@ const (
 	longestPause    = 100 * time.Millisecond
 )
 
-// retry repeats an operation during a transient shortage of a system resource, such as file descriptors, which is not a disk failure.
-// After the timeout it returns the last error.
+// retry repeats an operation during a transient shortage of a system resource, such as file
+// descriptors, which is not a disk failure. After the timeout it returns the last error.
 func (o OS) retry(do func() error) error {
 	timeout := cmp.Or(o.RetryTimeout, defaultPatience)
 	begin, pause := time.Now(), backoff.Backoff{Schedule: backoff.Schedule{First: firstPause, Longest: longestPause}}

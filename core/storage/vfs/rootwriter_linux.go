@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rootWriter writes as root in another user's directory. That user can replace any name in it at any time, so checks are made on open
-// descriptors, to avoid TOCTOU races.
+// rootWriter writes as root in another user's directory. That user can replace any name in it at
+// any time, so checks are made on open descriptors, to avoid TOCTOU races.
 type rootWriter struct{}
 
 func (rootWriter) openFile(name string, flag int, perm fs.FileMode) (file *os.File, err error) {
@@ -83,8 +83,8 @@ type entry struct {
 	base string
 }
 
-// at opens a path's directory element by element, and calls do. It returns ErrForeignLink instead if the path follows a user's symbolic
-// link and then reaches no directory owned by that user.
+// at opens a path's directory element by element, and calls do. It returns ErrForeignLink instead
+// if the path follows a user's symbolic link and then reaches no directory owned by that user.
 func at(name string, do func(entry) error) error {
 	parent, base := filepath.Split(strings.TrimRight(name, "/"))
 	elements := append([]string{"."}, strings.Split(parent, "/")...)
@@ -133,7 +133,8 @@ func openAt(dir int, name string, flag int, perm uint32) (fd int, stat unix.Stat
 	return fd, stat, err
 }
 
-// open opens an existing file as root, because it may be root's, and creates a missing one as the owner.
+// open opens an existing file as root, because it may be root's, and creates a missing one as the
+// owner.
 func (e *entry) open(flag int, perm uint32) (int, error) {
 	fd, err := unix.Openat(e.dir, e.base, flag&^unix.O_CREAT|unix.O_NOFOLLOW, 0)
 	switch {
@@ -148,7 +149,8 @@ func (e *entry) open(flag int, perm uint32) (int, error) {
 	return fd, err
 }
 
-// openLink follows a symbolic link. Unless root owns the link, it checks that the target has the same owner before modifying it.
+// openLink follows a symbolic link. Unless root owns the link, it checks that the target has the
+// same owner before modifying it.
 func (e *entry) openLink(flag int, perm uint32) (int, error) {
 	var link unix.Stat_t
 	if err := unix.Fstatat(e.dir, e.base, &link, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -172,8 +174,8 @@ func (e *entry) openLink(flag int, perm uint32) (int, error) {
 	return fd, err
 }
 
-// asOwner runs create as the owner of the directory, or as root if the owner may not write there. Unlike a chown
-// afterwards, this cannot hit another file, and a crash cannot come in between.
+// asOwner runs create as the owner of the directory, or as root if the owner may not write there.
+// Unlike a chown afterwards, this cannot hit another file, and a crash cannot come in between.
 func (e *entry) asOwner(create func() error) error {
 	if e.stat.Uid == 0 || e.stat.Mode&unix.S_ISVTX != 0 || !opensAnyFile() {
 		return create()
@@ -189,14 +191,16 @@ func (e *entry) asOwner(create func() error) error {
 	return err
 }
 
-// opensAnyFile reports whether root could open a file again that it has created for another user. A container may forbid that.
+// opensAnyFile reports whether root could open a file again that it has created for another user. A
+// container may forbid that.
 func opensAnyFile() bool {
 	var sets [2]unix.CapUserData
 	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
 	return err != nil || sets[0].Effective&(1<<unix.CAP_DAC_OVERRIDE) != 0
 }
 
-// setFileIDs does nothing without CAP_SETUID and CAP_SETGID. Returning to the effective ids needs neither.
+// setFileIDs does nothing without CAP_SETUID and CAP_SETGID. Returning to the effective ids needs
+// neither.
 func setFileIDs(user, group int) {
 	_ = unix.Setfsgid(group)
 	_ = unix.Setfsuid(user)

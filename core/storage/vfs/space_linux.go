@@ -47,8 +47,8 @@ func (f file) Allocate(size int64) error {
 	})
 }
 
-// Exclusive implements File. Linux grants a write lease only on a file that has no other open file description. An open
-// during the lease would send SIGIO, which Go ignores.
+// Exclusive implements File. Linux grants a write lease only on a file that has no other open file
+// description. An open during the lease would send SIGIO, which Go ignores.
 func (f file) Exclusive() bool {
 	err := f.control("fcntl", func(fd uintptr) error {
 		_, err := unix.FcntlInt(fd, unix.F_SETLEASE, unix.F_WRLCK)
@@ -73,8 +73,8 @@ func (f file) control(op string, call func(fd uintptr) error) error {
 	return nil
 }
 
-// MemoryVolume returns the size of the file system that holds a directory, or would hold it, if its files are in memory.
-// Otherwise it returns 0.
+// MemoryVolume returns the size of the file system that holds a directory, or would hold it, if its
+// files are in memory. Otherwise it returns 0.
 func (o OS) MemoryVolume(dir string) (bytes int64) {
 	var s unix.Statfs_t
 	err := unix.Statfs(dir, &s)

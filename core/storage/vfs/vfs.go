@@ -35,7 +35,8 @@ var ErrLocked = errors.New("vfs: lock is held by another process")
 // errors.Is(err, syscall.ENOSPC) holds. All methods may be called
 // concurrently.
 type FS interface {
-	// Create opens a file for reading and writing. It creates the file, or truncates an existing one in place.
+	// Create opens a file for reading and writing. It creates the file, or truncates an existing
+	// one in place.
 	Create(name string) (File, error)
 	// Open opens a file for reading.
 	Open(name string) (File, error)
@@ -45,8 +46,8 @@ type FS interface {
 	Remove(name string) error
 	// Rename renames a file within its directory, replacing any existing target.
 	Rename(from, to string) error
-	// MkdirAll creates a directory and its missing parents. Until their own parents are synced, a power cut can remove them with their
-	// contents; see MakeDir.
+	// MkdirAll creates a directory and its missing parents. Until their own parents are synced, a
+	// power cut can remove them with their contents; see MakeDir.
 	MkdirAll(dir string) error
 	// List returns the names inside a directory, sorted. It leaves out LostAndFound.
 	List(dir string) ([]string, error)
@@ -58,8 +59,8 @@ type FS interface {
 	Free(dir string) (bytes int64, err error)
 	// SyncDir makes the directory's entries durable.
 	SyncDir(dir string) error
-	// Lock takes an exclusive lock on a file, creating it if necessary. It returns ErrLocked at once if the lock is held. Closing the result
-	// or exiting the process releases the lock.
+	// Lock takes an exclusive lock on a file, creating it if necessary. It returns ErrLocked at
+	// once if the lock is held. Closing the result or exiting the process releases the lock.
 	Lock(name string) (io.Closer, error)
 }
 
@@ -68,11 +69,12 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// WriteUncached is WriteAt for bytes that will not be read soon. It bypasses the page cache if the system
-	// can, which takes an address, length and offset of whole blocks. No other call on the file may run meanwhile.
+	// WriteUncached is WriteAt for bytes that will not be read soon. It bypasses the page cache if
+	// the system can, which takes an address, length and offset of whole blocks. No other call on
+	// the file may run meanwhile.
 	WriteUncached(p []byte, at int64) (int, error)
-	// Allocate gives an empty file a size and the disk space for it, without writing. The file reads as zeros.
-	// Not every file system supports it.
+	// Allocate gives an empty file a size and the disk space for it, without writing. The file
+	// reads as zeros. Not every file system supports it.
 	Allocate(size int64) error
 	// Sync makes the bytes and the size durable. Times and other attributes
 	// need not be.
@@ -83,7 +85,8 @@ type File interface {
 	Size() (int64, error)
 	// Unlinked reports whether the file is known to have no name left, not even another hard link.
 	Unlinked() bool
-	// Exclusive reports whether the file is known not to be open elsewhere, in this process or another.
+	// Exclusive reports whether the file is known not to be open elsewhere, in this process or
+	// another.
 	Exclusive() bool
 }
 
@@ -106,7 +109,8 @@ func ReadFile(fs FS, name string, limit int64) ([]byte, error) {
 	return content, nil
 }
 
-// ReplaceFile atomically replaces a file's content, which is durable once it returns nil. Calls for one name must not overlap.
+// ReplaceFile atomically replaces a file's content, which is durable once it returns nil. Calls for
+// one name must not overlap.
 func ReplaceFile(fs FS, name string, content []byte) error {
 	draft := name + ".tmp"
 	f, err := fs.Create(draft)
@@ -123,7 +127,8 @@ func ReplaceFile(fs FS, name string, content []byte) error {
 	return Publish(fs, draft, name)
 }
 
-// Publish renames a complete and synced file, and makes its new name durable. After an error the file may have either name.
+// Publish renames a complete and synced file, and makes its new name durable. After an error the
+// file may have either name.
 func Publish(fs FS, draft, name string) error {
 	if err := fs.Rename(draft, name); err != nil {
 		return err
@@ -131,8 +136,8 @@ func Publish(fs FS, draft, name string) error {
 	return fs.SyncDir(filepath.Dir(name))
 }
 
-// MakeDir durably creates a directory and its missing parents. It syncs even if the directory exists: the process that created it may
-// have been killed before the sync.
+// MakeDir durably creates a directory and its missing parents. It syncs even if the directory
+// exists: the process that created it may have been killed before the sync.
 func MakeDir(fs FS, dir string) error {
 	if err := fs.MkdirAll(dir); err != nil {
 		return err
@@ -140,9 +145,10 @@ func MakeDir(fs FS, dir string) error {
 	return SyncParents(fs, dir)
 }
 
-// SyncParents makes a directory's name durable, and those of the parents that MkdirAll may have made for it. It skips a
-// parent that this process may not read, or whose file system is read-only or has no sync. MkdirAll makes no such
-// parent, and ext4 and XFS commit a new name in it when the directory of that name is synced.
+// SyncParents makes a directory's name durable, and those of the parents that MkdirAll may have
+// made for it. It skips a parent that this process may not read, or whose file system is read-only
+// or has no sync. MkdirAll makes no such parent, and ext4 and XFS commit a new name in it when the
+// directory of that name is synced.
 func SyncParents(fs FS, dir string) error {
 	for dir = filepath.Clean(dir); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		err := fs.SyncDir(filepath.Dir(dir))

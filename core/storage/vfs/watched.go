@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// maxOperations bounds the operations in progress. Each blocks a thread while the disk hangs, and Go ends a process
-	// that has 10,000 threads.
+	// maxOperations bounds the operations in progress. Each blocks a thread while the disk hangs,
+	// and Go ends a process that has 10,000 threads.
 	maxOperations = 512
-	// slowestTransfer is the throughput below which a large read, write or sync counts as stalled, in bytes per second.
+	// slowestTransfer is the throughput below which a large read, write or sync counts as stalled,
+	// in bytes per second.
 	slowestTransfer = 16 << 20
 )
 
-// Watched is an FS that measures how long operations have been unfinished. It never interrupts one, so it does not
-// change what is durable.
+// Watched is an FS that measures how long operations have been unfinished. It never interrupts one,
+// so it does not change what is durable.
 type Watched struct {
 	fs    FS
 	slots chan struct{}
@@ -31,7 +32,8 @@ type Watched struct {
 // Watch returns a Watched that passes all operations to fs.
 func Watch(fs FS) *Watched { return &Watched{fs: fs, slots: make(chan struct{}, maxOperations)} }
 
-// Stall returns the age of the oldest unfinished operation, less the time that its size accounts for. It does not block.
+// Stall returns the age of the oldest unfinished operation, less the time that its size accounts
+// for. It does not block.
 func (w *Watched) Stall() (longest time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -42,7 +44,8 @@ func (w *Watched) Stall() (longest time.Duration) {
 	return longest
 }
 
-// Syncs returns the number of finished file syncs, and their total duration as Stall counts it. It does not block.
+// Syncs returns the number of finished file syncs, and their total duration as Stall counts it. It
+// does not block.
 func (w *Watched) Syncs() (count int64, total time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,17 +14,19 @@ import (
 	"ursula/core/stream"
 )
 
-// Folds adds folds to a store.Reader of the bytes that were appended. A read from the start, or from an offset of the current
-// fold, returns a page that begins in the fold and continues after it. Other reads are unchanged.
+// Folds adds folds to a store.Reader of the bytes that were appended. A read from the start, or
+// from an offset of the current fold, returns a page that begins in the fold and continues after
+// it. Other reads are unchanged.
 //
-// A fold is never longer than the messages that it replaces, so it takes the last positions before the rest of the stream, with
-// the incarnation of its own internal stream. A page therefore is a range of positions as always, and an offset inside a fold is
-// foreign to any other fold.
+// A fold is never longer than the messages that it replaces, so it takes the last positions before
+// the rest of the stream, with the incarnation of its own internal stream. A page therefore is a
+// range of positions as always, and an offset inside a fold is foreign to any other fold.
 //
-// A page has all the rest of the fold, however large, unless the request is Limited: the fold may be replaced before the next
-// read.
+// A page has all the rest of the fold, however large, unless the request is Limited: the fold may
+// be replaced before the next read.
 //
-// The fold of an untrimmed stream is only a cache. Once a read has found it lost, new readers get the history.
+// The fold of an untrimmed stream is only a cache. Once a read has found it lost, new readers get
+// the history.
 type Folds struct {
 	store.Reader
 	lost *lru.Cache[uint64, loss] // by the fold's incarnation
@@ -38,7 +40,8 @@ func (loss) Memory() int { return 1 }
 
 const (
 	maxLost = 4096
-	// lostFor is how long a lost fold is skipped. Its object may be restored, and the history may be damaged too.
+	// lostFor is how long a lost fold is skipped. Its object may be restored, and the history may
+	// be damaged too.
 	lostFor = 10 * time.Minute
 )
 
@@ -51,7 +54,8 @@ func (r Folds) skipsFold(info *stream.Info) bool {
 	return lost && time.Since(found.at) < lostFor && !info.NeedsFold()
 }
 
-// checkLost turns an error of reading a fold into store.ErrFoldLost if the fold is lost and the history replaces it.
+// checkLost turns an error of reading a fold into store.ErrFoldLost if the fold is lost and the
+// history replaces it.
 func (r Folds) checkLost(info *stream.Info, err error) error {
 	if !cold.IsLost(err) || info.NeedsFold() {
 		return err
@@ -105,8 +109,8 @@ func (r Folds) read(ctx context.Context, name stream.Name, q store.ReadRequest) 
 	return r.readFold(ctx, info, q)
 }
 
-// refusesOffset reports whether err is how a stream may refuse an offset of its fold. One with legacy offsets takes the fold's
-// incarnation in stream.Info.Beginning for a position.
+// refusesOffset reports whether err is how a stream may refuse an offset of its fold. One with
+// legacy offsets takes the fold's incarnation in stream.Info.Beginning for a position.
 func refusesOffset(err error) bool {
 	return errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset) || errors.Is(err, stream.ErrBeyondTail)
 }
@@ -146,8 +150,9 @@ func (r Folds) readFold(ctx context.Context, info stream.Info, q store.ReadReque
 	return store.Join(info, rows, f.Start(), rest, next, func(err error) error { return r.checkLost(&info, err) }), nil
 }
 
-// CheckMissingFold explains why the content of a stream's fold was not found. If the stream still has that fold, a restore has lost
-// the content, and the result wraps objstore.ErrNotFound. Otherwise it is err.
+// CheckMissingFold explains why the content of a stream's fold was not found. If the stream still
+// has that fold, a restore has lost the content, and the result wraps objstore.ErrNotFound.
+// Otherwise it is err.
 func CheckMissingFold(ctx context.Context, r store.Reader, info *stream.Info, err error) error {
 	if now, failed := r.Head(ctx, info.Name); failed == nil && now.Fold.HasContent() && now.Fold.ID == info.Fold.ID {
 		return fmt.Errorf("the fold of %s: %w", info.Name, objstore.ErrNotFound)
@@ -155,8 +160,9 @@ func CheckMissingFold(ctx context.Context, r store.Reader, info *stream.Info, er
 	return err
 }
 
-// continues reports whether the stream itself must be read after a page of its fold. Such a read also finds the present tail,
-// and renews a TTL. An Info with an Age comes from the object store, which cannot read at the tail of an open stream.
+// continues reports whether the stream itself must be read after a page of its fold. Such a read
+// also finds the present tail, and renews a TTL. An Info with an Age comes from the object store,
+// which cannot read at the tail of an open stream.
 func continues(info *stream.Info, rows *store.Page) bool {
 	if info.Age > 0 && info.Fold.At == info.Tail {
 		return false

@@ -15,7 +15,8 @@ import (
 type Reader struct {
 	store.Reader
 	Settings Settings
-	// Snapshots reads the latest state. If it is set, a read of trimmed updates gets the snapshot of a Yjs document instead of an error.
+	// Snapshots reads the latest state. If it is set, a read of trimmed updates gets the snapshot
+	// of a Yjs document instead of an error.
 	Snapshots store.Reader
 }
 
@@ -43,19 +44,21 @@ func (c Reader) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	return page, nil
 }
 
-// needsYjsRules reports whether the setting yjs would change a page: it may end inside an update, or lack earlier content.
+// needsYjsRules reports whether the setting yjs would change a page: it may end inside an update,
+// or lack earlier content.
 func needsYjsRules(page *store.Page, r store.ReadRequest) bool {
 	return namespace.IsDocument(page.Info.ContentType) && (page.Next < page.Info.Tail || r.Earliest && (page.From > 0 || isSeeded(&page.Info)))
 }
 
-// isSeeded reports whether a document has a snapshot before its first update, whose content is therefore in no update.
+// isSeeded reports whether a document has a snapshot before its first update, whose content is
+// therefore in no update.
 func isSeeded(info *stream.Info) bool { return info.Snapshot != nil && info.Snapshot.At == 0 }
 
 var errSnapshotChanges = store.Unavailable("the document's snapshot keeps changing")
 
-// readDocument corrects the result of a read in a bucket with the setting yjs. The provider decodes each response alone, so a
-// page ends between two appends. It handles no trim, so it gets the snapshot in place of trimmed updates. The returned page may
-// come with an error.
+// readDocument corrects the result of a read in a bucket with the setting yjs. The provider decodes
+// each response alone, so a page ends between two appends. It handles no trim, so it gets the
+// snapshot in place of trimmed updates. The returned page may come with an error.
 func (c Reader) readDocument(ctx context.Context, name stream.Name, r store.ReadRequest, page *store.Page, err error) (*store.Page, error) {
 	if err == nil && r.Earliest && page.From > 0 {
 		// The stream was trimmed without a snapshot, before the bucket had the setting.
@@ -92,10 +95,12 @@ func needsSnapshot(err error) bool {
 	return errors.Is(err, stream.ErrTrimmed) || errors.Is(err, store.ErrSnapshotNotFound)
 }
 
-// readWithSnapshot returns the updates after a document's snapshot, preceded by the snapshot as one lib0 frame.
+// readWithSnapshot returns the updates after a document's snapshot, preceded by the snapshot as one
+// lib0 frame.
 func (c Reader) readWithSnapshot(ctx context.Context, info *stream.Info, r store.ReadRequest) (*store.Page, error) {
 	snapshot, err := store.ReadSnapshot(ctx, c.Reader, info)
-	// An edge finds the previous snapshot in the object store until the next checkpoint. Lambda may refuse reads without a limit.
+	// An edge finds the previous snapshot in the object store until the next checkpoint. Lambda may
+	// refuse reads without a limit.
 	if errors.Is(err, store.ErrSnapshotNotFound) || errors.Is(err, store.ErrElsewhere) {
 		snapshot, err = store.ReadSnapshot(ctx, c.Snapshots, info)
 	}

@@ -19,12 +19,14 @@ var ErrUnframed = errors.New("in a bucket with the setting yjs, binary data cons
 
 var errWouldBlock = errors.New("the settings of the bucket have to be looked up")
 
-// Writes applies the settings message_offsets and yjs to appends and creations. Its methods may be called concurrently.
+// Writes applies the settings message_offsets and yjs to appends and creations. Its methods may be
+// called concurrently.
 type Writes struct {
 	Settings Settings
 	Writer   store.Writer
 	Present  store.Reader // reads the latest state
-	// NoWait makes Mark, CheckUpdates and HasDocuments fail instead of blocking. It is for event loops.
+	// NoWait makes Mark, CheckUpdates and HasDocuments fail instead of blocking. It is for event
+	// loops.
 	NoWait bool
 }
 
@@ -53,8 +55,9 @@ func (w *Writes) HasDocuments(ctx context.Context, name stream.Name) (bool, erro
 	return bool(settings.Yjs), err
 }
 
-// CheckUpdates refuses to write anything but whole frames to a Yjs document. The official provider reads a document as one
-// sequence of frames, so nobody could open it afterwards. appends are the data of c, an append or a create.
+// CheckUpdates refuses to write anything but whole frames to a Yjs document. The official provider
+// reads a document as one sequence of frames, so nobody could open it afterwards. appends are the
+// data of c, an append or a create.
 func (w *Writes) CheckUpdates(ctx context.Context, c *stream.Command, appends ...[]byte) error {
 	if settings, cached := w.Settings.Cached(c.Name.Bucket()); cached && !bool(settings.Yjs) || !namespace.IsDocument(c.ContentType) ||
 		!slices.ContainsFunc(appends, isUnframed) || mayBeUnframed(c, appends[0]) {
@@ -78,12 +81,14 @@ func (w *Writes) CheckUpdates(ctx context.Context, c *stream.Command, appends ..
 	return ErrUnframed
 }
 
-// AppendToDocument appends for a producer in a bucket with the setting yjs. provider says that the producer is the official
-// provider's. isDocument is false if the stream is not a Yjs document, in which case the ordinary rules were applied.
+// AppendToDocument appends for a producer in a bucket with the setting yjs. provider says that the
+// producer is the official provider's. isDocument is false if the stream is not a Yjs document, in
+// which case the ordinary rules were applied.
 //
-// The provider closes its producer when an editor leaves, which would close the document for all. After a reconnect it reuses
-// its producer's id, epoch and sequence numbers, so new edits would be dropped as duplicates. Its appends therefore skip deduplication:
-// applying a Yjs update twice is harmless.
+// The provider closes its producer when an editor leaves, which would close the document for all.
+// After a reconnect it reuses its producer's id, epoch and sequence numbers, so new edits would be
+// dropped as duplicates. Its appends therefore skip deduplication: applying a Yjs update twice is
+// harmless.
 func (w *Writes) AppendToDocument(ctx context.Context, c *stream.Command, provider bool) (result stream.Result, isDocument bool, err error) {
 	update := *c
 	update.Close = false
@@ -111,7 +116,8 @@ func (w *Writes) AppendToDocument(ctx context.Context, c *stream.Command, provid
 	return result, true, err
 }
 
-// checkConditions checks the identity and ETag conditions of an append that is never proposed, as the state machine would.
+// checkConditions checks the identity and ETag conditions of an append that is never proposed, as
+// the state machine would.
 func checkConditions(c *stream.Command, info *stream.Info) error {
 	if c.Identity != "" && c.Identity != info.Identity() {
 		return fmt.Errorf("%w: %s, not %s", stream.ErrIdentity, info.Identity(), c.Identity)
@@ -131,9 +137,10 @@ func isUnframed(data []byte) bool {
 	return false
 }
 
-// mayBeUnframed reports whether a write is one that official programs send without frames: to the streams in which YjsServer
-// keeps snapshots and awareness, or the "0" of `ursula stream copy`. That reads its checkpoint with appends that the stream
-// refuses, and marks a gap with one that it later trims.
+// mayBeUnframed reports whether a write is one that official programs send without frames: to the
+// streams in which YjsServer keeps snapshots and awareness, or the "0" of `ursula stream copy`.
+// That reads its checkpoint with appends that the stream refuses, and marks a gap with one that it
+// later trims.
 func mayBeUnframed(c *stream.Command, data []byte) bool {
 	name := string(c.Name)
 	return strings.Contains(name, "/.snapshots/") || strings.Contains(name, "/.awareness/") ||

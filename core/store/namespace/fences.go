@@ -9,8 +9,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Open opens the creation fence of a stream's bucket in the stream's group, and cancels a deletion in progress. It returns
-// stream.ErrNoBucket if there is no such bucket.
+// Open opens the creation fence of a stream's bucket in the stream's group, and cancels a deletion
+// in progress. It returns stream.ErrNoBucket if there is no such bucket.
 func (r Registry) Open(ctx context.Context, name stream.Name) error {
 	for fenceEpoch := uint64(0); ; { // the last known epoch of the group's fence
 		b, err := r.Get(ctx, name.Bucket())
@@ -35,7 +35,8 @@ func (r Registry) Open(ctx context.Context, name stream.Name) error {
 	}
 }
 
-// removeStaleFence removes the fence of an earlier bucket of the same name. A group that missed its deletion would keep counting its usage.
+// removeStaleFence removes the fence of an earlier bucket of the same name. A group that missed its
+// deletion would keep counting its usage.
 func (r Registry) removeStaleFence(ctx context.Context, name stream.Name, b Bucket) error {
 	// Omit the epoch, to query that of the fence.
 	fence := stream.Command{Op: stream.OpBucket, Name: name, Bucket: b.Name, Fence: stream.FenceOpen}
@@ -48,8 +49,8 @@ func (r Registry) removeStaleFence(ctx context.Context, name stream.Name, b Buck
 	return err
 }
 
-// clearLeftovers removes what an earlier bucket of the name left behind when release 0.2 deleted it. There was
-// no bucket of the name at the given time.
+// clearLeftovers removes what an earlier bucket of the name left behind when release 0.2 deleted
+// it. There was no bucket of the name at the given time.
 func (r Registry) clearLeftovers(ctx context.Context, name string, at int64) error {
 	if r.Leftovers == nil || !r.Leftovers.Exist(ctx, name) {
 		return nil
@@ -66,8 +67,8 @@ const (
 	longestTry     = 500 * time.Millisecond // caps pauses after a try that waited for leftovers
 )
 
-// Delete deletes a bucket without streams. It returns stream.ErrNoBucket, stream.ErrBucketNotEmpty, ErrBuiltIn, or ErrInUse if
-// concurrent creations of streams keep cancelling the deletion.
+// Delete deletes a bucket without streams. It returns stream.ErrNoBucket, stream.ErrBucketNotEmpty,
+// ErrBuiltIn, or ErrInUse if concurrent creations of streams keep cancelling the deletion.
 func (r Registry) Delete(ctx context.Context, name string) error {
 	if name == stream.DefaultBucket {
 		return ErrBuiltIn
@@ -82,14 +83,16 @@ func (r Registry) Delete(ctx context.Context, name string) error {
 		if tries == maxDeleteTries {
 			return ErrInUse
 		}
-		// A creation needs about as many steps as a try. Without a pause, the two would undo each other in lockstep.
+		// A creation needs about as many steps as a try. Without a pause, the two would undo each
+		// other in lockstep.
 		if err := backoff.Sleep(ctx, time.Duration(tries)*min(time.Since(began), longestTry)); err != nil {
 			return err
 		}
 	}
 }
 
-// tryDelete returns false if a concurrent change, such as the creation of a stream, has cancelled the deletion.
+// tryDelete returns false if a concurrent change, such as the creation of a stream, has cancelled
+// the deletion.
 func (r Registry) tryDelete(ctx context.Context, name string, fenceEpoch *uint64) (deleted bool, err error) {
 	b, err := r.Get(ctx, name)
 	if err != nil {
@@ -111,7 +114,8 @@ func (r Registry) tryDelete(ctx context.Context, name string, fenceEpoch *uint64
 		if err := r.Leftovers.Clear(ctx, name); err != nil {
 			return false, err
 		}
-		// A stream that seemed expired when the fence was closed may have been renewed, or revived by a clock correction. Clear skips it.
+		// A stream that seemed expired when the fence was closed may have been renewed, or revived
+		// by a clock correction. Clear skips it.
 		if *fenceEpoch, err = r.Cluster.Apply(ctx, fence); err != nil {
 			return false, ignoreConflict(err)
 		}

@@ -24,7 +24,8 @@ func (u Used) Plus(v Used) Used { return Used{u.Streams + v.Streams, u.Bytes + v
 // Limited reports whether the bucket has a limit on streams or bytes.
 func (s Settings) Limited() bool { return s.MaxStreams > 0 || s.MaxBytes > 0 }
 
-// Admit returns an error that wraps stream.ErrBucketFull if adding more to the current usage would exceed a limit.
+// Admit returns an error that wraps stream.ErrBucketFull if adding more to the current usage would
+// exceed a limit.
 func (s Settings) Admit(has, more Used) error {
 	switch sum := has.Plus(more); {
 	case s.MaxStreams > 0 && more.Streams > 0 && sum.Streams > int64(s.MaxStreams):
@@ -43,8 +44,9 @@ type Count struct {
 	Used   map[string]Used `json:"used"`
 }
 
-// Total sums the nodes' counts. During a change of leader, two nodes may count a group, or none. In the first case Total returns
-// last, the previous total. A total decreases only if each of the given groups was counted.
+// Total sums the nodes' counts. During a change of leader, two nodes may count a group, or none. In
+// the first case Total returns last, the previous total. A total decreases only if each of the
+// given groups was counted.
 func Total(last map[string]Used, counts []Count, groups []uint32) map[string]Used {
 	total, counted := make(map[string]Used), make(map[uint32]bool)
 	for _, c := range counts {

@@ -31,7 +31,8 @@ func TestLimitsOfABucket(t *testing.T) {
 	}
 }
 
-// A total is exact if each group is counted once. Otherwise it never lets a bucket have more than the last one did.
+// A total is exact if each group is counted once. Otherwise it never lets a bucket have more than
+// the last one did.
 func TestTotalsOfBuckets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const groups, nodes = 5, 3

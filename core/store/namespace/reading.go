@@ -2,7 +2,8 @@ package namespace
 
 import "ursula/core/stream"
 
-// Reading is the settings that change what reads return, as bits. Readers of the object store get it with the heartbeat.
+// Reading is the settings that change what reads return, as bits. Readers of the object store get
+// it with the heartbeat.
 type Reading uint8
 
 // The values are stored in the heartbeat.

@@ -1,11 +1,14 @@
 // Package namespace is the registry of buckets.
 //
-// A bucket exists exactly while the cluster's metadata has an entry for it. Each group has a creation fence for the bucket
-// (package stream), which opens before its first stream is created there. A deletion marks the entry, closes the fences of all
-// groups, and removes the entry only if no group had a stream and the epoch is unchanged. A concurrent request that needs the
-// bucket clears the mark, and the deletion retries or fails. So a node may crash after any step without blocking others.
+// A bucket exists exactly while the cluster's metadata has an entry for it. Each group has a
+// creation fence for the bucket (package stream), which opens before its first stream is created
+// there. A deletion marks the entry, closes the fences of all groups, and removes the entry only if
+// no group had a stream and the epoch is unchanged. A concurrent request that needs the bucket
+// clears the mark, and the deletion retries or fails. So a node may crash after any step without
+// blocking others.
 //
-// A bucket's entry holds its settings. This package defines their effect on commands and streams; nodes enforce it.
+// A bucket's entry holds its settings. This package defines their effect on commands and streams;
+// nodes enforce it.
 //
 // The package does not know how metadata is kept or groups are reached.
 package namespace
@@ -31,17 +34,20 @@ var (
 // MaxBuckets bounds the buckets of a cluster.
 const MaxBuckets = 10_000
 
-// Cluster is the registry's access to the groups. After an error that is not from package stream, the outcome is unknown.
+// Cluster is the registry's access to the groups. After an error that is not from package stream,
+// the outcome is unknown.
 type Cluster interface {
-	// Entry returns a metadata entry of the cluster, linearizably; version 0 means that there is none.
+	// Entry returns a metadata entry of the cluster, linearizably; version 0 means that there is
+	// none.
 	Entry(ctx context.Context, key string) (Entry, error)
 	// Entries returns those whose keys begin with a prefix, in order, linearizably.
 	Entries(ctx context.Context, prefix string) ([]Entry, error)
-	// Replace sets an entry that is at a version, 0 if there is none, or deletes it if value is nil. It returns
-	// stream.ErrMetadataConflict if the entry is at another version.
+	// Replace sets an entry that is at a version, 0 if there is none, or deletes it if value is
+	// nil. It returns stream.ErrMetadataConflict if the entry is at another version.
 	Replace(ctx context.Context, key string, version uint64, value []byte) error
-	// Apply applies an OpBucket in the group of c.Name. If that is empty, it does so in all groups, including the children of
-	// concurrent splits. With stream.ErrStaleBucket it returns the epoch of the fence.
+	// Apply applies an OpBucket in the group of c.Name. If that is empty, it does so in all groups,
+	// including the children of concurrent splits. With stream.ErrStaleBucket it returns the epoch
+	// of the fence.
 	Apply(ctx context.Context, c stream.Command) (epoch uint64, err error)
 	// Now is the time in Unix milliseconds. Correctness does not depend on it.
 	Now() int64
@@ -68,20 +74,25 @@ type Bucket struct {
 
 const keyPrefix = "bucket/" // key prefix of the bucket entries
 
-// Registry creates, configures and deletes buckets. Its methods may be called concurrently, on all nodes.
+// Registry creates, configures and deletes buckets. Its methods may be called concurrently, on all
+// nodes.
 type Registry struct {
 	Cluster   Cluster
 	Leftovers Leftovers // optional
-	// Deleted is called after a bucket is deleted, to free what else belonged to it. A crash may prevent the call. Optional.
+	// Deleted is called after a bucket is deleted, to free what else belonged to it. A crash may
+	// prevent the call. Optional.
 	Deleted func(ctx context.Context, b Bucket)
 }
 
-// Leftovers are the streams of a bucket that clients can no longer see: expired ones, and deleted ones that
-// forks read. A later bucket of the same name must not inherit their names or their bytes.
+// Leftovers are the streams of a bucket that clients can no longer see: expired ones, and deleted
+// ones that forks read. A later bucket of the same name must not inherit their names or their
+// bytes.
 type Leftovers interface {
-	// Exist reports whether a bucket is known to have leftovers. It does not wait long for an answer.
+	// Exist reports whether a bucket is known to have leftovers. It does not wait long for an
+	// answer.
 	Exist(ctx context.Context, bucket string) bool
-	// Clear removes the leftovers of a bucket that has no other streams. Forks in other buckets keep their bytes.
+	// Clear removes the leftovers of a bucket that has no other streams. Forks in other buckets
+	// keep their bytes.
 	Clear(ctx context.Context, bucket string) error
 }
 
@@ -123,7 +134,8 @@ func (r Registry) List(ctx context.Context, prefix string) ([]Bucket, error) {
 	return found, nil
 }
 
-// Refresh returns all buckets by name. known is its previous result, whose unchanged entries are not decoded again.
+// Refresh returns all buckets by name. known is its previous result, whose unchanged entries are
+// not decoded again.
 func (r Registry) Refresh(ctx context.Context, known map[string]Bucket) (map[string]Bucket, error) {
 	entries, err := r.Cluster.Entries(ctx, keyPrefix)
 	if err != nil {
@@ -166,14 +178,14 @@ func (r Registry) Create(ctx context.Context, name string, s Settings) error {
 	return err
 }
 
-// Configure changes the settings of a bucket by a JSON merge patch, and returns the result. It returns stream.ErrNoBucket, or
-// the error of Settings.Merge.
+// Configure changes the settings of a bucket by a JSON merge patch, and returns the result. It
+// returns stream.ErrNoBucket, or the error of Settings.Merge.
 func (r Registry) Configure(ctx context.Context, name string, patch []byte) (Settings, error) {
 	return r.Change(ctx, name, func(s Settings) (Settings, error) { return s.Merge(patch) })
 }
 
-// Change replaces the settings of a bucket by what change returns, and retries after a conflict. It returns
-// stream.ErrNoBucket, or the error of change.
+// Change replaces the settings of a bucket by what change returns, and retries after a conflict. It
+// returns stream.ErrNoBucket, or the error of change.
 func (r Registry) Change(ctx context.Context, name string, change func(Settings) (Settings, error)) (Settings, error) {
 	for {
 		b, err := r.Get(ctx, name)
@@ -204,7 +216,8 @@ func (b Bucket) entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: keyPrefix + b.Name, Value: value}
 }
 
-// Restored returns a replacement for a bucket's lost metadata entry. Times are in Unix milliseconds.
+// Restored returns a replacement for a bucket's lost metadata entry. Times are in Unix
+// milliseconds.
 func Restored(name string, created, now int64) stream.MetadataSet {
 	return Bucket{Name: name, Epoch: uint64(now), Created: created}.entry()
 }

@@ -152,8 +152,9 @@ func (w *world) send(r request) {
 	})
 }
 
-// Buckets and streams come and go as if one thing happened after the other, whatever nodes do at the same time, lose or leave
-// undone, and whichever groups split. So no stream is made in a deleted bucket, and none is lost by a deletion.
+// Buckets and streams come and go as if one thing happened after the other, whatever nodes do at
+// the same time, lose or leave undone, and whichever groups split. So no stream is made in a
+// deleted bucket, and none is lost by a deletion.
 func TestBucketsAreLinearizable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)

@@ -32,8 +32,8 @@ type Settings struct {
 	Yjs Switch `json:"yjs,omitzero"`
 }
 
-// MinFeatureVersion returns the feature version that all members must support before a bucket gets these settings. An earlier member
-// would drop them when it rewrites the bucket's entry.
+// MinFeatureVersion returns the feature version that all members must support before a bucket gets
+// these settings. An earlier member would drop them when it rewrites the bucket's entry.
 func (s Settings) MinFeatureVersion() uint64 {
 	if s.MessageOffsets || s.CompactState || s.Yjs {
 		return feature.Applications
@@ -41,7 +41,8 @@ func (s Settings) MinFeatureVersion() uint64 {
 	return 0
 }
 
-// Merge applies a JSON merge patch (RFC 7396). The error wraps ErrSettings if the patch has unknown members or invalid values.
+// Merge applies a JSON merge patch (RFC 7396). The error wraps ErrSettings if the patch has unknown
+// members or invalid values.
 func (s Settings) Merge(patch []byte) (Settings, error) {
 	if !bytes.HasPrefix(bytes.TrimLeft(patch, " \t\r\n"), []byte("{")) {
 		return s, fmt.Errorf("%w: they are a JSON object", ErrSettings)
@@ -93,7 +94,8 @@ func (s Settings) HasRetention() bool { return s.KeepBytes > 0 || s.KeepDays > 0
 // Deletes reports whether the settings make nodes delete data by themselves.
 func (s Settings) Deletes() bool { return s.HasRetention() || s.TTL > 0 || bool(s.CompactState) }
 
-// Retention may keep 1/slackDivisor more than configured, so that not every append needs a trim or a timestamp.
+// Retention may keep 1/slackDivisor more than configured, so that not every append needs a trim or
+// a timestamp.
 const slackDivisor = 8
 
 const (
@@ -104,8 +106,8 @@ const (
 // age returns for how many milliseconds bytes are kept, 0 for ever.
 func (s Settings) age() int64 { return min(int64(s.KeepDays), maxDays) * day }
 
-// TrimPosition returns the position up to which retention trims a stream, and whether a trim is due. It never passes the stream's snapshot,
-// because new readers need all messages after that.
+// TrimPosition returns the position up to which retention trims a stream, and whether a trim is
+// due. It never passes the stream's snapshot, because new readers need all messages after that.
 func (s Settings) TrimPosition(i *stream.Info, now int64) (before uint64, due bool) {
 	if keep := uint64(s.KeepBytes); keep > 0 && i.Tail-i.First > keep+keep/slackDivisor {
 		before = i.Tail - keep
@@ -121,7 +123,8 @@ func (s Settings) TrimPosition(i *stream.Info, now int64) (before uint64, due bo
 	return before, before > i.First
 }
 
-// olderThan returns the position before which all bytes of a stream are known to be from before a time.
+// olderThan returns the position before which all bytes of a stream are known to be from before a
+// time.
 func olderThan(i *stream.Info, time int64) (before uint64) {
 	if i.Touched <= time {
 		return i.Tail
@@ -134,7 +137,8 @@ func olderThan(i *stream.Info, time int64) (before uint64) {
 	return before
 }
 
-// NeedsDate reports whether a stream needs an OpDate, which records its current tail for retention by age.
+// NeedsDate reports whether a stream needs an OpDate, which records its current tail for retention
+// by age.
 func (s Settings) NeedsDate(i *stream.Info, now int64) bool {
 	if s.KeepDays == 0 {
 		return false

@@ -89,7 +89,8 @@ func TestWhatIsKeptOfAStream(t *testing.T) {
 	}
 }
 
-// Bytes stay for as many days as the bucket says, and at most an eighth longer beside the time between two looks.
+// Bytes stay for as many days as the bucket says, and at most an eighth longer beside the time
+// between two looks.
 func TestBytesAreKeptForSomeDays(t *testing.T) {
 	const hour, look = 3600 * 1000, 3600 * 1000
 	rapid.Check(t, func(t *rapid.T) {

@@ -12,8 +12,9 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// world is a cluster whose nodes take their steps one at a time, in an order that rapid draws. Each call to a group is a
-// step. It may fail, have its effect without an answer, or later, and a node may stop for ever.
+// world is a cluster whose nodes take their steps one at a time, in an order that rapid draws. Each
+// call to a group is a step. It may fail, have its effect without an answer, or later, and a node
+// may stop for ever.
 type world struct {
 	t      *rapid.T
 	groups []*stream.Machine // the first one has the metadata
@@ -32,7 +33,8 @@ func newWorld(t *rapid.T) *world {
 	return w
 }
 
-// task is a request that a node carries out. It runs only between a word of the world and its own next one.
+// task is a request that a node carries out. It runs only between a word of the world and its own
+// next one.
 type task struct {
 	*world
 	turn    chan fate
@@ -185,7 +187,8 @@ func (t *task) Apply(_ context.Context, c stream.Command) (uint64, error) {
 	return 0, nil
 }
 
-// applyWithSplits is what a node does (withSplits): the group, then those that it has given slots to by then.
+// applyWithSplits is what a node does (withSplits): the group, then those that it has given slots
+// to by then.
 func (t *task) applyWithSplits(group int, c stream.Command) (epoch uint64, err error) {
 	var r stream.Result
 	if err = t.call(func() { r = t.apply(group, c) }); err != nil || r.Err != nil {

@@ -29,7 +29,8 @@ type readAhead struct {
 	several bool   // the reader has had more than one cold span
 	rest    Range  // the range from the reader's position to its horizon
 	end     uint64 // end of the last piece
-	// probing means that the current piece is beyond the position, as in the search for the end of a page.
+	// probing means that the current piece is beyond the position, as in the search for the end of
+	// a page.
 	probing bool
 
 	spans    []stream.Span // the cold spans from the position on, as far as they are located

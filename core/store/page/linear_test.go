@@ -9,7 +9,8 @@ import (
 	"ursula/core/store/page"
 )
 
-// endCounter counts the record ends that plans have. Through an edge, each of them crosses the network.
+// endCounter counts the record ends that plans have. Through an edge, each of them crosses the
+// network.
 type endCounter struct {
 	page.Planner
 	ends int
@@ -23,7 +24,8 @@ func (c *endCounter) Plan(ctx context.Context, r page.Range) (page.Plan, error) 
 
 const edgePiece = 256 << 10
 
-// readRecords reads a stream of one-byte records as a bootstrap does, and returns how many ends were planned.
+// readRecords reads a stream of one-byte records as a bootstrap does, and returns how many ends
+// were planned.
 func readRecords(tb testing.TB, records int) int {
 	counter := &endCounter{Planner: bytewise(strings.Repeat("x", records))}
 	r := page.Reader{Planner: counter, PieceBytes: edgePiece, Records: true}

@@ -129,7 +129,8 @@ func (b bytewise) Plan(_ context.Context, r page.Range) (page.Plan, error) {
 	return plan, nil
 }
 
-// TestTinyRecords wants pieces to take about as much memory as they have bytes, also with the ends of tiny records.
+// TestTinyRecords wants pieces to take about as much memory as they have bytes, also with the ends
+// of tiny records.
 func TestTinyRecords(t *testing.T) {
 	b := bytewise(strings.Repeat("0123456789abcdefghijk", size)[:size])
 	r := page.Reader{Planner: b, PieceBytes: size / 2, Records: true}

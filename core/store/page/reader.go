@@ -1,7 +1,8 @@
 // Package page builds the pages of core/store from read plans.
 //
-// A Planner locates a range of a stream: in memory, in cold objects, or in the source of a fork. The package reads these locations
-// in order, and returns pieces of bounded size, so that a page may be larger than memory.
+// A Planner locates a range of a stream: in memory, in cold objects, or in the source of a fork.
+// The package reads these locations in order, and returns pieces of bounded size, so that a page
+// may be larger than memory.
 //
 // Invariants: a piece has the bytes of its range, verified and in order; no object is
 // pinned between two pieces.
@@ -57,7 +58,8 @@ func (r *Reader) Piece(ctx context.Context, of Range) (store.Piece, error) {
 	return result, err
 }
 
-// maxEnds limits the record ends of a piece. For tiny records, the ends take many times more memory than the data.
+// maxEnds limits the record ends of a piece. For tiny records, the ends take many times more memory
+// than the data.
 const maxEnds = 4096
 
 // limitRecords truncates a piece, which starts at position from, to maxEnds records.
@@ -68,8 +70,9 @@ func limitRecords(p *store.Piece, from uint64) {
 	}
 }
 
-// adapt sizes the next piece by the records of the last one. Otherwise each piece of tiny records would plan, and
-// get from another node, the ends of many pieces, and limitRecords would drop most of them.
+// adapt sizes the next piece by the records of the last one. Otherwise each piece of tiny records
+// would plan, and get from another node, the ends of many pieces, and limitRecords would drop most
+// of them.
 func (r *Reader) adapt(last *store.Piece) {
 	switch {
 	case len(last.Ends) == maxEnds:
@@ -79,7 +82,8 @@ func (r *Reader) adapt(last *store.Piece) {
 	}
 }
 
-// errSourceGone says that a plan names a source which its fork has replaced by a copy, or that the fork was deleted.
+// errSourceGone says that a plan names a source which its fork has replaced by a copy, or that the
+// fork was deleted.
 var errSourceGone = errors.New("the source of the fork is gone")
 
 // sourceError marks an error after which a new plan of the fork may succeed.
@@ -90,7 +94,8 @@ func sourceError(err error) error {
 	return err
 }
 
-// withReplan calls read, and retries once if its plan may be stale because the range has moved or the stream was deleted.
+// withReplan calls read, and retries once if its plan may be stale because the range has moved or
+// the stream was deleted.
 func withReplan[T any](read func(again bool) (T, error)) (T, error) {
 	result, err := read(false)
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, errSourceGone) {
@@ -131,7 +136,8 @@ func (p *piece) read(ctx context.Context, r *Range) error {
 	return err
 }
 
-// parallelSpans is how many small cold spans are read at a time. Each takes one or two blocks of memory during its read.
+// parallelSpans is how many small cold spans are read at a time. Each takes one or two blocks of
+// memory during its read.
 const parallelSpans = 4
 
 // leadingSmall returns how many of the first spans are cold and small, up to parallelSpans.
@@ -182,11 +188,12 @@ func (p *piece) span(ctx context.Context, r *Range, plan *Plan, s *stream.Span) 
 	return nil
 }
 
-// maxCopyBytes is the size up to which a cold span is copied, so that the larger blocks that hold it can be released.
+// maxCopyBytes is the size up to which a cold span is copied, so that the larger blocks that hold
+// it can be released.
 const maxCopyBytes = 16 << 10
 
-// cold reads a span up to the end of a block. The first span that retains its blocks completes the piece, so that a piece takes
-// little more memory than its data, whatever the sizes of the spans.
+// cold reads a span up to the end of a block. The first span that retains its blocks completes the
+// piece, so that a piece takes little more memory than its data, whatever the sizes of the spans.
 func (p *piece) cold(ctx context.Context, r *Range, objects Objects, s *stream.Span) error {
 	most := max(p.reader.PieceBytes, coldobject.BlockSize) - s.Cold.Offset%coldobject.BlockSize
 	length := min(s.To-s.From, most)
@@ -231,7 +238,8 @@ type Range struct {
 
 	Ends    bool // return the ends of the records in memory; their data is not needed
 	Records bool // like Ends, but with the data
-	// Ahead marks a range that is only for read-ahead: the plan may omit what is not in cold objects, and waits for no leader.
+	// Ahead marks a range that is only for read-ahead: the plan may omit what is not in cold
+	// objects, and waits for no leader.
 	Ahead bool
 	Again bool // a retry: the previous plan may have been stale
 }
@@ -301,7 +309,8 @@ func InMemory(first *stream.Plan) bool {
 	return first.From == first.Info.Tail || len(first.Spans) > 0 && first.Spans[0].Hot != nil && first.AtTail()
 }
 
-// New returns the page that r asks for, given the result of First. It calls rest for a source only if that plan is not sufficient.
+// New returns the page that r asks for, given the result of First. It calls rest for a source only
+// if that plan is not sufficient.
 func New(ctx context.Context, first *stream.Plan, r store.ReadRequest, rest func() store.Source) (*store.Page, error) {
 	var piece store.Piece
 	whole := first.From == first.Info.Tail || InMemory(first) && !r.Records

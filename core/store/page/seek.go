@@ -9,8 +9,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Seek narrows f, the result of stream.Machine.Seek, to the exact record or position. It reads the record index of a cold object,
-// or scans the bytes from the nearer end of f.
+// Seek narrows f, the result of stream.Machine.Seek, to the exact record or position. It reads the
+// record index of a cold object, or scans the bytes from the nearer end of f.
 func (r *Reader) Seek(ctx context.Context, name stream.Name, id uint64, f stream.Found, at stream.Seek) (stream.Mark, error) {
 	if f.From == f.To {
 		return f.From, nil
@@ -23,8 +23,8 @@ func (r *Reader) Seek(ctx context.Context, name stream.Name, id uint64, f stream
 	return r.search(ctx, between, f, at)
 }
 
-// seekCold searches the record index of the cold object that holds a range. It returns the zero Mark if the bytes are in memory,
-// or if an earlier build wrote the object.
+// seekCold searches the record index of the cold object that holds a range. It returns the zero
+// Mark if the bytes are in memory, or if an earlier build wrote the object.
 func (r *Reader) seekCold(ctx context.Context, of Range, f stream.Found, at stream.Seek) (found stream.Mark, err error) {
 	of.Ends = true
 	plan, err := r.Planner.Plan(ctx, of)
@@ -49,7 +49,8 @@ func (r *Reader) seekCold(ctx context.Context, of Range, f stream.Found, at stre
 	return found, nil
 }
 
-// markAmong finds the target among ends, which lists all record ends after from. It also returns the last of them.
+// markAmong finds the target among ends, which lists all record ends after from. It also returns
+// the last of them.
 func markAmong(ends iter.Seq[uint64], from stream.Mark, at stream.Seek) (found, last stream.Mark) {
 	found, last = from, from
 	for end := range ends {
@@ -115,7 +116,8 @@ func (r *Reader) searchWithin(ctx context.Context, of Range, known stream.Mark, 
 	return found, err
 }
 
-// countMessages counts the JSON messages that end in (from, to], which is much cheaper than listing their ends.
+// countMessages counts the JSON messages that end in (from, to], which is much cheaper than listing
+// their ends.
 func (r *Reader) countMessages(ctx context.Context, of Range, from, to uint64) (count uint64, err error) {
 	err = r.eachPart(ctx, of, from, to, func(_ uint64, part []byte) { count += stream.CountRecords(part) })
 	return count, err
@@ -137,7 +139,8 @@ func (r *Reader) eachPart(ctx context.Context, of Range, from, to uint64, visit 
 	return nil
 }
 
-// RecordEnd returns the end of the record that contains the first byte of a range, or the end of the range if that is earlier.
+// RecordEnd returns the end of the record that contains the first byte of a range, or the end of
+// the range if that is earlier.
 func (r *Reader) RecordEnd(ctx context.Context, of Range) (uint64, error) {
 	of.Ends = true
 	return withReplan(func(bool) (uint64, error) { return r.recordEnd(ctx, &of) })

@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// ReadPage reads and releases a page, and verifies the stream's digest. After an error it returns the bytes read so far.
+// ReadPage reads and releases a page, and verifies the stream's digest. After an error it returns
+// the bytes read so far.
 func ReadPage(ctx context.Context, page *store.Page) (content []byte, err error) {
 	defer page.Release()
 	for ; err == nil; err = page.Advance(ctx) {

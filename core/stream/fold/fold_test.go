@@ -109,7 +109,8 @@ func fold(t *testing.T, stored string) string {
 	return string(folded)
 }
 
-// The rows that were deleted need not fit into memory, and the result does not depend on the number of passes.
+// The rows that were deleted need not fit into memory, and the result does not depend on the number
+// of passes.
 func TestOnlyTheResultIsLimited(t *testing.T) {
 	for seed := range scenario.Seeds(30) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -150,7 +151,8 @@ func TestADeleteStaysOnlyAfterAMessageForItsRow(t *testing.T) {
 	}
 }
 
-// A history is folded again and again. After each message, the last fold and the rest give every client what the history does.
+// A history is folded again and again. After each message, the last fold and the rest give every
+// client what the history does.
 func TestClientsGetTheStateOfTheWholeHistory(t *testing.T) {
 	for seed := range scenario.Seeds(300) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -21,7 +21,8 @@ const (
 	kindWrite               // insert, update or upsert
 	kindDelete              // delete
 	kindControl             // reset, snapshot-start or snapshot-end
-	// kindIrregular has an unknown operation, or a key that is not a string; a client may take it for a write.
+	// kindIrregular has an unknown operation, or a key that is not a string; a client may take it
+	// for a write.
 	kindIrregular
 )
 
@@ -111,7 +112,8 @@ func toString(value []byte) string {
 	return string(text)
 }
 
-// joinElements converts an array. Nested arrays are joined by commas too, so the brackets can be ignored.
+// joinElements converts an array. Nested arrays are joined by commas too, so the brackets can be
+// ignored.
 func joinElements(array []byte) string {
 	var joined strings.Builder
 	for at := 0; at < len(array); {
@@ -142,7 +144,8 @@ func members(object []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// fieldNames iterates over what a merge copies from a value: the members of an object, or the indexes of an array.
+// fieldNames iterates over what a merge copies from a value: the members of an object, or the
+// indexes of an array.
 func fieldNames(value []byte) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for name := range members(value) {
@@ -184,8 +187,9 @@ func arrayLength(value []byte) int {
 
 func isString(value []byte) bool { return len(value) >= 2 && value[0] == '"' }
 
-// unquote returns a text that is equal for two JSON strings exactly if JavaScript finds them equal, and "" for other values.
-// Package json would give all unpaired surrogates the same character, and so merge different rows.
+// unquote returns a text that is equal for two JSON strings exactly if JavaScript finds them equal,
+// and "" for other values. Package json would give all unpaired surrogates the same character, and
+// so merge different rows.
 func unquote(value []byte) string {
 	if !isString(value) {
 		return ""

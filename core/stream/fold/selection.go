@@ -44,8 +44,8 @@ func (r *result) join() []byte {
 	return joined
 }
 
-// selection is one pass over the source. It knows what the messages after the current one have done to its partition of the rows.
-// The first pass also keeps the messages that do not change a row.
+// selection is one pass over the source. It knows what the messages after the current one have done
+// to its partition of the rows. The first pass also keeps the messages that do not change a row.
 type selection struct {
 	source       Source
 	kept         *result

@@ -1,7 +1,8 @@
 // Package message inspects and edits stored JSON messages without decoding them.
 //
-// Its input must be valid JSON without white space between tokens, as stream.FrameJSON produces it. Everything that it
-// does not edit keeps its bytes, including the spelling of numbers and the order of keys.
+// Its input must be valid JSON without white space between tokens, as stream.FrameJSON produces it.
+// Everything that it does not edit keeps its bytes, including the spelling of numbers and the order
+// of keys.
 package message
 
 import (
@@ -10,8 +11,8 @@ import (
 	"iter"
 )
 
-// Member is a member of a JSON object, as positions in the object's text: the quoted name is [Start, Value-1), and the
-// value is [Value, End).
+// Member is a member of a JSON object, as positions in the object's text: the quoted name is
+// [Start, Value-1), and the value is [Value, End).
 type Member struct{ Start, Value, End int }
 
 // Members iterates over the members of an object. It yields nothing for other values.
@@ -64,7 +65,8 @@ func stringEnd(text []byte, at int) int {
 	return len(text)
 }
 
-// ValueEnd returns the position after the value of a member or an element, which begins at a position.
+// ValueEnd returns the position after the value of a member or an element, which begins at a
+// position.
 func ValueEnd(text []byte, at int) int {
 	for depth := 0; at < len(text); {
 		switch text[at] {

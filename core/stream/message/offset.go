@@ -1,7 +1,7 @@
 package message
 
-// stateHeaders returns the headers member of a State message: an object whose headers have a string as operation or as
-// control.
+// stateHeaders returns the headers member of a State message: an object whose headers have a string
+// as operation or as control.
 func stateHeaders(message []byte) (headers Member, ok bool) {
 	if headers, ok = Find(message, "headers"); !ok {
 		return headers, false
@@ -19,8 +19,8 @@ func stateHeaders(message []byte) (headers Member, ok bool) {
 	return headers, operation || control
 }
 
-// AppendWithOffset appends a message to dst. If it is a State message, its headers.offset is set to offset, which must need
-// no escaping.
+// AppendWithOffset appends a message to dst. If it is a State message, its headers.offset is set to
+// offset, which must need no escaping.
 func AppendWithOffset(dst, message, offset []byte) []byte {
 	headers, ok := stateHeaders(message)
 	if !ok {
@@ -34,8 +34,8 @@ func AppendWithOffset(dst, message, offset []byte) []byte {
 	return append(append(append(dst, offset...), '"'), message[to:]...)
 }
 
-// AppendWithoutOffset appends a message to dst. If it is a State message, its headers.offset is left out, and returned as
-// JSON. The offset is nil if there is none.
+// AppendWithoutOffset appends a message to dst. If it is a State message, its headers.offset is
+// left out, and returned as JSON. The offset is nil if there is none.
 func AppendWithoutOffset(dst, message []byte) (_, offset []byte) {
 	headers, ok := stateHeaders(message)
 	if !ok {
@@ -54,5 +54,6 @@ func AppendWithoutOffset(dst, message []byte) (_, offset []byte) {
 	return append(dst, message[headers.End-1:]...), offset
 }
 
-// MaxGrowth bounds the factor by which AppendWithOffset lengthens a message, with an offset of this server.
+// MaxGrowth bounds the factor by which AppendWithOffset lengthens a message, with an offset of this
+// server.
 const MaxGrowth = 3

@@ -4,8 +4,8 @@ import "sort"
 
 // chunk is one allocation of adjacent stream bytes.
 //
-// The ends field holds the end of each record, relative to the chunk's start. It is nil if the chunk has exactly one
-// record, which saves an allocation for streams with few appends.
+// The ends field holds the end of each record, relative to the chunk's start. It is nil if the
+// chunk has exactly one record, which saves an allocation for streams with few appends.
 type chunk struct {
 	start uint64
 	data  []byte
@@ -23,16 +23,16 @@ func (c *chunk) end() uint64 { return c.start + uint64(len(c.data)) }
 // size is the memory that the chunk occupies, in bytes.
 func (c *chunk) size() int { return cap(c.data) + 4*cap(c.ends) }
 
-// sparse reports whether more than an eighth of the chunk's capacity is unused, which makes it worth copying to a
-// smaller chunk. from is the stream position of the first byte that the ring still holds. The chunk's bytes before
-// that position were dropped, and count as unused.
+// sparse reports whether more than an eighth of the chunk's capacity is unused, which makes it
+// worth copying to a smaller chunk. from is the stream position of the first byte that the ring
+// still holds. The chunk's bytes before that position were dropped, and count as unused.
 func (c *chunk) sparse(from uint64) bool {
 	used := int(c.end() - max(from, c.start))
 	return cap(c.data)-used > cap(c.data)/8
 }
 
-// copyFrom returns a new chunk with the bytes of c from the given stream position on. The new chunk has no spare
-// capacity.
+// copyFrom returns a new chunk with the bytes of c from the given stream position on. The new chunk
+// has no spare capacity.
 func (c *chunk) copyFrom(from uint64) chunk {
 	skip := uint32(max(from, c.start) - c.start)
 	tight := newChunk(c.start+uint64(skip), len(c.data)-int(skip))

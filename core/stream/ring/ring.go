@@ -1,11 +1,11 @@
 // Package ring keeps the newest bytes of one stream in memory.
 //
-// A Buffer owns a contiguous range [Start, End) of a stream as a list of chunks. Invariants: chunks are adjacent and in
-// order; bytes that were handed out by Slice never change, because appends write only after a chunk's existing bytes;
-// Start never decreases.
+// A Buffer owns a contiguous range [Start, End) of a stream as a list of chunks. Invariants: chunks
+// are adjacent and in order; bytes that were handed out by Slice never change, because appends
+// write only after a chunk's existing bytes; Start never decreases.
 //
-// The package knows nothing of durability. A Buffer is not safe for concurrent use, but the byte slices that it returns
-// may be read concurrently.
+// The package knows nothing of durability. A Buffer is not safe for concurrent use, but the byte
+// slices that it returns may be read concurrently.
 package ring
 
 // MaxChunk is the largest capacity, in bytes, that a chunk grows to by
@@ -36,12 +36,13 @@ func (b *Buffer) End() uint64 { return b.end }
 // Len is the number of stream bytes held.
 func (b *Buffer) Len() int { return int(b.end - b.start) }
 
-// Size returns the memory, in bytes, that the chunks and their record ends occupy. Memory budgets use this value.
+// Size returns the memory, in bytes, that the chunks and their record ends occupy. Memory budgets
+// use this value.
 func (b *Buffer) Size() int { return b.size }
 
-// Append copies p to the end of the buffer, and returns the copy, which must not be modified. By default p is one
-// record. To append several records, pass the end of each but the last in ends, in ascending order and relative to the
-// start of p.
+// Append copies p to the end of the buffer, and returns the copy, which must not be modified. By
+// default p is one record. To append several records, pass the end of each but the last in ends, in
+// ascending order and relative to the start of p.
 func (b *Buffer) Append(p []byte, ends ...uint64) []byte {
 	last := b.last()
 	if last == nil || cap(last.data)-len(last.data) < len(p) {
@@ -78,7 +79,8 @@ func (b *Buffer) Blocks(from, to uint64) (blocks []*Block) {
 	return blocks
 }
 
-// Ends appends to dst the positions in (from, to] at which records end, and returns the extended dst.
+// Ends appends to dst the positions in (from, to] at which records end, and returns the extended
+// dst.
 func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	for i := b.find(from); i < len(b.chunks) && b.chunks[i].start < to; i++ {
 		dst = b.chunks[i].appendEnds(dst, from, to)
@@ -86,8 +88,8 @@ func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	return dst
 }
 
-// Drop discards the bytes before the given position, and returns the decrease of Size. Only whole chunks are freed, so
-// some memory may stay in use until a later Drop passes the chunk's end.
+// Drop discards the bytes before the given position, and returns the decrease of Size. Only whole
+// chunks are freed, so some memory may stay in use until a later Drop passes the chunk's end.
 func (b *Buffer) Drop(before uint64) int {
 	before = min(before, b.end)
 	if before <= b.start {
@@ -115,7 +117,8 @@ func (b *Buffer) Shrunk() Buffer {
 			continue
 		}
 		if shrunk.size == b.size {
-			// This is the first chunk to replace: shrunk still shares b's chunk list, so copy the list.
+			// This is the first chunk to replace: shrunk still shares b's chunk list, so copy the
+			// list.
 			shrunk = b.Clone()
 		}
 		shrunk.chunks[i] = c.copyFrom(b.start)
@@ -124,9 +127,9 @@ func (b *Buffer) Shrunk() Buffer {
 	return shrunk
 }
 
-// Clone returns a buffer with the same content. It copies no bytes, so the two buffers share the spare capacity of the
-// last chunk. Only one of them may therefore be appended to. As long as that rule is kept, Append and Drop on one
-// buffer do not change the content of the other.
+// Clone returns a buffer with the same content. It copies no bytes, so the two buffers share the
+// spare capacity of the last chunk. Only one of them may therefore be appended to. As long as that
+// rule is kept, Append and Drop on one buffer do not change the content of the other.
 func (b *Buffer) Clone() Buffer {
 	c := *b
 	c.chunks = append([]chunk(nil), b.chunks...)
@@ -140,8 +143,8 @@ func (b *Buffer) last() *chunk {
 	return &b.chunks[len(b.chunks)-1]
 }
 
-// grow adds an empty chunk with room for n bytes. The first chunk fits exactly, so that a stream of one append wastes
-// nothing; each later chunk doubles in size, up to MaxChunk.
+// grow adds an empty chunk with room for n bytes. The first chunk fits exactly, so that a stream of
+// one append wastes nothing; each later chunk doubles in size, up to MaxChunk.
 func (b *Buffer) grow(n int) *chunk {
 	want := n
 	if last := b.last(); last != nil {

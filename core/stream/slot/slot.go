@@ -1,21 +1,23 @@
 // Package slot divides the names of a cluster into slots, and the slots into shares.
 //
-// A slot is the set of names with the same hash value, and is the smallest unit that can move between groups. A group
-// owns a Share of the slots. The initial groups of a cluster have equal shares, and a split moves half of a share to a
-// new group. The hash and the number of slots are part of the data format: if they changed after a cluster was created,
-// its streams would no longer be found.
+// A slot is the set of names with the same hash value, and is the smallest unit that can move
+// between groups. A group owns a Share of the slots. The initial groups of a cluster have equal
+// shares, and a split moves half of a share to a new group. The hash and the number of slots are
+// part of the data format: if they changed after a cluster was created, its streams would no longer
+// be found.
 //
-// The package knows nothing of streams, or of the groups that splits create. A Share names only the initial group from
-// which its slots come, not the group that owns them now.
+// The package knows nothing of streams, or of the groups that splits create. A Share names only the
+// initial group from which its slots come, not the group that owns them now.
 package slot
 
 import "github.com/cespare/xxhash/v2"
 
-// minSlots is the approximate number of slots in a cluster. Count rounds it up to get the exact number.
+// minSlots is the approximate number of slots in a cluster. Count rounds it up to get the exact
+// number.
 const minSlots = 1 << 16
 
-// Count returns the number of slots in a cluster with the given number of initial groups. It is a multiple of groups,
-// so that all start with equal shares.
+// Count returns the number of slots in a cluster with the given number of initial groups. It is a
+// multiple of groups, so that all start with equal shares.
 func Count(groups uint32) uint32 { return (minSlots + groups - 1) / groups * groups }
 
 // Of returns the slot of a key in a cluster with the given number of initial groups.
@@ -23,13 +25,13 @@ func Of(key string, groups uint32) uint32 {
 	return uint32(xxhash.Sum64String(key) % uint64(Count(groups)))
 }
 
-// Home returns the key to pass to Of in order to find the slot of a metadata entry. The argument is the entry's "home":
-// a string that related entries share, so that they stay in one group (see stream.HomeOf). Home adds a prefix to it, so
-// that the key never equals the key of a stream.
+// Home returns the key to pass to Of in order to find the slot of a metadata entry. The argument is
+// the entry's "home": a string that related entries share, so that they stay in one group (see
+// stream.HomeOf). Home adds a prefix to it, so that the key never equals the key of a stream.
 func Home(home string) string { return "\x00record/" + home }
 
-// Share is the set of slots that a group owns: all slots of one initial group, or one of several equal parts of them.
-// The zero value has no slots.
+// Share is the set of slots that a group owns: all slots of one initial group, or one of several
+// equal parts of them. The zero value has no slots.
 type Share struct {
 	Groups uint32 `json:"groups"` // number of initial groups
 	Root   uint32 `json:"root"`   // the initial group that the slots come from

@@ -36,5 +36,6 @@ func (s keySet) rotated(now time.Time, seed []byte) keySet {
 	return s
 }
 
-// ReplayWindow is how long receivers are asked to accept a signature. A retired key is published for twice as long, for clocks that disagree.
+// ReplayWindow is how long receivers are asked to accept a signature. A retired key is published
+// for twice as long, for clocks that disagree.
 const ReplayWindow = 5 * time.Minute

@@ -1,9 +1,12 @@
-// Package keys has the secrets of subscriptions: the Ed25519 keys that sign webhook requests, and the secret of the tokens for callbacks and claims.
+// Package keys has the secrets of subscriptions: the Ed25519 keys that sign webhook requests, and
+// the secret of the tokens for callbacks and claims.
 //
-// They are in one record of the cluster, so that all nodes use the same, also after a restart. The first use creates them by compare-and-set. Every
-// use reads the record, so a change applies everywhere when its commit returns.
+// They are in one record of the cluster, so that all nodes use the same, also after a restart. The
+// first use creates them by compare-and-set. Every use reads the record, so a change applies
+// everywhere when its commit returns.
 //
-// The record has the keys of the built-in bucket. Those of other buckets are derived from them, and are not stored.
+// The record has the keys of the built-in bucket. Those of other buckets are derived from them, and
+// are not stored.
 //
 // The record can list retired public keys, which stay published while a request that they
 // signed may still be verified. The server has no operation that rotates the signing key.
@@ -35,7 +38,8 @@ import (
 // ErrRecord means that the record cannot be read.
 var ErrRecord = errors.New("unreadable key record")
 
-// setVersion is the version of the record's format, documented in docs/internals/formats/subscription.md.
+// setVersion is the version of the record's format, documented in
+// docs/internals/formats/subscription.md.
 const setVersion = 1
 
 // keySet is everything that the record holds.
@@ -99,7 +103,8 @@ func webKey(public ed25519.PublicKey) jose.JSONWebKey {
 	return jose.JSONWebKey{Key: public, KeyID: keyID(public), Algorithm: string(jose.EdDSA), Use: "sig"}
 }
 
-// keyID names a key by its RFC 7638 thumbprint, so that the name says nothing but the key and never changes.
+// keyID names a key by its RFC 7638 thumbprint, so that the name says nothing but the key and never
+// changes.
 func keyID(public ed25519.PublicKey) string {
 	thumbprint, err := (&jose.JSONWebKey{Key: public}).Thumbprint(crypto.SHA256)
 	if err != nil {
@@ -118,7 +123,8 @@ const (
 type Metadata interface {
 	// Get returns a record and its version; version 0 means that there is none.
 	Get(ctx context.Context, home, key string) (value []byte, version uint64, err error)
-	// Commit applies a batch, or returns an error that wraps stream.ErrMetadataConflict and changes nothing.
+	// Commit applies a batch, or returns an error that wraps stream.ErrMetadataConflict and changes
+	// nothing.
 	Commit(ctx context.Context, home string, batch stream.MetadataBatch) error
 }
 
@@ -131,8 +137,9 @@ type Ring struct {
 // NewRing returns a ring over metadata entries. It reads nothing yet.
 func NewRing(metadata Metadata) *Ring { return &Ring{metadata: metadata} }
 
-// Of returns the ring of the bucket that has this name and was created at this time, in Unix milliseconds. Its tokens
-// and signatures are invalid in every other bucket, also in a later one of the same name.
+// Of returns the ring of the bucket that has this name and was created at this time, in Unix
+// milliseconds. Its tokens and signatures are invalid in every other bucket, also in a later one of
+// the same name.
 func (r *Ring) Of(bucket string, created int64) *Ring {
 	if bucket == stream.DefaultBucket {
 		return NewRing(r.metadata)
@@ -183,7 +190,8 @@ func newSeed() []byte {
 	return seed
 }
 
-// Signature returns the value of the Webhook-Signature header for a request body that is sent at now: the current key signs "<Unix seconds>.<body>".
+// Signature returns the value of the Webhook-Signature header for a request body that is sent at
+// now: the current key signs "<Unix seconds>.<body>".
 func (r *Ring) Signature(ctx context.Context, now time.Time, body []byte) (string, error) {
 	set, _, err := r.load(ctx)
 	if err != nil {

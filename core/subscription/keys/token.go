@@ -33,7 +33,8 @@ type claims struct {
 // issuer keeps these tokens apart from any other use of the secret.
 const issuer = "ursula/subscription"
 
-// Issue returns a token for grant: a JWT, signed with HMAC-SHA-256 because only the cluster itself ever verifies it. It is valid until expiry.
+// Issue returns a token for grant: a JWT, signed with HMAC-SHA-256 because only the cluster itself
+// ever verifies it. It is valid until expiry.
 func (r *Ring) Issue(ctx context.Context, grant Grant, expiry time.Time) (string, error) {
 	set, _, err := r.load(ctx)
 	if err != nil {
@@ -51,7 +52,8 @@ func (r *Ring) Issue(ctx context.Context, grant Grant, expiry time.Time) (string
 	}).Serialize()
 }
 
-// Verify returns the content of a token that is valid at now. Errors wrap ErrTokenInvalid or ErrTokenExpired, or come from the metadata entries.
+// Verify returns the content of a token that is valid at now. Errors wrap ErrTokenInvalid or
+// ErrTokenExpired, or come from the metadata entries.
 func (r *Ring) Verify(ctx context.Context, token string, now time.Time) (Grant, error) {
 	set, _, err := r.load(ctx)
 	if err != nil {

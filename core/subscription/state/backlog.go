@@ -69,8 +69,8 @@ func (in *Dirty) Merge(other Dirty) {
 	}
 }
 
-// Backlog is the streams that a subscription's pattern selects and that may need a link. It is a value: a reconciliation
-// returns the next one, and the scheduler keeps the old one after an error.
+// Backlog is the streams that a subscription's pattern selects and that may need a link. It is a
+// value: a reconciliation returns the next one, and the scheduler keeps the old one after an error.
 type Backlog struct {
 	of      identity
 	Paths   []string // oldest first; not changed in place
@@ -85,7 +85,8 @@ type Backlog struct {
 	NoBookmark bool      // no bookmark is possible: there is no pattern, or groups give no stamps
 }
 
-// identity distinguishes a subscription from an earlier one with the same id. It has all that decides which streams need a link.
+// identity distinguishes a subscription from an earlier one with the same id. It has all that
+// decides which streams need a link.
 type identity struct {
 	created int64
 	hash    string
@@ -96,10 +97,12 @@ func identityOf(head wake.Subscription) identity {
 	return identity{head.Created, head.Hash, head.Closes}
 }
 
-// LinkBatch is the number of dirty streams that are linked without waiting for the end of a wake, and that are read in one call.
+// LinkBatch is the number of dirty streams that are linked without waiting for the end of a wake,
+// and that are read in one call.
 const LinkBatch = 1024
 
-// minPrunedBlocks is the number of new blocks below which no listing is begun to find the marks of deleted streams.
+// minPrunedBlocks is the number of new blocks below which no listing is begun to find the marks of
+// deleted streams.
 const minPrunedBlocks = 64
 
 // BelongsTo reports whether the backlog was built for this subscription.
@@ -129,12 +132,12 @@ func (b Backlog) Adopt(head wake.Subscription, in Dirty) Backlog {
 	return b
 }
 
-// grown reports whether all streams must be listed, to remove the marks of deleted ones. That is so when the blocks have
-// doubled, so its cost is constant for each stream.
+// grown reports whether all streams must be listed, to remove the marks of deleted ones. That is so
+// when the blocks have doubled, so its cost is constant for each stream.
 func (b Backlog) grown(head wake.Subscription) bool { return head.Blocks >= 2*b.Blocks+minPrunedBlocks }
 
-// Requeue returns the backlog after LinkNew. waiting are its paths that still lack a link, and refused those of in. Beyond limit,
-// paths are left to a listing.
+// Requeue returns the backlog after LinkNew. waiting are its paths that still lack a link, and
+// refused those of in. Beyond limit, paths are left to a listing.
 func (b Backlog) Requeue(waiting, refused []string, in Dirty, limit int) Backlog {
 	fresh := make(map[string]bool, len(refused))
 	for _, path := range refused {
@@ -162,8 +165,8 @@ func (b Backlog) Requeue(waiting, refused []string, in Dirty, limit int) Backlog
 	return b
 }
 
-// NoteOverflow stages whether streams wait for a link, and reports whether they have just begun to. The flag stays until a listing
-// has shown that none is left.
+// NoteOverflow stages whether streams wait for a link, and reports whether they have just begun to.
+// The flag stays until a listing has shown that none is left.
 func (m *Machine) NoteOverflow(b Backlog) (began bool) {
 	before := m.Head.Overflow
 	m.Head.Overflow = len(b.Paths) > 0 || before && !b.Empty()

@@ -46,7 +46,8 @@ func TestTakeoversAndGapsCostNoMoreWithMoreHistory(t *testing.T) {
 	}
 }
 
-// A subscription that began at an earlier feature version gets its bookmark as it works, and keeps it current.
+// A subscription that began at an earlier feature version gets its bookmark as it works, and keeps
+// it current.
 func TestTheBookmarkFollowsTheWork(t *testing.T) {
 	subscriptiontest.WithHistory(t, 0, subscription.Limits{}, func(j *subscriptiontest.Jobs) {
 		j.Metadata.SetFeatureVersion(state.BookmarkVersion - 1)
@@ -89,7 +90,8 @@ func TestTheBookmarkDoesNotPassStreamsThatWaitForRoom(t *testing.T) {
 	})
 }
 
-// Reports are lost at random, and only a takeover or a gap tells so. Commits fail, also after they were applied.
+// Reports are lost at random, and only a takeover or a gap tells so. Commits fail, also after they
+// were applied.
 func TestNoJobIsLostBehindABookmark(t *testing.T) {
 	for seed := range uint64(3) {
 		subscriptiontest.WithHistory(t, 1030, subscription.Limits{Links: 12}, func(j *subscriptiontest.Jobs) {

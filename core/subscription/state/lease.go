@@ -17,7 +17,8 @@ func (m *Machine) WakeIfPending(views []wake.View, now int64, wakeID string) boo
 	return pending
 }
 
-// Examine wakes an idle subscription if one of its dirty streams has unacknowledged bytes. all says that views has every link.
+// Examine wakes an idle subscription if one of its dirty streams has unacknowledged bytes. all says
+// that views has every link.
 func (m *Machine) Examine(views []wake.View, all bool, now int64, wakeID string) {
 	if !m.WakeIfPending(views, now, wakeID) && all && (m.Head.Failing() || m.Head.LastError.Reason != "" || m.Head.Since != 0) {
 		m.Set(m.Head.Done()) // the work is gone, so no retry follows
@@ -42,7 +43,8 @@ func (m *Machine) stamp(views []wake.View, now int64) {
 	}
 }
 
-// Agree stages the terms that outlast a lease, and returns the length of the lease: 0 if the extension is not offered.
+// Agree stages the terms that outlast a lease, and returns the length of the lease: 0 if the
+// extension is not offered.
 func (m *Machine) Agree(closes bool, leaseTTL *int64) (lease int64, err error) {
 	if !m.Extended() {
 		return 0, nil
@@ -56,7 +58,8 @@ func (m *Machine) Agree(closes bool, leaseTTL *int64) (lease int64, err error) {
 	return *leaseTTL, wake.CheckLease(*leaseTTL)
 }
 
-// Claim gives a worker the lease that Agree has returned. views has every link. Errors are wake.ErrNoPending or a *wake.HeldError.
+// Claim gives a worker the lease that Agree has returned. views has every link. Errors are
+// wake.ErrNoPending or a *wake.HeldError.
 func (m *Machine) Claim(views []wake.View, worker string, lease, now int64, wakeID string) error {
 	if _, pending := wake.FirstPending(views); !pending {
 		return wake.ErrNoPending
@@ -70,9 +73,10 @@ func (m *Machine) Claim(views []wake.View, worker string, lease, now int64, wake
 	return err
 }
 
-// Ack stages an ack. Once the worker has asked for work, links are dropped, replaced and moved during its lease, perhaps by the request that it now
-// repeats. So its outdated acks are no error. It needs the link and its tail, or the tail and marks if MayBeMarked. If inJSON is true, the caller
-// must check that the offset is not inside a message.
+// Ack stages an ack. Once the worker has asked for work, links are dropped, replaced and moved
+// during its lease, perhaps by the request that it now repeats. So its outdated acks are no error.
+// It needs the link and its tail, or the tail and marks if MayBeMarked. If inJSON is true, the
+// caller must check that the offset is not inside a message.
 func (m *Machine) Ack(path string, offset stream.Offset, closed bool, now int64) (inJSON bool, err error) {
 	link, ok := m.Links.Get(path)
 	if !ok {
@@ -136,8 +140,8 @@ func (m *Machine) AckShown(shown []wake.View) {
 	}
 }
 
-// ForgetSkipped ends the reports of skipped bytes in streams that the wake has shown and that have nothing else. A worker that
-// acknowledges only messages would otherwise be woken for ever.
+// ForgetSkipped ends the reports of skipped bytes in streams that the wake has shown and that have
+// nothing else. A worker that acknowledges only messages would otherwise be woken for ever.
 func (m *Machine) ForgetSkipped(links []wake.Link) {
 	for _, link := range links {
 		info, _ := m.tail(link.Path)
@@ -148,7 +152,8 @@ func (m *Machine) ForgetSkipped(links []wake.Link) {
 	}
 }
 
-// Record stages an attempt at the work that begins at offset, and reports whether the cursor is there. It needs the link and its tail.
+// Record stages an attempt at the work that begins at offset, and reports whether the cursor is
+// there. It needs the link and its tail.
 func (m *Machine) Record(path string, offset stream.Offset, attempt wake.Attempt) bool {
 	link, ok := m.Links.Get(path)
 	if !ok {

@@ -108,7 +108,8 @@ func TestAcksOfStreamsThatAreGone(t *testing.T) {
 	})
 }
 
-// The offsets of a stream carry other incarnations than its own after a restore, and up to its fork point.
+// The offsets of a stream carry other incarnations than its own after a restore, and up to its fork
+// point.
 func TestAcksOfRestoredStreamsAndForksThatAreGone(t *testing.T) {
 	for name, past := range map[string]*stream.OffsetHistory{
 		"restored": {To: stream.MaxOffset, Incarnation: 1 << 30},

@@ -110,8 +110,8 @@ func (m *Machine) add(link wake.Link) (err error) {
 	return nil
 }
 
-// reserveLink reserves memory for a link. A subscription grows only while it is smaller than what is free, so small ones go
-// on when large ones are refused.
+// reserveLink reserves memory for a link. A subscription grows only while it is smaller than what
+// is free, so small ones go on when large ones are refused.
 func (m *Machine) reserveLink(link wake.Link) error {
 	link.Since = 1 // it has this size while it is pending
 	bytes := stream.MetadataMemory(LinkKey(m.Head.ID, link.Path), link.Encode())
@@ -127,8 +127,9 @@ func (m *Machine) drop(path string) {
 	m.Links.Staged[path], m.Changed = nil, true
 }
 
-// LinkExplicit links streams at their tails; those that do not exist yet are linked at their beginning. A stream that waits for its link by the
-// pattern stays pending. It needs the links of paths, and the tails and marks of those without one.
+// LinkExplicit links streams at their tails; those that do not exist yet are linked at their
+// beginning. A stream that waits for its link by the pattern stays pending. It needs the links of
+// paths, and the tails and marks of those without one.
 func (m *Machine) LinkExplicit(paths []string) error {
 	for _, path := range paths {
 		if link, ok := m.Links.Get(path); ok {
@@ -154,7 +155,8 @@ func (m *Machine) LinkExplicit(paths []string) error {
 	return nil
 }
 
-// Unlink removes an explicit link, which stays as a link by the pattern if that selects it. It then needs the tail if the link has no stream yet.
+// Unlink removes an explicit link, which stays as a link by the pattern if that selects it. It then
+// needs the tail if the link has no stream yet.
 func (m *Machine) Unlink(link wake.Link) {
 	stays := m.Head.Config.Selects(link.Path)
 	if stays && link.Stream == 0 { // the stream may have been created during a wake
@@ -168,14 +170,16 @@ func (m *Machine) Unlink(link wake.Link) {
 	}
 }
 
-// LinkNew links those of the pattern's streams that have neither a link nor a mark. They are newer than the subscription, so all
-// their bytes are pending. It returns those that exceed a limit. It needs the links and tails, and the marks of unlinked streams.
+// LinkNew links those of the pattern's streams that have neither a link nor a mark. They are newer
+// than the subscription, so all their bytes are pending. It returns those that exceed a limit. It
+// needs the links and tails, and the marks of unlinked streams.
 func (m *Machine) LinkNew(paths []string) (refused []string) {
 	for _, path := range paths {
 		info, exists := m.tail(path)
 		if link, ok := m.Links.Get(path); ok {
-			// The link of a predecessor stays for the holder of the lease, until the next check of all links. But a concurrent
-			// change may have read the predecessor, and must not drop the link, so force a commit that conflicts with it.
+			// The link of a predecessor stays for the holder of the lease, until the next check of
+			// all links. But a concurrent change may have read the predecessor, and must not drop
+			// the link, so force a commit that conflicts with it.
 			m.Changed = m.Changed || exists && info.ID != link.Stream
 		} else if link, needed := m.newLink(m.Marks.blocks, path, info); needed && errors.Is(m.add(link), ErrLimit) {
 			refused = append(refused, path)
@@ -190,9 +194,10 @@ func (m *Machine) newLink(marks wake.Blocks, path string, info stream.Info) (lin
 	return link, needed || wake.View{Link: link, Info: info, Closes: m.Head.Closes}.Pending()
 }
 
-// Views returns links with their streams. It stages the changes of links whose streams were deleted, replaced or trimmed. No worker may have the
-// lease, because it may have read what is trimmed now. While a webhook's request is repeated, an earlier one may have arrived. Its acks of streams
-// that are gone need their links, which therefore stay.
+// Views returns links with their streams. It stages the changes of links whose streams were
+// deleted, replaced or trimmed. No worker may have the lease, because it may have read what is
+// trimmed now. While a webhook's request is repeated, an earlier one may have arrived. Its acks of
+// streams that are gone need their links, which therefore stay.
 func (m *Machine) Views(links []wake.Link) []wake.View {
 	views := make([]wake.View, 0, len(links))
 	for _, link := range links {
@@ -207,7 +212,8 @@ func (m *Machine) Views(links []wake.Link) []wake.View {
 	return views
 }
 
-// Pending yields the views of the links with work. Unless a worker has the lease, it stages the skipping of trimmed bytes.
+// Pending yields the views of the links with work. Unless a worker has the lease, it stages the
+// skipping of trimmed bytes.
 func (m *Machine) Pending(links []wake.Link) iter.Seq[wake.View] {
 	return func(yield func(wake.View) bool) {
 		for _, link := range links {
@@ -233,7 +239,8 @@ func (m *Machine) skip(view wake.View) wake.View {
 	return next
 }
 
-// view stages the change of a link whose stream was deleted or replaced; ok is false if it was dropped.
+// view stages the change of a link whose stream was deleted or replaced; ok is false if it was
+// dropped.
 func (m *Machine) view(link wake.Link) (view wake.View, ok bool) {
 	view, ok = m.follow(link)
 	switch {
@@ -250,7 +257,8 @@ func (m *Machine) follow(link wake.Link) (view wake.View, ok bool) {
 	info, exists := m.tail(link.Path)
 	next, keep := link.Follow(info, exists, m.Head.Config.Selects(link.Path))
 	if !exists {
-		// Show a stream that ends at the cursor. It has no work, because nothing could acknowledge any.
+		// Show a stream that ends at the cursor. It has no work, because nothing could acknowledge
+		// any.
 		info, next = stream.Info{ID: next.Acked.Incarnation, Tail: next.Acked.Position}, next.MoveTo(next.Acked)
 		next.CloseAcked = link.CloseAcked
 	}

@@ -9,21 +9,23 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// BookmarkVersion is the feature version from which bookmarks are stored. A member of an earlier release would take one
-// for a damaged block of marks.
+// BookmarkVersion is the feature version from which bookmarks are stored. A member of an earlier
+// release would take one for a damaged block of marks.
 const BookmarkVersion = feature.LargeGroups
 
-// minBookmarked is the number of streams from which a listing costs more than the commit of a first bookmark.
+// minBookmarked is the number of streams from which a listing costs more than the commit of a first
+// bookmark.
 const minBookmarked = 1024
 
 // Cursor is where a listing of streams goes on. Its maps are not changed in place.
 type Cursor struct {
 	Groups []GroupCursor // groups not fully listed; empty before the first step and after the last
-	// Streams that have not changed after these stamps may be left out. Unless the map is nil, expired streams are listed
-	// until a command records that: a corrected clock would revive them without a change, behind the bookmark.
+	// Streams that have not changed after these stamps may be left out. Unless the map is nil,
+	// expired streams are listed until a command records that: a corrected clock would revive them
+	// without a change, behind the bookmark.
 	After wake.Stamps
-	// Reached has the stamps at which the groups' listings began. It lacks groups whose log may go back, or whose members
-	// do not tell.
+	// Reached has the stamps at which the groups' listings began. It lacks groups whose log may go
+	// back, or whose members do not tell.
 	Reached wake.Stamps
 }
 
@@ -31,12 +33,14 @@ type Cursor struct {
 type GroupCursor struct {
 	Group uint32
 	First stream.Name
-	// After is the group's stamp in Cursor.After, or else that of its nearest ancestor that has one.
+	// After is the group's stamp in Cursor.After, or else that of its nearest ancestor that has
+	// one.
 	After uint64
 }
 
-// Listing is a pass over the streams of a pattern: all of them, or those that have changed since a bookmark. It runs in
-// steps between the commits of the subscription, because one compare-and-set that spanned it would never succeed.
+// Listing is a pass over the streams of a pattern: all of them, or those that have changed since a
+// bookmark. It runs in steps between the commits of the subscription, because one compare-and-set
+// that spanned it would never succeed.
 type Listing struct {
 	Cursor Cursor
 	marks  wake.Blocks // the marks at the start; nil unless all streams are listed
@@ -50,17 +54,19 @@ type Listing struct {
 	yields  bool // a pruning one has had its turn
 }
 
-// unstored is the bookmark of a listing that has ended. It can be stored once the streams that were found have links.
+// unstored is the bookmark of a listing that has ended. It can be stored once the streams that were
+// found have links.
 type unstored struct {
 	wake.Bookmark
 	found map[string]bool
 }
 
-// Begins reports whether the next step needs BeginListing. A listing that only prunes gives way, so it delays no wake.
+// Begins reports whether the next step needs BeginListing. A listing that only prunes gives way, so
+// it delays no wake.
 func (b Backlog) Begins() bool { return b.Listing == nil || b.relist && b.Listing.yields }
 
-// BeginListing returns the backlog with a new listing, given the stored bookmark, which is zero if there is none. It
-// calls allMarks only if all streams have to be listed.
+// BeginListing returns the backlog with a new listing, given the stored bookmark, which is zero if
+// there is none. It calls allMarks only if all streams have to be listed.
 func (b Backlog) BeginListing(m *Machine, since wake.Bookmark, allMarks func() (wake.Blocks, error)) (Backlog, error) {
 	if b.unstored != nil {
 		since = b.unstored.Bookmark
@@ -92,7 +98,8 @@ func (b Backlog) BeginListing(m *Machine, since wake.Bookmark, allMarks func() (
 // NeedsMarks reports whether Visit needs the stream's marks to be loaded.
 func (l *Listing) NeedsMarks() bool { return l.marks == nil }
 
-// Visit records that a listing has found a stream, and reports whether that may need a link. It needs all links.
+// Visit records that a listing has found a stream, and reports whether that may need a link. It
+// needs all links.
 func (l *Listing) Visit(m *Machine, info stream.Info) bool {
 	l.listed++
 	path, marks := info.Name.Path(), l.marks
@@ -114,9 +121,9 @@ func (l *Listing) Visit(m *Machine, info stream.Info) bool {
 	return needed
 }
 
-// EndStep returns the backlog after a step of its listing, which the caller has copied. After the last step of a listing
-// of all streams it also returns the marks of deleted streams: their streams existed before the listing, which has every
-// stream that lives throughout.
+// EndStep returns the backlog after a step of its listing, which the caller has copied. After the
+// last step of a listing of all streams it also returns the marks of deleted streams: their streams
+// existed before the listing, which has every stream that lives throughout.
 func (b Backlog) EndStep() (next Backlog, deleted wake.Blocks) {
 	l := b.Listing
 	if len(l.Cursor.Groups) > 0 {
@@ -143,7 +150,8 @@ func (b Backlog) EndStep() (next Backlog, deleted wake.Blocks) {
 	return b, l.unseen
 }
 
-// StoreBookmark stages the bookmark of the last listing, unless some of its streams still wait for a link.
+// StoreBookmark stages the bookmark of the last listing, unless some of its streams still wait for
+// a link.
 func (m *Machine) StoreBookmark(b Backlog) Backlog {
 	if b.unstored == nil || slices.ContainsFunc(b.Paths, func(path string) bool { return b.unstored.found[path] }) {
 		return b

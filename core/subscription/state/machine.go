@@ -1,8 +1,9 @@
-// Package state is the state machine of one subscription. It applies the rules of package wake to the subscription's record,
-// links and marks, and returns the changes as one compare-and-set.
+// Package state is the state machine of one subscription. It applies the rules of package wake to
+// the subscription's record, links and marks, and returns the changes as one compare-and-set.
 //
-// It does no I/O, reads no clock and starts no goroutine: times, wake ids and random draws are arguments. A subscription may have
-// thousands of links, so the caller loads only what a rule needs. Rules that take links need the tails of their streams.
+// It does no I/O, reads no clock and starts no goroutine: times, wake ids and random draws are
+// arguments. A subscription may have thousands of links, so the caller loads only what a rule
+// needs. Rules that take links need the tails of their streams.
 package state
 
 import (
@@ -21,8 +22,8 @@ import (
 // ErrLimit refuses a subscription or a link at a limit.
 var ErrLimit = errors.New("subscription limit reached")
 
-// Machine is the loaded part of a subscription, with the staged changes of its next commit. It belongs to one goroutine, which
-// discards it after the commit or an error.
+// Machine is the loaded part of a subscription, with the staged changes of its next commit. It
+// belongs to one goroutine, which discards it after the commit or an error.
 type Machine struct {
 	Head    wake.Subscription
 	Version uint64 // version of the head's record; 0 for a new subscription
@@ -40,7 +41,8 @@ type Machine struct {
 	missed   bool   // a rule needed a tail that was not loaded
 }
 
-// Node is what the rules depend on besides the subscription and its streams. Its methods do not wait.
+// Node is what the rules depend on besides the subscription and its streams. Its methods do not
+// wait.
 type Node struct {
 	FeatureVersion uint64 // the feature version that all members support
 	MaxLinks       int
@@ -60,7 +62,8 @@ func New(head wake.Subscription, version uint64, node Node) Machine {
 	}
 }
 
-// Err returns an error if a rule has used a link or tail, or changed a block, that was not loaded. Its result could lose a wake.
+// Err returns an error if a rule has used a link or tail, or changed a block, that was not loaded.
+// Its result could lose a wake.
 func (m *Machine) Err() error {
 	if m.missed || m.Links.missed || m.Version != 0 && len(m.Marks.blocks) > len(m.Marks.stored) {
 		return errors.New("subscription: a rule needs state that was not loaded")
@@ -77,7 +80,8 @@ func (m *Machine) tail(path string) (info stream.Info, exists bool) {
 // Set stages a new head.
 func (m *Machine) Set(head wake.Subscription) { m.Head, m.Changed = head, true }
 
-// Batch returns the staged changes as one compare-and-set. It always writes the head, whose version makes all changes of the subscription serial.
+// Batch returns the staged changes as one compare-and-set. It always writes the head, whose version
+// makes all changes of the subscription serial.
 func (m *Machine) Batch() (stream.MetadataBatch, error) {
 	head, err := m.Head.Encode()
 	if err = cmp.Or(err, m.Err()); err != nil {
@@ -101,7 +105,8 @@ func (m *Machine) Batch() (stream.MetadataBatch, error) {
 	return batch, nil
 }
 
-// Extended reports whether all members know the worker extension. A lease may prove that before this node has heard of it.
+// Extended reports whether all members know the worker extension. A lease may prove that before
+// this node has heard of it.
 func (m *Machine) Extended() bool {
 	return m.node.FeatureVersion >= feature.Workers || m.Head.Extended()
 }
@@ -119,7 +124,8 @@ func (m *Machine) storable(link wake.Link) wake.Link {
 	return stored
 }
 
-// HeadPrefix begins the keys of records. Links have another prefix, so that a listing of subscriptions does not pass over them.
+// HeadPrefix begins the keys of records. Links have another prefix, so that a listing of
+// subscriptions does not pass over them.
 const HeadPrefix = "sub/"
 
 // LinkPrefix begins the keys of links.

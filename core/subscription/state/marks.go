@@ -11,12 +11,13 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// MarksVersion is the feature version from which marks replace the links of finished streams. A member of an earlier
-// release would take a stream without a link for a new one.
+// MarksVersion is the feature version from which marks replace the links of finished streams. A
+// member of an earlier release would take a stream without a link for a new one.
 const MarksVersion = feature.Identity
 
-// keptFinished is the number of finished streams that keep their links when the others are replaced, which happens when
-// there are twice as many. So clients see the cursors of recent jobs, and marks are written in batches.
+// keptFinished is the number of finished streams that keep their links when the others are
+// replaced, which happens when there are twice as many. So clients see the cursors of recent jobs,
+// and marks are written in batches.
 const keptFinished = 128
 
 // Marks are the loaded marks of a subscription's finished streams, with their staged changes.
@@ -78,8 +79,9 @@ func (m *Machine) Unmark(marks wake.Blocks) {
 	}
 }
 
-// Retirable returns the finished streams whose links marks should replace: if there are many, or links are scarce. The holder of
-// a lease expects the streams that it was shown, unless it asks for a new list.
+// Retirable returns the finished streams whose links marks should replace: if there are many, or
+// links are scarce. The holder of a lease expects the streams that it was shown, unless it asks for
+// a new list.
 func (m *Machine) Retirable(views []wake.View) (infos []stream.Info) {
 	for _, view := range views {
 		if view.Finished() {
@@ -99,7 +101,8 @@ func (m *Machine) Retirable(views []wake.View) (infos []stream.Info) {
 	return infos[keep:]
 }
 
-// Retire replaces the links of finished streams by marks, and returns the views that keep their links. It needs the streams' marks.
+// Retire replaces the links of finished streams by marks, and returns the views that keep their
+// links. It needs the streams' marks.
 func (m *Machine) Retire(views []wake.View, finished []stream.Info) []wake.View {
 	for _, info := range finished {
 		m.drop(info.Name.Path())
@@ -111,11 +114,13 @@ func (m *Machine) Retire(views []wake.View, finished []stream.Info) []wake.View 
 	})
 }
 
-// maxBackfillBlocks bounds the blocks that the creation of a subscription commits, and so the size of its command.
+// maxBackfillBlocks bounds the blocks that the creation of a subscription commits, and so the size
+// of its command.
 const maxBackfillBlocks = 100_000
 
-// Backfill links the streams that the pattern of a new subscription selects. They are linked at their tails, because their
-// earlier bytes do not matter. So closed ones are finished, and most of these get marks.
+// Backfill links the streams that the pattern of a new subscription selects. They are linked at
+// their tails, because their earlier bytes do not matter. So closed ones are finished, and most of
+// these get marks.
 type Backfill struct {
 	closed []stream.Info // get links if the open streams leave space
 	listed int

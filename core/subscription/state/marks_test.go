@@ -51,7 +51,8 @@ func TestFinishedStreamsAreNeverWokenAgain(t *testing.T) {
 	})
 }
 
-// The subscription is never idle: jobs arrive during each lease, and in all more than it could keep as dirty streams.
+// The subscription is never idle: jobs arrive during each lease, and in all more than it could keep
+// as dirty streams.
 func TestAJobCostsTheSameHoweverManyAreFinished(t *testing.T) {
 	subscriptiontest.InJobs(t, subscription.Limits{}, func(j *subscriptiontest.Jobs) {
 		j.Pool("s", "jobs/*")
@@ -258,8 +259,8 @@ func TestMarksOfDeletedStreamsAreRemoved(t *testing.T) {
 	})
 }
 
-// An ack is about to replace a link by a mark when the stream is recreated. The reconciliation that learns of the new stream still
-// finds the link, and must not rely on it.
+// An ack is about to replace a link by a mark when the stream is recreated. The reconciliation that
+// learns of the new stream still finds the link, and must not rely on it.
 func TestAStreamIsRecreatedWhileItsLinkIsReplaced(t *testing.T) {
 	for _, reported := range []bool{true, false} {
 		subscriptiontest.InJobs(t, subscription.Limits{Links: 1}, func(j *subscriptiontest.Jobs) {

@@ -24,7 +24,8 @@ func rankOf(view *wake.View, now int64) Rank {
 // Due reports whether the stream's work may begin.
 func (t Rank) Due(now int64) bool { return wake.Attempt{RetryAt: t.retryAt}.RetryIn(now) == 0 }
 
-// dueSince returns since when a stream that is due has waited. So each failure moves a stream to the end of the retries.
+// dueSince returns since when a stream that is due has waited. So each failure moves a stream to
+// the end of the retries.
 func (t Rank) dueSince(now int64) int64 {
 	if t.retryAt > now { // a wrong clock has set it
 		return min(t.since, now)
@@ -38,9 +39,10 @@ type Ranked struct {
 	Rank
 }
 
-// Order returns the streams of a list. New work and retries alternate, each the longest waiting first, so that neither kind
-// hides the other. A worker may take only one stream of each list, so the kinds also take turns at the front: lead is the first of
-// the last list, if any, and the other kind begins once that has been taken.
+// Order returns the streams of a list. New work and retries alternate, each the longest waiting
+// first, so that neither kind hides the other. A worker may take only one stream of each list, so
+// the kinds also take turns at the front: lead is the first of the last list, if any, and the other
+// kind begins once that has been taken.
 func Order(due []Ranked, lead Ranked, now int64) []Ranked {
 	slices.SortFunc(due, func(a, b Ranked) int {
 		if order := cmp.Compare(a.dueSince(now), b.dueSince(now)); order != 0 {
@@ -69,7 +71,8 @@ func Order(due []Ranked, lead Ranked, now int64) []Ranked {
 	return line
 }
 
-// WorkList returns the streams that the holder of a lease can begin, and the next lead (see Order). It adds the pending and finished streams to keep.
+// WorkList returns the streams that the holder of a lease can begin, and the next lead (see Order).
+// It adds the pending and finished streams to keep.
 func (m *Machine) WorkList(views []wake.View, keep map[string]Rank, lead Ranked, now int64) ([]wake.View, Ranked) {
 	m.stamp(views, now)
 	var due []Ranked

@@ -8,7 +8,8 @@ import (
 	"ursula/core/subscription/webhook"
 )
 
-// Endpoint takes webhook requests in place of a network. A request waits until the test answers it, or its context ends.
+// Endpoint takes webhook requests in place of a network. A request waits until the test answers it,
+// or its context ends.
 type Endpoint struct {
 	deliveries chan *Delivery
 }

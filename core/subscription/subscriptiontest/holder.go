@@ -14,7 +14,8 @@ type Holder struct {
 	Lease subscription.Claim
 }
 
-// Holding runs a test with a subscription to "jobs/*", whose lease was claimed for "jobs/first". That is acknowledged.
+// Holding runs a test with a subscription to "jobs/*", whose lease was claimed for "jobs/first".
+// That is acknowledged.
 func Holding(t *testing.T, limits subscription.Limits, terms subscription.Terms, test func(*Holder)) {
 	t.Helper()
 	InWorld(t, func(w *World) {

@@ -105,7 +105,8 @@ func (r *Metadata) List(_ context.Context, _, prefix string, visit subscription.
 	return nil
 }
 
-// ListAll implements subscription.Metadata: this node leads every group, apart from those of the hidden metadata entries.
+// ListAll implements subscription.Metadata: this node leads every group, apart from those of the
+// hidden metadata entries.
 func (r *Metadata) ListAll(ctx context.Context, prefix string, visit subscription.Visit) error {
 	r.mu.Lock()
 	hidden := r.hidden
@@ -167,7 +168,8 @@ func (r *Metadata) CachedBucketCreated(bucket string) int64 {
 	return r.buckets[bucket]
 }
 
-// Term implements subscription.Metadata. A subscription's home is the key of its record, and each Hide begins a term.
+// Term implements subscription.Metadata. A subscription's home is the key of its record, and each
+// Hide begins a term.
 func (r *Metadata) Term(home string) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -250,9 +252,10 @@ func (r *Metadata) Keys(prefix string) []string {
 // faults injects errors.
 type faults struct{ hook atomic.Value }
 
-// Fail installs a hook that is called before every later operation, and whose error is returned instead. Streams passes "tail", "each",
-// "check" or "append" with the path, and Metadata "get", "list", "bucket" or "commit" with the key, prefix or bucket. "committed" follows
-// a commit: the change is applied, but the caller gets the error.
+// Fail installs a hook that is called before every later operation, and whose error is returned
+// instead. Streams passes "tail", "each", "check" or "append" with the path, and Metadata "get",
+// "list", "bucket" or "commit" with the key, prefix or bucket. "committed" follows a commit: the
+// change is applied, but the caller gets the error.
 func (f *faults) Fail(hook func(operation, key string) error) { f.hook.Store(hook) }
 
 func (f *faults) fail(operation, key string) error {

@@ -2,7 +2,8 @@
 // for tests: metadata entries and streams in memory, and an endpoint for webhooks.
 // A World runs a manager on them, for the tests of packages subscription and state.
 //
-// The stand-ins keep the contracts of the ports, report appends to listeners the way a group does, and can be told to fail. Nothing here is for production.
+// The stand-ins keep the contracts of the ports, report appends to listeners the way a group does,
+// and can be told to fail. Nothing here is for production.
 package subscriptiontest
 
 import (
@@ -19,7 +20,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// Streams are streams of the built-in bucket in memory. An append of n bytes moves the tail by n. They may be used concurrently.
+// Streams are streams of the built-in bucket in memory. An append of n bytes moves the tail by n.
+// They may be used concurrently.
 type Streams struct {
 	faults
 	mu        sync.Mutex
@@ -218,7 +220,8 @@ func (s *Streams) Check(_ context.Context, name stream.Name, offset stream.Offse
 	return nil
 }
 
-// ReplacesTrimmed implements subscription.Streams. It takes each stream with a snapshot for a Yjs document.
+// ReplacesTrimmed implements subscription.Streams. It takes each stream with a snapshot for a Yjs
+// document.
 func (*Streams) ReplacesTrimmed(info *stream.Info) bool { return info.Snapshot != nil }
 
 // Append implements subscription.Streams.

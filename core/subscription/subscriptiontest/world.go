@@ -251,7 +251,8 @@ func (w *World) WantCursor(got subscription.StreamView, position, skipped uint64
 	}
 }
 
-// WriteLong writes to more streams than fit into two requests. JSON doubles the length of their paths.
+// WriteLong writes to more streams than fit into two requests. JSON doubles the length of their
+// paths.
 func (w *World) WriteLong() (paths []string) {
 	for i := range 70 {
 		paths = append(paths, fmt.Sprintf("events/%02d%s", i, strings.Repeat(`"`, 900)))

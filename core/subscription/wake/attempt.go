@@ -8,8 +8,9 @@ const (
 	MaxRetry = 3_600_000 // milliseconds
 )
 
-// Attempt is what workers have recorded about the work at a link's cursor. The zero value means none. The server acts only on
-// RetryAt, and on whether there is one; the meaning of the rest is up to the workers.
+// Attempt is what workers have recorded about the work at a link's cursor. The zero value means
+// none. The server acts only on RetryAt, and on whether there is one; the meaning of the rest is up
+// to the workers.
 type Attempt struct {
 	Count   uint32
 	Crashes uint32

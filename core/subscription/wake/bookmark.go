@@ -8,8 +8,9 @@ import (
 // Stamps has a log index for some groups, by their numbers. A missing group counts as 0.
 type Stamps map[uint32]uint64
 
-// Bookmark says how far the streams of a pattern have been listed: a stream whose last change is not after its group's
-// stamp has a link or a mark, or needs neither. So the next listing can leave it out.
+// Bookmark says how far the streams of a pattern have been listed: a stream whose last change is
+// not after its group's stamp has a link or a mark, or needs neither. So the next listing can leave
+// it out.
 type Bookmark struct {
 	Stamps Stamps `json:"stamps"` // not changed in place
 	// Blocks is the number of mark blocks after the last listing of all streams.

@@ -28,7 +28,8 @@ const (
 	MaxURL         = 2048
 )
 
-// Config is what a client asks of a subscription. Paths are relative to the stream root. Only a normalised Config may be hashed or stored.
+// Config is what a client asks of a subscription. Paths are relative to the stream root. Only a
+// normalised Config may be hashed or stored.
 type Config struct {
 	Type        Kind     `json:"type"`
 	Pattern     string   `json:"pattern,omitempty"`
@@ -38,12 +39,14 @@ type Config struct {
 	LeaseTTL    int64    `json:"lease_ttl_ms"`
 	Description string   `json:"description,omitempty"`
 
-	// FromBeginning makes the data of existing streams pending. It matters only at creation, and is neither hashed nor stored.
+	// FromBeginning makes the data of existing streams pending. It matters only at creation, and is
+	// neither hashed nor stored.
 	FromBeginning bool `json:"-"`
 }
 
-// Normalise returns the canonical form of c: slashes trimmed from paths, streams sorted and unique, the default lease filled in, and what the kind
-// does not use dropped. It returns an error that wraps ErrInvalid. Whether the webhook's address is allowed is not validated here.
+// Normalise returns the canonical form of c: slashes trimmed from paths, streams sorted and unique,
+// the default lease filled in, and what the kind does not use dropped. It returns an error that
+// wraps ErrInvalid. Whether the webhook's address is allowed is not validated here.
 func (c Config) Normalise() (Config, error) {
 	c.Pattern = NormalisePath(c.Pattern)
 	c.Streams = normaliseStreams(c.Streams)
@@ -57,7 +60,8 @@ func (c Config) Normalise() (Config, error) {
 	return c, cmp.Or(c.checkDelivery(), c.checkSelection(), c.checkBounds())
 }
 
-// Hash identifies a normalised configuration: equal configurations, equal hashes. It is the SHA-256 of the JSON form, in hexadecimal.
+// Hash identifies a normalised configuration: equal configurations, equal hashes. It is the SHA-256
+// of the JSON form, in hexadecimal.
 func (c Config) Hash() string {
 	encoded, err := json.Marshal(c)
 	if err != nil {
@@ -95,7 +99,8 @@ func (c Config) checkSelection() error {
 	return c.CheckStreams(c.Streams)
 }
 
-// CheckStreams validates normalised paths that are to be linked explicitly. The wake stream is refused: every wake would make work for the next one.
+// CheckStreams validates normalised paths that are to be linked explicitly. The wake stream is
+// refused: every wake would make work for the next one.
 func (c Config) CheckStreams(paths []string) error {
 	for _, path := range paths {
 		if err := CheckPath(path); err != nil {
@@ -126,7 +131,8 @@ func CheckLease(milliseconds int64) error {
 	return nil
 }
 
-// Selects reports whether the pattern covers path. The wake stream and the reserved control paths are never covered.
+// Selects reports whether the pattern covers path. The wake stream and the reserved control paths
+// are never covered.
 func (c Config) Selects(path string) bool {
 	return c.Pattern != "" && path != c.WakeStream && !Reserved(path) && Match(c.Pattern, path)
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Failure says why a subscription cannot do its work. The values are part of the API and of the record format.
+// Failure says why a subscription cannot do its work. The values are part of the API and of the
+// record format.
 type Failure string
 
 // The failures.
@@ -21,7 +22,8 @@ const (
 	Unavailable Failure = "unavailable"
 )
 
-// Message explains a failure. It has no details of the error, which could describe a network that the client cannot see.
+// Message explains a failure. It has no details of the error, which could describe a network that
+// the client cannot see.
 func (f Failure) Message() string {
 	switch f {
 	case WebhookFailed:
@@ -57,10 +59,12 @@ func (s Subscription) Failure() Failure {
 	return ""
 }
 
-// DeliveryTimeout limits one webhook request or wake event. It is the same for longer leases, because a request holds a slot.
+// DeliveryTimeout limits one webhook request or wake event. It is the same for longer leases,
+// because a request holds a slot.
 const DeliveryTimeout = 30 * time.Second
 
-// WebhookError is the last error of a webhook. It has no text, which could contain the URL or describe the server's network.
+// WebhookError is the last error of a webhook. It has no text, which could contain the URL or
+// describe the server's network.
 type WebhookError struct {
 	Reason Reason `json:"reason,omitempty"`
 	Status int    `json:"http_status,omitempty"` // HTTP status if Reason is BadStatus
@@ -74,7 +78,8 @@ const (
 	BadStatus    Reason = "http_status"
 	TimedOut     Reason = "timeout"
 	LeaseExpired Reason = "lease_expired"
-	// NoAddress also covers a private address, or clients could find out which internal names exist.
+	// NoAddress also covers a private address, or clients could find out which internal names
+	// exist.
 	NoAddress        Reason = "no_address"
 	Refused          Reason = "connection_refused"
 	ConnectionFailed Reason = "connection_failed"

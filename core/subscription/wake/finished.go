@@ -8,11 +8,12 @@ import (
 	"ursula/core/stream"
 )
 
-// A stream is finished when it is closed and nothing of it is pending. It needs no cursor then. The subscription
-// replaces its link by a mark: one bit, addressed by the incarnation that the offset of its tail carries.
+// A stream is finished when it is closed and nothing of it is pending. It needs no cursor then. The
+// subscription replaces its link by a mark: one bit, addressed by the incarnation that the offset
+// of its tail carries.
 //
-// A restore may reopen the stream. Bytes that are appended afterwards carry another incarnation, so the mark covers only
-// the bytes that were acknowledged.
+// A restore may reopen the stream. Bytes that are appended afterwards carry another incarnation, so
+// the mark covers only the bytes that were acknowledged.
 
 // BlockBits is the number of marks in a Block.
 const BlockBits = 1024
@@ -23,11 +24,13 @@ type Mark struct {
 	Bit   int
 }
 
-// hashedBlock is set in the number of a block that has one mark, of a stream whose offsets do not carry its own
-// incarnation. These are not unique: migrated streams share theirs, and a fork has its source's.
+// hashedBlock is set in the number of a block that has one mark, of a stream whose offsets do not
+// carry its own incarnation. These are not unique: migrated streams share theirs, and a fork has
+// its source's.
 const hashedBlock = 1 << 63
 
-// MarkAt returns the mark for a stream's bytes up to a position. The streams that one group creates in a row share a block.
+// MarkAt returns the mark for a stream's bytes up to a position. The streams that one group creates
+// in a row share a block.
 func MarkAt(info stream.Info, position uint64) Mark {
 	incarnation := info.At(position).Incarnation
 	if incarnation == info.ID {
@@ -39,8 +42,9 @@ func MarkAt(info stream.Info, position uint64) Mark {
 	return Mark{Block: binary.BigEndian.Uint64(sum[:]) | hashedBlock}
 }
 
-// Marks yields the marks that a stream may have, each with the position up to which it covers the bytes, from the tail
-// backwards. There is more than one only if the stream has grown after a restore.
+// Marks yields the marks that a stream may have, each with the position up to which it covers the
+// bytes, from the tail backwards. There is more than one only if the stream has grown after a
+// restore.
 func Marks(info stream.Info) iter.Seq2[Mark, uint64] {
 	return func(yield func(Mark, uint64) bool) {
 		if info.Tail == 0 && !info.Closed || !yield(MarkAt(info, info.Tail), info.Tail) {
@@ -54,7 +58,8 @@ func Marks(info stream.Info) iter.Seq2[Mark, uint64] {
 	}
 }
 
-// Finished reports whether a mark can replace the link. Explicit links stay, because the client asked for them by name.
+// Finished reports whether a mark can replace the link. Explicit links stay, because the client
+// asked for them by name.
 func (v View) Finished() bool { return !v.Explicit && v.Info.Closed && !v.Pending() }
 
 // Block is a bitmap of marks.
@@ -91,8 +96,9 @@ func (b Block) Without(other Block) Block {
 	return b
 }
 
-// Link returns the link of a stream that the pattern selects and that has none: after the bytes that a mark covers, or else
-// at the beginning. needed is false if the stream is missing, empty or finished.
+// Link returns the link of a stream that the pattern selects and that has none: after the bytes
+// that a mark covers, or else at the beginning. needed is false if the stream is missing, empty or
+// finished.
 func (s Blocks) Link(path string, info stream.Info) (link Link, needed bool) {
 	link = LinkAtBase(path, false, info)
 	for mark, position := range Marks(info) {

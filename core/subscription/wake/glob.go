@@ -16,10 +16,12 @@ const (
 // maxPattern bounds a pattern in bytes, like a stream's path.
 const maxPattern = 1024
 
-// Match reports whether a pattern covers a path: "*" stands for exactly one segment, "**" for zero or more, and any other segment for itself. It
-// needs time proportional to the product of both lengths at worst, whatever the pattern.
+// Match reports whether a pattern covers a path: "*" stands for exactly one segment, "**" for zero
+// or more, and any other segment for itself. It needs time proportional to the product of both
+// lengths at worst, whatever the pattern.
 func Match(pattern, path string) bool {
-	// Only the latest "**" is ever extended: what an earlier one could absorb, the latest one can absorb as well.
+	// Only the latest "**" is ever extended: what an earlier one could absorb, the latest one can
+	// absorb as well.
 	resume, absorbed, open := "", "", false
 	for {
 		want, laterPattern, morePattern := cutSegment(pattern)
@@ -57,7 +59,8 @@ func cutSegment(s string) (segment, rest string, ok bool) {
 	return segment, rest, s != ""
 }
 
-// checkGlob refuses patterns that could never match or that look as if a wildcard stood for a part of a segment.
+// checkGlob refuses patterns that could never match or that look as if a wildcard stood for a part
+// of a segment.
 func checkGlob(pattern string) error {
 	if len(pattern) > maxPattern {
 		return fmt.Errorf("%w: pattern is longer than %d bytes", ErrInvalid, maxPattern)

@@ -16,7 +16,8 @@ type Link struct {
 	Skipped  uint64        // bytes that were trimmed before they were processed, since the last ack
 
 	CloseAcked bool // the stream's close is processed too, or came before the link
-	// Since is a time by which the work at the cursor was waiting, in Unix milliseconds, or 0 if unknown.
+	// Since is a time by which the work at the cursor was waiting, in Unix milliseconds, or 0 if
+	// unknown.
 	Since   int64
 	Attempt Attempt
 }
@@ -39,14 +40,16 @@ func LinkAtTail(path string, explicit bool, info stream.Info) Link {
 	return Link{Path: path, Explicit: explicit, Stream: info.ID, Acked: info.At(info.Tail), CloseAcked: info.Closed}
 }
 
-// LinkAtBase links a stream that is younger than the subscription. What a fork inherited was appended elsewhere and is not pending.
+// LinkAtBase links a stream that is younger than the subscription. What a fork inherited was
+// appended elsewhere and is not pending.
 func LinkAtBase(path string, explicit bool, info stream.Info) Link {
 	return Link{Path: path, Explicit: explicit, Stream: info.ID, Acked: info.At(info.Base)}
 }
 
-// Follow brings the link up to date with the stream that exists now under its path: info, or none when exists is false. A stream that was deleted and
-// made again is another one: everything in it is pending. A link by name waits for it, and keeps its cursor in case the same stream comes back; a
-// link by the pattern is dropped meanwhile (keep is false).
+// Follow brings the link up to date with the stream that exists now under its path: info, or none
+// when exists is false. A stream that was deleted and made again is another one: everything in it
+// is pending. A link by name waits for it, and keeps its cursor in case the same stream comes back;
+// a link by the pattern is dropped meanwhile (keep is false).
 func (l Link) Follow(info stream.Info, exists, selected bool) (next Link, keep bool) {
 	switch {
 	case !exists:
@@ -60,8 +63,9 @@ func (l Link) Follow(info stream.Info, exists, selected bool) (next Link, keep b
 // Left reports whether the stream of the cursor is gone, whatever exists under its path now.
 func (l Link) Left(info stream.Info, exists bool) bool { return !exists || info.ID != l.Stream }
 
-// Void reports whether the stream of the cursor is gone, and may have issued an offset. The link does not know all its
-// incarnations, since a restore adds one and a fork has its source's. So that is any offset that a successor refuses.
+// Void reports whether the stream of the cursor is gone, and may have issued an offset. The link
+// does not know all its incarnations, since a restore adds one and a fork has its source's. So that
+// is any offset that a successor refuses.
 func (l Link) Void(o stream.Offset, info stream.Info, exists bool) bool {
 	switch {
 	case !l.Left(info, exists):
@@ -72,7 +76,8 @@ func (l Link) Void(o stream.Offset, info stream.Info, exists bool) bool {
 	return l.Stream != 0 && (!exists || info.Check(o) != nil)
 }
 
-// Passed reports whether an offset is of another stream than the one that exists now, or lies before the cursor.
+// Passed reports whether an offset is of another stream than the one that exists now, or lies
+// before the cursor.
 func (l Link) Passed(o stream.Offset, info stream.Info, exists bool) bool {
 	return !exists || info.Check(o) != nil || l.Stream == info.ID && info.Resolve(o).Position < l.Acked.Position
 }
@@ -87,12 +92,14 @@ type View struct {
 // Tail is the offset after the stream's last byte.
 func (v View) Tail() stream.Offset { return v.Info.At(v.Info.Tail) }
 
-// Pending reports whether the stream has bytes that are not acknowledged, or a worker has yet to learn of skipped ones or of the close.
+// Pending reports whether the stream has bytes that are not acknowledged, or a worker has yet to
+// learn of skipped ones or of the close.
 func (v View) Pending() bool {
 	return v.Unread() > 0 || v.Skipped > 0 || v.Closes && v.Info.Closed && !v.CloseAcked
 }
 
-// PendingSince returns a time since which a pending stream has waited at least. Without a recorded one, that is its last write.
+// PendingSince returns a time since which a pending stream has waited at least. Without a recorded
+// one, that is its last write.
 func (v View) PendingSince(now int64) int64 { return min(cmp.Or(v.Since, v.Info.Touched, now), now) }
 
 // Unread returns the number of bytes after the cursor.
@@ -109,13 +116,14 @@ func (v View) Skip() (View, uint64) {
 	return v, bytes
 }
 
-// Later reports whether the view's tail lies beyond a link's cursor, perhaps in a later incarnation of the stream: their numbers rise.
+// Later reports whether the view's tail lies beyond a link's cursor, perhaps in a later incarnation
+// of the stream: their numbers rise.
 func (v View) Later(l Link) bool {
 	return v.Stream > l.Stream || v.Stream == l.Stream && v.Info.Tail > l.Acked.Position
 }
 
-// Ack moves the cursor to an offset. It returns an error that wraps ErrInvalidOffset when the offset is of another stream, lies before the cursor, or
-// beyond the tail.
+// Ack moves the cursor to an offset. It returns an error that wraps ErrInvalidOffset when the
+// offset is of another stream, lies before the cursor, or beyond the tail.
 func (v View) Ack(to stream.Offset) (Link, error) {
 	to = v.Info.Resolve(to)
 	err := v.Info.Check(to)

@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// MaxWebhookBody limits the body of a webhook request. Common web frameworks accept 100 kB by default.
+// MaxWebhookBody limits the body of a webhook request. Common web frameworks accept 100 kB by
+// default.
 const MaxWebhookBody = 64 << 10
 
-// Page is the range of paths whose pending streams a webhook's wake shows. The next wake begins where it ends, so busy streams
-// cannot keep others out. The zero Page has all paths.
+// Page is the range of paths whose pending streams a webhook's wake shows. The next wake begins
+// where it ends, so busy streams cannot keep others out. The zero Page has all paths.
 type Page struct {
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"` // exclusive; "" for no end
@@ -18,12 +19,14 @@ type Page struct {
 // Has reports whether a path is in the range.
 func (p Page) Has(path string) bool { return path >= p.From && (p.To == "" || path < p.To) }
 
-// newestShare is the part of a request, one in so many bytes, that a range leaves to the newest work.
+// newestShare is the part of a request, one in so many bytes, that a range leaves to the newest
+// work.
 const newestShare = 8
 
-// Fill returns the views of a webhook's request, whose sizes fit into room, and its range. If all pending views fit, the idle
-// explicit ones follow them. Otherwise it has the next range, and then the newest work outside it. It returns at least one view
-// if any is pending, and otherwise none. The views must be sorted by path.
+// Fill returns the views of a webhook's request, whose sizes fit into room, and its range. If all
+// pending views fit, the idle explicit ones follow them. Otherwise it has the next range, and then
+// the newest work outside it. It returns at least one view if any is pending, and otherwise none.
+// The views must be sorted by path.
 func (s Subscription) Fill(views []View, now int64, room int, size func(View) int) (Page, []View) {
 	var pending, named []*View
 	for i := range views {
@@ -54,8 +57,8 @@ func (s Subscription) Fill(views []View, now int64, room int, size func(View) in
 	return page, append(shown, fit(page.newestOutside(pending, now), room/newestShare, size)...)
 }
 
-// newestOutside returns the views outside the range that have unread bytes, and have waited less than the oldest of all. The
-// newest is first. It reuses the slice.
+// newestOutside returns the views outside the range that have unread bytes, and have waited less
+// than the oldest of all. The newest is first. It reuses the slice.
 func (p Page) newestOutside(pending []*View, now int64) []*View {
 	slices.SortStableFunc(pending, func(a, b *View) int { return cmp.Compare(b.PendingSince(now), a.PendingSince(now)) })
 	oldest := pending[len(pending)-1].PendingSince(now)

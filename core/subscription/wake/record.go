@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// ErrRecord says that a record cannot be read: it is damaged, or a newer version of the server wrote it.
+// ErrRecord says that a record cannot be read: it is damaged, or a newer version of the server
+// wrote it.
 var ErrRecord = errors.New("unreadable subscription record")
 
 // The versions of the record formats, documented in docs/internals/formats/subscription.md.
@@ -59,7 +60,8 @@ func DecodeSubscription(record []byte) (Subscription, error) {
 	return r.Subscription, nil
 }
 
-// The layout of a link record. It is binary because a wake reads one for every stream that the subscription follows.
+// The layout of a link record. It is binary because a wake reads one for every stream that the
+// subscription follows.
 const (
 	linkVersionAt = 0
 	linkFlagsAt   = 1
@@ -103,7 +105,8 @@ func (l Link) flags() (flags byte) {
 	return flags
 }
 
-// Encode returns the link as a record. Its path is in the record's key. Each version is a prefix of the next.
+// Encode returns the link as a record. Its path is in the record's key. Each version is a prefix of
+// the next.
 func (l Link) Encode() []byte {
 	version, size := l.format()
 	record := make([]byte, max(size, workSize))
@@ -173,7 +176,8 @@ func DecodeBlock(record []byte) (b Block, err error) {
 	return b, nil
 }
 
-// checkNewer refuses a binary record whose first byte is a later version. The error wraps ErrRecord.
+// checkNewer refuses a binary record whose first byte is a later version. The error wraps
+// ErrRecord.
 func checkNewer(record []byte, newest byte) error {
 	if len(record) == 0 || record[0] <= newest {
 		return nil

@@ -55,7 +55,8 @@ func TestGoldenSubscription(t *testing.T) {
 	}
 }
 
-// Version 2 is for subscriptions with marks only, so that earlier releases read all others and refuse these.
+// Version 2 is for subscriptions with marks only, so that earlier releases read all others and
+// refuse these.
 func TestGoldenSubscriptionWithMarks(t *testing.T) {
 	s := wake.Subscription{
 		ID: "sub-1", Hash: "0a1b", Created: 1778324210000, Links: 2, Blocks: 3, Overflow: true, Tenant: "0123456789abcdef",

@@ -1,7 +1,9 @@
-// Package wake holds the rules of subscriptions as pure values: what a valid configuration is, which streams it selects, how a subscription moves
-// from idle through waking to leased and back, which acks are valid, and how all of it is encoded.
+// Package wake holds the rules of subscriptions as pure values: what a valid configuration is,
+// which streams it selects, how a subscription moves from idle through waking to leased and back,
+// which acks are valid, and how all of it is encoded.
 //
-// Every rule is a function of a state and of its inputs; clock readings and random draws are arguments. A refused transition changes nothing.
+// Every rule is a function of a state and of its inputs; clock readings and random draws are
+// arguments. A refused transition changes nothing.
 //
 // Invariants:
 //   - the generation grows with every wake and never shrinks;
@@ -10,7 +12,8 @@
 //   - Next depends on the state alone, so that the next process continues
 //     after a crash.
 //
-// The package does not know storage, HTTP, tokens or goroutines. All types are values; all functions may be called concurrently.
+// The package does not know storage, HTTP, tokens or goroutines. All types are values; all
+// functions may be called concurrently.
 package wake
 
 import (
@@ -33,7 +36,8 @@ const (
 	Leased Phase = "leased" // a worker, or the webhook's endpoint, has the lease
 )
 
-// Subscription is the replicated state of one subscription apart from its cursors. Times are Unix milliseconds, 0 meaning none.
+// Subscription is the replicated state of one subscription apart from its cursors. Times are Unix
+// milliseconds, 0 meaning none.
 type Subscription struct {
 	ID      string `json:"id"`   // see stream.SubscriptionID
 	Base    string `json:"base"` // URL of the control root, for callbacks
@@ -55,7 +59,8 @@ type Subscription struct {
 	Holder     string `json:"holder,omitempty"`
 	Deadline   int64  `json:"lease_deadline,omitempty"`
 
-	// Lease is the length of the lease. It is set only if the claim was offered the worker extension.
+	// Lease is the length of the lease. It is set only if the claim was offered the worker
+	// extension.
 	Lease int64 `json:"lease_ms,omitempty"`
 	// Listed means that the holder has asked for work, so links have changed during its lease.
 	Listed bool `json:"listed,omitempty"`
@@ -105,7 +110,8 @@ func (s Subscription) Fence(generation uint64, wakeID string) error {
 	return nil
 }
 
-// Wake issues a new wake. A webhook's lease starts with it; a pull-wake subscription's lease starts with the claim.
+// Wake issues a new wake. A webhook's lease starts with it; a pull-wake subscription's lease starts
+// with the claim.
 func (s Subscription) Wake(now int64, wakeID, trigger string) Subscription {
 	s = s.idle()
 	s.Phase, s.WakeID, s.Trigger = Waking, wakeID, trigger
@@ -115,7 +121,8 @@ func (s Subscription) Wake(now int64, wakeID, trigger string) Subscription {
 	return s.Attempt(now)
 }
 
-// Attempt begins a delivery of the current wake. It restarts a webhook's lease, so that a late attempt leaves time to work.
+// Attempt begins a delivery of the current wake. It restarts a webhook's lease, so that a late
+// attempt leaves time to work.
 func (s Subscription) Attempt(now int64) Subscription {
 	s.NextAttempt = 0
 	if s.Config.Type == Webhook {
@@ -124,7 +131,8 @@ func (s Subscription) Attempt(now int64) Subscription {
 	return s
 }
 
-// Late reports whether an attempt at now must renew the lease: it is a retry, or less than half of the lease is left.
+// Late reports whether an attempt at now must renew the lease: it is a retry, or less than half of
+// the lease is left.
 func (s Subscription) Late(now int64) bool {
 	return s.NextAttempt != 0 || s.Deadline != 0 && s.Deadline-now < s.Config.LeaseTTL/2
 }
@@ -226,8 +234,9 @@ type Step struct {
 	At int64
 }
 
-// Next returns the next step. It depends on the replicated state, so that another process can continue after a crash, and on inFlight: whether this
-// process has sent, or is sending, the current wake.
+// Next returns the next step. It depends on the replicated state, so that another process can
+// continue after a crash, and on inFlight: whether this process has sent, or is sending, the
+// current wake.
 func (s Subscription) Next(now int64, inFlight bool) Step {
 	switch {
 	case s.Phase == Idle && now < s.NextAttempt:
@@ -247,8 +256,9 @@ func (s Subscription) Next(now int64, inFlight bool) Step {
 // maxSkew is the difference between clocks that counts as normal, in milliseconds.
 const maxSkew = 60_000
 
-// Bounded brings forward a lease's deadline and a retry that lie further ahead than their rules allow, because the clock
-// that set them was ahead of this one. Fence does not depend on either, so a lease still has one holder.
+// Bounded brings forward a lease's deadline and a retry that lie further ahead than their rules
+// allow, because the clock that set them was ahead of this one. Fence does not depend on either, so
+// a lease still has one holder.
 func (s Subscription) Bounded(now int64) (_ Subscription, changed bool) {
 	deadline, next := bound(s.Deadline, now, s.LeaseTTL()), bound(s.NextAttempt, now, Backoff(s.Attempts, 1))
 	changed = deadline != s.Deadline || next != s.NextAttempt
@@ -256,8 +266,8 @@ func (s Subscription) Bounded(now int64) (_ Subscription, changed bool) {
 	return s, changed
 }
 
-// bound limits a time that was at most longest ahead when it was set. After a normal difference between clocks, a worker
-// keeps a whole lease. What a wrong clock has set is due at once.
+// bound limits a time that was at most longest ahead when it was set. After a normal difference
+// between clocks, a worker keeps a whole lease. What a wrong clock has set is due at once.
 func bound(at, now, longest int64) int64 {
 	if at-now > longest+maxSkew {
 		return now
@@ -265,13 +275,15 @@ func bound(at, now, longest int64) int64 {
 	return min(at, now+longest)
 }
 
-// Backoff is the delay in milliseconds before the next webhook request, after failed requests in a row. The draw is uniform in [0, 1).
+// Backoff is the delay in milliseconds before the next webhook request, after failed requests in a
+// row. The draw is uniform in [0, 1).
 func Backoff(failed int, draw float64) int64 {
 	schedule := backoff.Schedule{First: time.Second, Longest: time.Minute}
 	return backoff.Jitter(schedule.Pause(failed), draw).Milliseconds()
 }
 
-// Reminder is the delay in milliseconds before the event of an unclaimed wake is written again, after it was written so often.
+// Reminder is the delay in milliseconds before the event of an unclaimed wake is written again,
+// after it was written so often.
 func Reminder(written int) int64 {
 	return backoff.Schedule{First: 30 * time.Second, Longest: time.Hour}.Pause(written).Milliseconds()
 }

@@ -1,7 +1,9 @@
-// Package webhook sends signed requests to the endpoints of webhooks. Clients choose the URLs, so it keeps requests out of the server's own network.
+// Package webhook sends signed requests to the endpoints of webhooks. Clients choose the URLs, so
+// it keeps requests out of the server's own network.
 //
-// A Policy checks a URL when it is registered. A Client checks again when it connects: it resolves the host itself, refuses the delivery if any
-// address is forbidden, and dials only addresses that it has checked. So a name that resolves to another address the next time is no risk. The Client
+// A Policy checks a URL when it is registered. A Client checks again when it connects: it resolves
+// the host itself, refuses the delivery if any address is forbidden, and dials only addresses that
+// it has checked. So a name that resolves to another address the next time is no risk. The Client
 // follows neither redirects nor proxies from the environment.
 //
 // The package does not know subscriptions, keys or retries.
@@ -44,7 +46,8 @@ type Client struct {
 	http   *http.Client
 }
 
-// Request is one delivery. Signature is the value of the Webhook-Signature header over exactly these bytes of Body.
+// Request is one delivery. Signature is the value of the Webhook-Signature header over exactly
+// these bytes of Body.
 type Request struct {
 	URL       string
 	Signature string
@@ -63,14 +66,16 @@ var (
 	ErrHandshake   = errors.New("TLS handshake failed")
 )
 
-// StatusError says that the endpoint answered with something other than 2xx. Redirects are among them.
+// StatusError says that the endpoint answered with something other than 2xx. Redirects are among
+// them.
 type StatusError struct{ Status int }
 
 func (e *StatusError) Error() string {
 	return fmt.Sprintf("webhook: endpoint answered %d", e.Status)
 }
 
-// NewClient returns a client that resolves with resolver and connects with dial. For both, nil means the system's. The policy applies either way.
+// NewClient returns a client that resolves with resolver and connects with dial. For both, nil
+// means the system's. The policy applies either way.
 func NewClient(policy Policy, resolver Resolver, dial Dial) *Client {
 	if resolver == nil {
 		resolver = net.DefaultResolver
@@ -101,8 +106,9 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // CheckURL validates a URL by the client's policy before it is registered. Errors wrap ErrRejected.
 func (c *Client) CheckURL(raw string) error { return c.policy.CheckURL(raw) }
 
-// Send delivers a request and waits for the answer until ctx ends. An answer that is not JSON, or too long, counts as an empty reply. Errors are a
-// *StatusError, wrap ErrRejected, ErrUnresolved, ErrUnreachable or ErrHandshake, or are those of the exchange.
+// Send delivers a request and waits for the answer until ctx ends. An answer that is not JSON, or
+// too long, counts as an empty reply. Errors are a *StatusError, wrap ErrRejected, ErrUnresolved,
+// ErrUnreachable or ErrHandshake, or are those of the exchange.
 func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 	if err := c.policy.CheckURL(r.URL); err != nil {
 		return Reply{}, err
@@ -140,8 +146,8 @@ func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 	return reply, nil
 }
 
-// withoutTarget leaves only the origin of the URL in an error of net/http. Errors are logged and traced, and
-// endpoints put their secrets in the query or the path.
+// withoutTarget leaves only the origin of the URL in an error of net/http. Errors are logged and
+// traced, and endpoints put their secrets in the query or the path.
 func withoutTarget(err error, target *url.URL) error {
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return &url.Error{Op: failed.Op, URL: target.Scheme + "://" + target.Host, Err: failed.Err}
@@ -165,7 +171,8 @@ type guard struct {
 	timeout  time.Duration // timeout of one connection attempt
 }
 
-// dial connects to "host:port". It is the transport's DialContext, so that no connection exists which was not validated.
+// dial connects to "host:port". It is the transport's DialContext, so that no connection exists
+// which was not validated.
 func (g guard) dial(ctx context.Context, network, target string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(target)
 	if err != nil {
@@ -214,7 +221,8 @@ func (g guard) first(ctx context.Context, network, host, port string, addresses 
 	return nil, errors.Join(failures...)
 }
 
-// control validates the address once more at the socket, after every translation that the dialer may have made.
+// control validates the address once more at the socket, after every translation that the dialer
+// may have made.
 func (g guard) control(host string) func(context.Context, string, string, syscall.RawConn) error {
 	return func(_ context.Context, _, address string, _ syscall.RawConn) error {
 		target, err := netip.ParseAddrPort(address)

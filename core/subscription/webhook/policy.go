@@ -14,8 +14,8 @@ var ErrRejected = errors.New("webhook URL rejected")
 
 // Policy says which targets are permitted. The zero Policy permits https to public addresses only.
 type Policy struct {
-	// AllowLoopback also permits http and https to the machine itself, for development: when the URL names it ("localhost", 127.0.0.1, [::1]), never
-	// when some other name resolves to it.
+	// AllowLoopback also permits http and https to the machine itself, for development: when the
+	// URL names it ("localhost", 127.0.0.1, [::1]), never when some other name resolves to it.
 	AllowLoopback bool
 }
 
@@ -67,8 +67,9 @@ func namesLoopback(host string) bool {
 	return err == nil && address.IsLoopback() && !address.Is4In6()
 }
 
-// public reports whether an address belongs to the public internet: for IPv4 any outside of reserved4, for IPv6 the global unicast range without
-// reserved6. IPv6 addresses that contain an IPv4 address (mapped, NAT64, 6to4, Teredo) never do.
+// public reports whether an address belongs to the public internet: for IPv4 any outside of
+// reserved4, for IPv6 the global unicast range without reserved6. IPv6 addresses that contain an
+// IPv4 address (mapped, NAT64, 6to4, Teredo) never do.
 func public(address netip.Addr) bool {
 	if address.Zone() != "" {
 		return false
@@ -86,7 +87,8 @@ func within(ranges []string, address netip.Addr) bool {
 	return slices.ContainsFunc(ranges, func(r string) bool { return netip.MustParsePrefix(r).Contains(address) })
 }
 
-// reserved4 lists the IANA special-purpose ranges, and one address of a cloud that serves metadata from public space.
+// reserved4 lists the IANA special-purpose ranges, and one address of a cloud that serves metadata
+// from public space.
 func reserved4() []string {
 	return []string{
 		"0.0.0.0/8",        // this network
@@ -110,7 +112,8 @@ func reserved4() []string {
 
 func globalUnicast() netip.Prefix { return netip.MustParsePrefix("2000::/3") }
 
-// reserved6 lists the exceptions within the global unicast range, which has no unique-local, link-local, multicast or NAT64 addresses.
+// reserved6 lists the exceptions within the global unicast range, which has no unique-local,
+// link-local, multicast or NAT64 addresses.
 func reserved6() []string {
 	return []string{
 		"2001::/23",     // IETF protocol assignments, Teredo

@@ -1,4 +1,5 @@
-// Package delegate passes the requests that the Lambda function cannot answer to edges or nodes, within the size limits of its responses.
+// Package delegate passes the requests that the Lambda function cannot answer to edges or nodes,
+// within the size limits of its responses.
 package delegate
 
 import (
@@ -18,14 +19,15 @@ import (
 	"ursula/edge/proxy"
 )
 
-// MaxStreamed is the size of one catch-up read through the function URL. Lambda streams 200 MB at most.
+// MaxStreamed is the size of one catch-up read through the function URL. Lambda streams 200 MB at
+// most.
 const MaxStreamed = 190 << 20
 
 // staleAfter is how long a read waits for other servers if the object store has a stale answer.
 const staleAfter = 3 * time.Second
 
-// OrStale returns a Func that serves a catch-up read from the object store, even if stale, when no other server answers. If the store has
-// nothing, servers that were only slow get more time.
+// OrStale returns a Func that serves a catch-up read from the object store, even if stale, when no
+// other server answers. If the store has nothing, servers that were only slow get more time.
 func OrStale(o httpapi.Options, from lambda.Reader) Func {
 	pass := o.Elsewhere
 	from.ServeStale = true
@@ -51,8 +53,8 @@ func OrStale(o httpapi.Options, from lambda.Reader) Func {
 	}
 }
 
-// RefusedReads is a policy that leaves the reads that it refuses to another server. The settings of a bucket may permit them, and the
-// function does not know those.
+// RefusedReads is a policy that leaves the reads that it refuses to another server. The settings of
+// a bucket may permit them, and the function does not know those.
 type RefusedReads struct{ access.Policy }
 
 // Allow implements access.Policy.
@@ -77,8 +79,9 @@ func AtMost(bytes int64, pass Func) Func {
 	}
 }
 
-// Streamed keeps responses within MaxStreamed. If a node's page is longer, it requests a shorter one, which has the right next offset. Limiting
-// every request would not work, because an edge may end a limited page before the tail.
+// Streamed keeps responses within MaxStreamed. If a node's page is longer, it requests a shorter
+// one, which has the right next offset. Limiting every request would not work, because an edge may
+// end a limited page before the tail.
 func Streamed(others *proxy.Proxy) Func {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if !isPage(r) {
@@ -92,15 +95,16 @@ func Streamed(others *proxy.Proxy) Func {
 	}
 }
 
-// isPage reports whether a request may be sent again for a shorter page. A write may not, a live read could miss what came between, and a read
-// by record or of a subresource takes no limit of bytes.
+// isPage reports whether a request may be sent again for a shorter page. A write may not, a live
+// read could miss what came between, and a read by record or of a subresource takes no limit of
+// bytes.
 func isPage(r *http.Request) bool {
 	query := r.URL.Query()
 	return r.Method == http.MethodGet && httpapi.IsStream(r.URL) && !proxy.IsLive(query) && !query.Has("record") && !query.Has("tail_records")
 }
 
-// isStreamed reports whether Lambda streams all of a response. JSON as lines has no length before it is written, but is shorter than its part of
-// the stream, unless its messages get offsets.
+// isStreamed reports whether Lambda streams all of a response. JSON as lines has no length before
+// it is written, but is shorter than its part of the stream, unless its messages get offsets.
 func isStreamed(response *http.Response) bool {
 	length := response.ContentLength
 	if length < 0 {
@@ -120,8 +124,8 @@ func isStreamed(response *http.Response) bool {
 	return length <= MaxStreamed
 }
 
-// limited returns a request for at most so many bytes of a stream. Other parameters stay as they are written: url.Values would
-// drop malformed ones, which the server has to refuse.
+// limited returns a request for at most so many bytes of a stream. Other parameters stay as they
+// are written: url.Values would drop malformed ones, which the server has to refuse.
 func limited(r *http.Request, bytes int64) *http.Request {
 	pairs := []string{"max_bytes=" + strconv.FormatInt(bytes, 10)}
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {

@@ -12,13 +12,15 @@ type check struct {
 	valid func(paths []string) error
 }
 
-// Check keeps copies that are valid from being replaced by ones that are not. The paths are results of Path, and some may
-// be local files. valid gets the paths of one version of these files, in the same order.
+// Check keeps copies that are valid from being replaced by ones that are not. The paths are results
+// of Path, and some may be local files. valid gets the paths of one version of these files, in the
+// same order.
 func (c *Copies) Check(valid func(paths []string) error, paths ...string) {
 	c.checks = append(c.checks, check{paths, valid})
 }
 
-// sets returns the names of all originals. Those that share a check are in one set, and are replaced together.
+// sets returns the names of all originals. Those that share a check are in one set, and are
+// replaced together.
 func (c *Copies) sets() (sets [][]string) {
 	for _, name := range slices.Sorted(maps.Keys(c.copies)) {
 		sets = append(sets, []string{name})
@@ -40,8 +42,9 @@ func (c *Copies) sets() (sets [][]string) {
 	return sets
 }
 
-// validate checks downloaded files; drafts maps the path of each copy to that of its replacement. If the current copies
-// are missing or invalid too, it accepts the drafts, so that the program reports what is wrong with them.
+// validate checks downloaded files; drafts maps the path of each copy to that of its replacement.
+// If the current copies are missing or invalid too, it accepts the drafts, so that the program
+// reports what is wrong with them.
 func (c *Copies) validate(drafts map[string]string) error {
 	for _, k := range c.checks {
 		next := make([]string, len(k.paths))

@@ -1,5 +1,5 @@
-// Package remotefile keeps local copies of AWS Secrets Manager secrets and S3 objects, for containers and functions, where
-// files are hard to provide.
+// Package remotefile keeps local copies of AWS Secrets Manager secrets and S3 objects, for
+// containers and functions, where files are hard to provide.
 //
 // A copy is replaced as a whole. When the original cannot be read or fails its check, the last good
 // copy stays. The package does not know what the files mean.
@@ -33,11 +33,12 @@ const (
 	objectPrefix = "s3://"
 )
 
-// period is the time between two polls of an original. The reads of a revoked token must end within 10 s: Keep
-// adds up to 1 s, reloading the copy 2 s, and checking the open reads 2 s.
+// period is the time between two polls of an original. The reads of a revoked token must end within
+// 10 s: Keep adds up to 1 s, reloading the copy 2 s, and checking the open reads 2 s.
 const period = 4 * time.Second
 
-// timeout bounds one read of an original, so that the next poll replaces a connection that has died silently.
+// timeout bounds one read of an original, so that the next poll replaces a connection that has died
+// silently.
 const timeout = 5 * time.Second
 
 // maxFailures is the number of failed reads in a row after which an original counts as unusable.
@@ -45,7 +46,8 @@ const maxFailures = 3
 
 const maxFile = 1 << 20 // bytes
 
-// Copies are the files that a program uses. Their methods must not be called concurrently, except Unusable after the last Path.
+// Copies are the files that a program uses. Their methods must not be called concurrently, except
+// Unusable after the last Path.
 type Copies struct {
 	dir    string
 	access s3.Options
@@ -56,7 +58,8 @@ type Copies struct {
 type copied struct {
 	path string
 	read func(context.Context) ([]byte, error) // nil before the first time
-	// polled is the time of the last poll by the wall clock, which goes on while a process is suspended.
+	// polled is the time of the last poll by the wall clock, which goes on while a process is
+	// suspended.
 	polled time.Time
 
 	failures int // reads of the original that failed in a row
@@ -68,8 +71,8 @@ func (c *copied) due() bool {
 	return age < 0 || age >= period
 }
 
-// New returns an empty set of copies in dir, which Fetch creates if needed. access configures S3 and the region of
-// secrets; its Bucket is ignored.
+// New returns an empty set of copies in dir, which Fetch creates if needed. access configures S3
+// and the region of secrets; its Bucket is ignored.
 func New(dir string, access s3.Options) *Copies {
 	return &Copies{dir: dir, access: access, copies: map[string]*copied{}}
 }
@@ -118,8 +121,8 @@ func (c *Copies) Complete() bool {
 	return true
 }
 
-// Unusable returns the sorted names of the originals that are invalid or stay unreadable. A program without copies could
-// not start. It does not block.
+// Unusable returns the sorted names of the originals that are invalid or stay unreadable. A program
+// without copies could not start. It does not block.
 func (c *Copies) Unusable() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.copies)), func(name string) bool { return !c.copies[name].unusable.Load() })
 }
@@ -145,7 +148,8 @@ func (c *Copies) Refresh(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// fetch brings some copies up to date, all at the same time. A slow original delays only those that are checked with it.
+// fetch brings some copies up to date, all at the same time. A slow original delays only those that
+// are checked with it.
 func (c *Copies) fetch(ctx context.Context, which func(*copied) bool) error {
 	sets := c.sets()
 	problems := make([]error, len(sets))

@@ -71,7 +71,8 @@ func TestCopiesFollowTheirOriginals(t *testing.T) {
 	expect(t, secret, "second tokens")
 }
 
-// TestAnOriginalThatIsSilent keeps no copy from being replaced when it answers again: a connection may have died without a word.
+// TestAnOriginalThatIsSilent keeps no copy from being replaced when it answers again: a connection
+// may have died without a word.
 func TestAnOriginalThatIsSilent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "copy")
 	synctest.Test(t, func(t *testing.T) {
@@ -119,7 +120,8 @@ func TestAnObjectMayHaveAnyName(t *testing.T) {
 	}
 }
 
-// TestFilesThatBelongTogetherAreReplacedTogether renews a certificate and then its key, which are valid if they are equal.
+// TestFilesThatBelongTogetherAreReplacedTogether renews a certificate and then its key, which are
+// valid if they are equal.
 func TestFilesThatBelongTogetherAreReplacedTogether(t *testing.T) {
 	c, originals := New(t.TempDir(), s3.Options{}), map[string]string{}
 	cert, key, other := c.Path("secret:cert"), c.Path("secret:key"), c.Path("secret:other")

@@ -50,8 +50,8 @@ const (
 	maxThrottledAttempts = 5
 )
 
-// retryThrottled repeats a write that the store rejects with 429. Such a write had no effect, so this
-// is safe for conditional writes, too. Random pauses separate writers of the same key.
+// retryThrottled repeats a write that the store rejects with 429. Such a write had no effect, so
+// this is safe for conditional writes, too. Random pauses separate writers of the same key.
 func retryThrottled(ctx context.Context, write func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := write()

@@ -76,9 +76,9 @@ func translateError(ctx context.Context, op, key string, err error) error {
 	}
 }
 
-// Temporary reports whether a call that failed is worth repeating: it got no complete response, the store got no
-// complete request, or it was overloaded or broken. A refusal, such as of the credentials, stays until an
-// operator acts.
+// Temporary reports whether a call that failed is worth repeating: it got no complete response, the
+// store got no complete request, or it was overloaded or broken. A refusal, such as of the
+// credentials, stays until an operator acts.
 func Temporary(err error) bool {
 	answer := status(err)
 	refused := answer >= http.StatusMultipleChoices && answer < http.StatusInternalServerError &&
@@ -100,8 +100,9 @@ const (
 	maxRetries = 5
 )
 
-// newRetryer retries only internal errors and throttling, after which the request is no longer in progress. After a lost
-// connection or a timeout it may still be, and the caller has waited long enough.
+// newRetryer retries only internal errors and throttling, after which the request is no longer in
+// progress. After a lost connection or a timeout it may still be, and the caller has waited long
+// enough.
 func newRetryer() aws.Retryer {
 	return retry.NewStandard(func(o *retry.StandardOptions) {
 		o.MaxAttempts, o.Backoff = maxAttempts, retry.BackoffDelayerFunc(pause)

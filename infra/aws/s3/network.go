@@ -28,8 +28,8 @@ func defaultNetwork() network {
 	return network{(&net.Dialer{Timeout: dialTimeout}).DialContext, idleTimeout}
 }
 
-// transport returns the SDK's transport, with its certificates and proxies, using n's dialer. HTTP/2 is disabled, because
-// multiplexing would hide a hung request from the idle timeout.
+// transport returns the SDK's transport, with its certificates and proxies, using n's dialer.
+// HTTP/2 is disabled, because multiplexing would hide a hung request from the idle timeout.
 func (n network) transport(client aws.HTTPClient) *http.Transport {
 	builder, ok := client.(*awshttp.BuildableClient)
 	if !ok {
@@ -55,7 +55,8 @@ func (n network) transport(client aws.HTTPClient) *http.Transport {
 	return t
 }
 
-// idleTimeoutConn fails when neither direction makes progress. Both count, because a store is silent while it receives a large object.
+// idleTimeoutConn fails when neither direction makes progress. Both count, because a store is
+// silent while it receives a large object.
 type idleTimeoutConn struct {
 	net.Conn
 	timeout time.Duration

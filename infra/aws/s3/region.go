@@ -12,9 +12,9 @@ import (
 // option changes the SDK's settings for one request.
 type option = func(*s3.Options)
 
-// inRegion sends a request to the region of the bucket. If S3 answers that the bucket is in another one, the request has had
-// no effect. It is then sent there, and so are all later ones. The SDK derives the host from the region: an address in a
-// response is never used.
+// inRegion sends a request to the region of the bucket. If S3 answers that the bucket is in another
+// one, the request has had no effect. It is then sent there, and so are all later ones. The SDK
+// derives the host from the region: an address in a response is never used.
 func inRegion[T any](ctx context.Context, b *Store, send func(region option) (T, error)) (T, error) {
 	assumed := *b.region.Load()
 	out, err := send(withRegion(assumed))

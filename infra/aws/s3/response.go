@@ -12,12 +12,13 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-// errNotS3 is about a response with the status 200 that does not come from the store, such as the maintenance page of a
-// proxy. The SDK takes it for a stored object, a completed upload or deletion, or an empty listing.
+// errNotS3 is about a response with the status 200 that does not come from the store, such as the
+// maintenance page of a proxy. The SDK takes it for a stored object, a completed upload or
+// deletion, or an empty listing.
 var errNotS3 = errors.New("the response is not that of an S3 store")
 
-// checkObject returns an error unless a response has an object, and says how long that is. Without a length, a body
-// that was cut short would pass for a truncated object.
+// checkObject returns an error unless a response has an object, and says how long that is. Without
+// a length, a body that was cut short would pass for a truncated object.
 func checkObject(out *s3.GetObjectOutput) error {
 	switch {
 	case strings.HasPrefix(aws.ToString(out.ContentType), "text/html"):
@@ -32,7 +33,8 @@ func checkObject(out *s3.GetObjectOutput) error {
 	return nil
 }
 
-// checkUpload returns an error unless a response confirms an upload. A store without ETags is left to objstore.CheckConditions.
+// checkUpload returns an error unless a response confirms an upload. A store without ETags is left
+// to objstore.CheckConditions.
 func checkUpload(out *s3.PutObjectOutput) error {
 	if id, _ := middleware.GetRequestIDMetadata(out.ResultMetadata); id == "" && out.ETag == nil {
 		return fmt.Errorf("%w: it has neither an ETag nor a request ID", errNotS3)
@@ -47,7 +49,8 @@ func confirmsDeletion(out *s3.DeleteObjectOutput) bool {
 	return id != "" || ok && raw.StatusCode == http.StatusNoContent
 }
 
-// checkListing returns an error unless a response is a page of a listing that ends, or can be continued.
+// checkListing returns an error unless a response is a page of a listing that ends, or can be
+// continued.
 func checkListing(page *s3.ListObjectsV2Output) error {
 	switch {
 	case page.IsTruncated == nil && page.Name == nil && page.KeyCount == nil && len(page.Contents) == 0:

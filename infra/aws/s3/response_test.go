@@ -38,7 +38,8 @@ func TestOnlyCompleteResponsesAreAnswers(t *testing.T) {
 		b := double(t, s3.Options{}, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
-				// Without this header the client may send its next request on the connection that is closing.
+				// Without this header the client may send its next request on the connection that
+				// is closing.
 				fmt.Fprint(conn, strings.Replace(c.response, "\r\n", "\r\nConnection: close\r\n", 1))
 				conn.Close()
 			}

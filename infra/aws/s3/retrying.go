@@ -14,10 +14,12 @@ import (
 // retryFor is how long after its first failure a call is still repeated.
 const retryFor = 30 * time.Second
 
-// Retrying repeats reads, listings and uploads after temporary errors, so that one dropped connection does not end a command
-// that makes millions of requests. It repeats nothing until the store has answered once: a wrong address fails at once.
+// Retrying repeats reads, listings and uploads after temporary errors, so that one dropped
+// connection does not end a command that makes millions of requests. It repeats nothing until the
+// store has answered once: a wrong address fails at once.
 //
-// Conditional writes and deletions are sent once. An attempt that arrives late could undo what follows it.
+// Conditional writes and deletions are sent once. An attempt that arrives late could undo what
+// follows it.
 type Retrying struct {
 	objstore.Opened
 	answered atomic.Bool

@@ -17,7 +17,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// anyRegion is the signing region for a custom endpoint without a configured region. Such stores have only one.
+// anyRegion is the signing region for a custom endpoint without a configured region. Such stores
+// have only one.
 const anyRegion = "us-east-1"
 
 // Options say where the objects are. Bucket is required.

@@ -24,7 +24,8 @@ var (
 	ErrFuture = errors.New("the time is in the future")
 )
 
-// nullVersion is the id of what is written while versioning is off or suspended. The next such write destroys it.
+// nullVersion is the id of what is written while versioning is off or suspended. The next such
+// write destroys it.
 const nullVersion = "null"
 
 // change is a version of an object, or a delete marker.
@@ -39,7 +40,8 @@ type change struct {
 // Retry calls request until it succeeds or is not worth repeating, and returns its last error.
 type Retry func(ctx context.Context, request func() error) error
 
-// checkVersioning returns an error unless the bucket keeps versions, and its clock has reached a time.
+// checkVersioning returns an error unless the bucket keeps versions, and its clock has reached a
+// time.
 func (b *Store) checkVersioning(ctx context.Context, at time.Time) error {
 	out, err := inRegion(ctx, b, func(region option) (*s3.GetBucketVersioningOutput, error) {
 		return b.client.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b.options.Bucket}, region)
@@ -64,8 +66,9 @@ func (b *Store) checkVersioning(ctx context.Context, at time.Time) error {
 	return nil
 }
 
-// eachChange lists the versions and delete markers of the objects that List would show, with one request for 1000.
-// The versions of a key come newest first, and so do its markers, but the SDK loses the order between the two.
+// eachChange lists the versions and delete markers of the objects that List would show, with one
+// request for 1000. The versions of a key come newest first, and so do its markers, but the SDK
+// loses the order between the two.
 func (b *Store) eachChange(ctx context.Context, retry Retry, prefix string, visit func(key string, c change)) error {
 	in := &s3.ListObjectVersionsInput{Bucket: &b.options.Bucket, Prefix: aws.String(b.prefix + prefix)}
 	for {
@@ -107,8 +110,9 @@ func (b *Store) listVersions(ctx context.Context, in *s3.ListObjectVersionsInput
 	return page, nil
 }
 
-// clockOf returns how to tell when the changes of a page were made. In S3 that is their LastModified. versitygw gives a
-// version the time at which it was replaced, and a marker that of the deleted object, but its ids have the right one.
+// clockOf returns how to tell when the changes of a page were made. In S3 that is their
+// LastModified. versitygw gives a version the time at which it was replaced, and a marker that of
+// the deleted object, but its ids have the right one.
 func clockOf(page *s3.ListObjectVersionsOutput) func(change) time.Time {
 	raw, ok := middleware.GetRawResponse(page.ResultMetadata).(*smithyhttp.Response)
 	if ok && raw.Header.Get("Server") == "VERSITYGW" {
@@ -117,7 +121,8 @@ func clockOf(page *s3.ListObjectVersionsOutput) func(change) time.Time {
 	return func(c change) time.Time { return c.time }
 }
 
-// timeOfULID returns the time in the id of a change, if that is a ULID: it begins with Unix milliseconds in base 32.
+// timeOfULID returns the time in the id of a change, if that is a ULID: it begins with Unix
+// milliseconds in base 32.
 func timeOfULID(c change) time.Time {
 	const digits, length, timeLength = "0123456789ABCDEFGHJKMNPQRSTVWXYZ", 26, 10
 	if len(c.id) != length || strings.Trim(c.id, digits) != "" {

@@ -23,8 +23,8 @@ var ErrReadOnly = errors.New("a past state of a store cannot be changed")
 // It sends no request that writes, and keeps one entry in memory for each key, however many
 // versions that has.
 //
-// An expired version leaves no trace, so its object looks as if it was created later. A caller that knows which
-// objects there must have been can tell by Oldest.
+// An expired version leaves no trace, so its object looks as if it was created later. A caller that
+// knows which objects there must have been can tell by Oldest.
 type View struct {
 	reader
 	store     *Store
@@ -42,8 +42,9 @@ type history struct {
 
 func (h history) exists() bool { return h.last.id != "" && !h.last.deletes }
 
-// supersedes reports whether c is newer than a change of the same key that was listed before it. If a version and a marker
-// have the same time and neither is the latest, the version counts: a surplus object does less harm than a missing one.
+// supersedes reports whether c is newer than a change of the same key that was listed before it. If
+// a version and a marker have the same time and neither is the latest, the version counts: a
+// surplus object does less harm than a missing one.
 func (c change) supersedes(listed change) bool {
 	switch {
 	case listed.id == "", c.latest:
@@ -56,8 +57,9 @@ func (c change) supersedes(listed change) bool {
 	return c.time.After(listed.time)
 }
 
-// AsOf lists all versions, and returns a view with the changes before a time, by the store's clock. S3 records whole seconds,
-// so a fraction is dropped, and the changes of that second are left out. Closing the view closes the store.
+// AsOf lists all versions, and returns a view with the changes before a time, by the store's clock.
+// S3 records whole seconds, so a fraction is dropped, and the changes of that second are left out.
+// Closing the view closes the store.
 func (b *Store) AsOf(ctx context.Context, at time.Time, retry Retry) (*View, error) {
 	at = at.Truncate(time.Second)
 	if err := retry(ctx, func() error { return b.checkVersioning(ctx, at) }); err != nil {
@@ -99,8 +101,8 @@ func (v *View) getObject(ctx context.Context, key string, part *string) (*s3.Get
 	return out, needs("s3:GetObjectVersion", err)
 }
 
-// Oldest returns the time of the oldest version or delete marker that the bucket has of a key, which may be after
-// that of the view. It is zero if there is none.
+// Oldest returns the time of the oldest version or delete marker that the bucket has of a key,
+// which may be after that of the view. It is zero if there is none.
 func (v *View) Oldest(key string) time.Time { return v.histories[key].oldest }
 
 // Changed returns the time of a key's last change before that of the view, or zero.

@@ -137,7 +137,8 @@ func TestViewTakesNoFailureForAMissingObject(t *testing.T) {
 	}
 }
 
-// Create after Delete is left out: unlike AWS, versitygw takes a delete marker for an object in a conditional write.
+// Create after Delete is left out: unlike AWS, versitygw takes a delete marker for an object in a
+// conditional write.
 func TestAStoreWorksOnAVersionedBucket(t *testing.T) {
 	ctx := t.Context()
 	b := s3test.Open(t, s3test.Options(t, s3server.Start(t, "--versioning-dir", t.TempDir())))

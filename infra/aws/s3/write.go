@@ -48,7 +48,8 @@ func (b *Store) put(ctx context.Context, op, key string, parts [][]byte, conditi
 	}
 	if b.custom {
 		in.ContentMD5 = contentMD5(pacer.From(ctx), parts)
-		// The signature covers Content-MD5. Without TLS, the SDK would also hash the body with SHA-256.
+		// The signature covers Content-MD5. Without TLS, the SDK would also hash the body with
+		// SHA-256.
 		how = append(how, s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
 	}
 	if condition != nil {

@@ -1,4 +1,5 @@
-// Package secrets reads and updates one secret in AWS Secrets Manager, with compare-and-swap semantics.
+// Package secrets reads and updates one secret in AWS Secrets Manager, with compare-and-swap
+// semantics.
 //
 // Credentials are those of the AWS SDK's default chain. The package does not know what the
 // secret is.
@@ -72,7 +73,8 @@ func (s *Secret) Write(ctx context.Context, old objstore.Version, value []byte) 
 	return nil
 }
 
-// next derives the id of the version that replaces old. Competing writers derive the same id, and Secrets Manager accepts only one value for it.
+// next derives the id of the version that replaces old. Competing writers derive the same id, and
+// Secrets Manager accepts only one value for it.
 func next(old objstore.Version) *string {
 	sum := sha256.Sum256([]byte(old))
 	return aws.String(hex.EncodeToString(sum[:16]))

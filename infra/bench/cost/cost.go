@@ -1,8 +1,10 @@
-// Package cost computes what a month of the production example costs on AWS, from the list prices in
-// terraform/modules/prices.json and the measurements in traffic.json. Its tests keep the prices in the manual current,
-// and `make docs` rewrites them. docs/operate/sizing.md states the assumptions. The package starts no server.
+// Package cost computes what a month of the production example costs on AWS, from the list prices
+// in terraform/modules/prices.json and the measurements in traffic.json. Its tests keep the prices
+// in the manual current, and `make docs` rewrites them. docs/operate/sizing.md states the
+// assumptions. The package starts no server.
 //
-// To update the measurements, replace traffic.json with the one that `make bench PARTS=tokens` writes.
+// To update the measurements, replace traffic.json with the one that `make bench PARTS=tokens`
+// writes.
 package cost
 
 import (
@@ -59,7 +61,8 @@ func ReadPrices(path string) (p Prices, err error) {
 	return p, err
 }
 
-// ReadTraffic returns the loads of a report by name. It refuses a report that lacks a measurement, which would be priced as free.
+// ReadTraffic returns the loads of a report by name. It refuses a report that lacks a measurement,
+// which would be priced as free.
 func ReadTraffic(path string) (map[string]traffic.Load, error) {
 	var report traffic.Report
 	if err := readJSON(path, &report); err != nil {

@@ -23,14 +23,16 @@ func clusterFor(cores float64) Cluster {
 }
 
 // The functions below count what the outputs monthly_price of the Terraform modules count.
-// TestProduction in integration/terraform compares their results, in the manual, with those outputs.
+// TestProduction in integration/terraform compares their results, in the manual, with those
+// outputs.
 const (
 	secretPoll    = 4  // seconds between two reads of a secret
 	serverMetrics = 19 // metrics of each node, and of all edges together
 	nodeAlarms    = 19 // alarms per node
 )
 
-// Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one capacity unit.
+// Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one
+// capacity unit.
 func (p Prices) Fixed(c Cluster) float64 {
 	node := p.Hours*(p.InstanceHour[c.Type]+p.AddressHour) + 10*p.DiskGBMonth + 2*p.Every(secretPoll, p.SecretCall) +
 		(serverMetrics+5)*p.MetricMonth + nodeAlarms*p.AlarmMonth // 5 for disk and conditions
@@ -41,7 +43,8 @@ func (p Prices) Fixed(c Cluster) float64 {
 	return float64(c.Nodes)*node + shared
 }
 
-// InternalBalancer returns the monthly price of the internal load balancer, with one capacity unit and its alarms.
+// InternalBalancer returns the monthly price of the internal load balancer, with one capacity unit
+// and its alarms.
 func (p Prices) InternalBalancer() float64 {
 	return p.Hours*(p.BalancerHour+p.BalancerUnitHour) + 2*p.AlarmMonth
 }

@@ -20,8 +20,8 @@ const (
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the prices in the manual")
 
-// TestDocumentListsCurrentPrices checks that every amount of dollars in the manual is computed here, and is current.
-// With -rewrite, as in make docs, it updates the pages.
+// TestDocumentListsCurrentPrices checks that every amount of dollars in the manual is computed
+// here, and is current. With -rewrite, as in make docs, it updates the pages.
 func TestDocumentListsCurrentPrices(t *testing.T) {
 	m := manual{must(ReadPrices(pricesFile))(t), must(ReadTraffic("traffic.json"))(t)}
 	passages := map[string][]passage{
@@ -59,7 +59,8 @@ func TestDocumentListsCurrentPrices(t *testing.T) {
 	}
 }
 
-// pages returns the README, the examples' variables, and the Markdown files of the manual and of the Terraform modules.
+// pages returns the README, the examples' variables, and the Markdown files of the manual and of
+// the Terraform modules.
 func pages(t *testing.T) []string {
 	names := []string{"README.md", productionVars, singleNodeVars}
 	for _, dir := range []string{"docs", "terraform"} {
@@ -87,7 +88,8 @@ type manual struct {
 	loads map[string]traffic.Load
 }
 
-// tokens returns streams of 30 tokens a second with all savings but compressed SSE, which is off by default.
+// tokens returns streams of 30 tokens a second with all savings but compressed SSE, which is off by
+// default.
 func (m manual) tokens(streams float64) Workload {
 	return Workload{Load: m.loads[traffic.ThreeTokens], Appends: 10 * streams, Deliveries: 10 * streams, Connections: streams,
 		Stored: 0.2, Internal: true, TraceLimit: true}

@@ -16,7 +16,8 @@ const (
 	tracesPerNode      = 1      // a second, at most
 )
 
-// Workload is a constant load. Writers are in the cluster's region, and SSE readers are on the internet.
+// Workload is a constant load. Writers are in the cluster's region, and SSE readers are on the
+// internet.
 type Workload struct {
 	Load        traffic.Load
 	Appends     float64 // a second
@@ -78,15 +79,17 @@ func (p Prices) Month(w Workload) Bill {
 	}
 	b.Traces = traces * p.Seconds() * p.Trace
 
-	// See docs/operate/costs.md: the heartbeat, and for each node two GETs and the checkpoints of a group.
+	// See docs/operate/costs.md: the heartbeat, and for each node two GETs and the checkpoints of a
+	// group.
 	idle := p.Every(10, p.S3Put) + nodes*(p.Every(10, 2*p.S3Get)+p.Every(300, 2*p.S3Put))
 	payload := w.Appends * float64(w.Load.Payload)
 	b.S3 = idle + p.Every(objectBytes/payload, p.S3Put) + p.volume(payload*w.Stored)*p.S3GBMonth
 	return b
 }
 
-// At returns the measurement with the highest rate up to the given one, or else the first.
-// An append gets cheaper as the rate grows, so this errs on the expensive side, except below the first rate.
+// At returns the measurement with the highest rate up to the given one, or else the first. An
+// append gets cheaper as the rate grows, so this errs on the expensive side, except below the first
+// rate.
 func At(load traffic.Load, rate float64) traffic.Between {
 	found := load.Between[0]
 	for _, between := range load.Between {
@@ -97,7 +100,8 @@ func At(load traffic.Load, rate float64) traffic.Between {
 	return found
 }
 
-// furtherUnits returns the price of one load balancer's capacity units beyond the first. AWS bills the largest dimension.
+// furtherUnits returns the price of one load balancer's capacity units beyond the first. AWS bills
+// the largest dimension.
 func (p Prices) furtherUnits(bytesPerSecond, connections float64) float64 {
 	units := max(1, bytesPerSecond*3600/gb, connections/connectionsPerUnit)
 	return (units - 1) * p.Hours * p.BalancerUnitHour

@@ -26,7 +26,8 @@ func must[T any](value T, err error) func(*testing.T) T {
 	}
 }
 
-// release05 returns the prices and the token streams with which the bill of 0.5 was calculated, independently of this package.
+// release05 returns the prices and the token streams with which the bill of 0.5 was calculated,
+// independently of this package.
 func release05(streams float64) (Prices, Workload) {
 	p := Prices{
 		Hours: 720, InstanceHour: map[string]float64{"c7gd.medium": 0.0454, "c7gd.xlarge": 0.1814, "c7gd.2xlarge": 0.3629},
@@ -120,7 +121,8 @@ func TestIncompleteTrafficIsRefused(t *testing.T) {
 	}
 }
 
-// TestPricesAreCompleteAndSourced compares the keys of prices.json with the fields of Prices and with its own list of sources.
+// TestPricesAreCompleteAndSourced compares the keys of prices.json with the fields of Prices and
+// with its own list of sources.
 func TestPricesAreCompleteAndSourced(t *testing.T) {
 	var file struct{ Sources []struct{ Prices []string } }
 	if err := readJSON(pricesFile, &file); err != nil {

@@ -14,7 +14,8 @@ type passage struct {
 	values  []string
 }
 
-// phrase finds text in which each # is a number or an amount, and … is any part of a line. Lines may break at any space.
+// phrase finds text in which each # is a number or an amount, and … is any part of a line. Lines
+// may break at any space.
 func phrase(text string, values ...string) passage {
 	pattern := strings.NewReplacer("#", `(\$?\d(?:[\d.,-]*\d)?)`, "…", ".*?", " ", `\s+`).Replace(regexp.QuoteMeta(text))
 	return passage{pattern: regexp.MustCompile(pattern), values: values}
@@ -30,7 +31,8 @@ func table(header []string, rows ...[]string) passage {
 	return passage{pattern: regexp.MustCompile(`\n\n(\| ` + regexp.QuoteMeta(header[0]) + ` \|.*\n(?:\|.*\n)*)`), values: []string{text}}
 }
 
-// fill returns the page with the current values, and the amounts of dollars in its prose that no passage computes.
+// fill returns the page with the current values, and the amounts of dollars in its prose that no
+// passage computes.
 func fill(page string, passages []passage) (filled string, stray []string, err error) {
 	rest := page
 	for _, p := range passages {

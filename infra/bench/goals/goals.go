@@ -1,7 +1,8 @@
-// Package goals defines performance goals and evaluates bench reports against them. It measures nothing.
+// Package goals defines performance goals and evaluates bench reports against them. It measures
+// nothing.
 //
-// A run's name is its report's file name up to the first dot: append-1.json and append-1.2.json are two rounds of one run,
-// whose medians are used.
+// A run's name is its report's file name up to the first dot: append-1.json and append-1.2.json are
+// two rounds of one run, whose medians are used.
 package goals
 
 import "slices"
@@ -13,7 +14,8 @@ type Measure struct{ Run, Target, Figure string }
 type Goal struct {
 	What string
 	Of   Measure
-	// Against names another target of the run. The figure is then the median of the rounds' ratios to that target's.
+	// Against names another target of the run. The figure is then the median of the rounds' ratios
+	// to that target's.
 	Against  string
 	AtLeast  bool    // a lower bound; else an upper one
 	Bound    float64 // in the unit of the figure
@@ -25,7 +27,8 @@ type Goal struct {
 // unbounded reports whether the goal only displays its figure.
 func (g Goal) unbounded() bool { return !g.Zero && g.Bound == 0 && g.Factor == 0 }
 
-// Comparison returns the goals against other servers and other settings, and those of failover, many groups and replays.
+// Comparison returns the goals against other servers and other settings, and those of failover,
+// many groups and replays.
 func Comparison() []Goal {
 	of := func(run, figure string) Measure { return Measure{run, "ursula", figure} }
 	appends := func(what, run, against string, least float64) Goal {
@@ -95,7 +98,8 @@ func soaks() []Goal {
 	return list
 }
 
-// replays returns the goals of reads from an object store as distant as S3, which integration/replay measures.
+// replays returns the goals of reads from an object store as distant as S3, which
+// integration/replay measures.
 func replays() []Goal {
 	of := func(run, target, figure string) Measure { return Measure{"replay-" + run, target, figure} }
 	atNode := func(what, run string, most float64) Goal {
@@ -153,8 +157,8 @@ func Cluster() []Goal {
 	}
 }
 
-// head compares a linearizable HEAD with a local one: on three independent servers that share the CPUs as the nodes do
-// ("apart"), or on a single server with the whole load.
+// head compares a linearizable HEAD with a local one: on three independent servers that share the
+// CPUs as the nodes do ("apart"), or on a single server with the whole load.
 func head(load, run, baseline string) Goal {
 	return Goal{What: "linearizable HEAD, " + load + ", CPU each, beside " + baseline, Of: Measure{run, "cluster", "server CPU"},
 		Factor: 1.5, Baseline: Measure{run, baseline, "server CPU"}}
@@ -178,8 +182,8 @@ func Edges() []Goal {
 	}
 }
 
-// Growth returns the goals of a cluster in which each group is on three of nine nodes, beside three nodes that
-// have every group, on one machine.
+// Growth returns the goals of a cluster in which each group is on three of nine nodes, beside three
+// nodes that have every group, on one machine.
 func Growth() []Goal {
 	cpu := func(run, target string) Measure { return Measure{run, target, "server CPU"} }
 	return []Goal{
@@ -190,7 +194,8 @@ func Growth() []Goal {
 	}
 }
 
-// Tokens returns the goals of token streams. The targets whose names begin with "old" run release 0.5.
+// Tokens returns the goals of token streams. The targets whose names begin with "old" run release
+// 0.5.
 func Tokens() []Goal {
 	peak := func(what, target, against string, least float64) Goal {
 		return Goal{What: "highest rate, " + what, Of: Measure{"peak", target, "peak"}, Against: against, AtLeast: true, Bound: least}

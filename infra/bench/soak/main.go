@@ -1,4 +1,5 @@
-// Command soak is the program behind integration/bench/soak.sh. It is not released, so its flags may change.
+// Command soak is the program behind integration/bench/soak.sh. It is not released, so its flags
+// may change.
 //
 //	soak run FLAGS                    loads servers, and prints their latency over time
 //	soak relay FROM TO ROUND_TRIP     forwards connections with a delay
@@ -103,7 +104,8 @@ func run(args []string) error {
 	return nil
 }
 
-// firstWindow names the result of the first window. Goals compare with "first", so a peer's needs another name.
+// firstWindow names the result of the first window. Goals compare with "first", so a peer's needs
+// another name.
 func firstWindow(target string) string {
 	if target == "ursula" {
 		return "first"

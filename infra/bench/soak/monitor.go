@@ -19,7 +19,8 @@ import (
 const (
 	// pollEvery is long, because each poll costs a node milliseconds of CPU, which show in p99.9.
 	pollEvery = 3 * time.Second
-	// quietFor is how long compaction and deletion must be idle to count as done. Paced work takes seconds for one object.
+	// quietFor is how long compaction and deletion must be idle to count as done. Paced work takes
+	// seconds for one object.
 	quietFor = 20 * time.Second
 	// leastFree is the disk space at which a run ends early.
 	leastFree = 8 << 30
@@ -29,7 +30,8 @@ const (
 	workSeconds = "ursula_background_seconds_total"
 )
 
-// monitor polls the nodes during the second window. It needs only the metrics and files of release 0.4.
+// monitor polls the nodes during the second window. It needs only the metrics and files of release
+// 0.4.
 type monitor struct {
 	admins  []string
 	dir     string
@@ -69,7 +71,8 @@ func (s sample) series(metric string) []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// watch returns when the least duration has passed and all background work is done, or when the disk is nearly full.
+// watch returns when the least duration has passed and all background work is done, or when the
+// disk is nearly full.
 func (m *monitor) watch(ctx context.Context) {
 	client := &http.Client{Timeout: pollEvery, Transport: &http.Transport{DisableCompression: true}}
 	tick := time.NewTicker(pollEvery)
@@ -216,7 +219,8 @@ func (m *monitor) backlogs() []string {
 	return slices.Concat(last.series("ursula_unflushed_bytes"), last.series("ursula_journal_disk_bytes"), last.series("ursula_background_backlog_bytes"))
 }
 
-// peaks returns the largest value on any node, in each third of the run. Backlogs rise and fall, so single values say little.
+// peaks returns the largest value on any node, in each third of the run. Backlogs rise and fall, so
+// single values say little.
 func (m *monitor) peaks(series string) (peaks [3]float64) {
 	for i, s := range m.samples {
 		for _, node := range s.nodes {

@@ -35,7 +35,8 @@ func plotReports(w io.Writer, files []string) error {
 	return err
 }
 
-// plot draws p99 of each second on a logarithmic scale. A second in which no append ended is drawn at the top.
+// plot draws p99 of each second on a logarithmic scale. A second in which no append ended is drawn
+// at the top.
 func plot(results []bench.Result) string {
 	seconds, lowest, highest := 1, 0.0, 1.0 // the latter are powers of ten
 	for _, r := range results {

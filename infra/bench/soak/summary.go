@@ -12,7 +12,8 @@ import (
 
 const worstSeconds = 8
 
-// summarize prints both windows side by side, the backlogs, and the worst seconds with what ran then.
+// summarize prints both windows side by side, the backlogs, and the worst seconds with what ran
+// then.
 func (m *monitor) summarize(w io.Writer, first, rest bench.Result) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-32s %14s %14s %7s\n", "", first.Target, rest.Target, "ratio")

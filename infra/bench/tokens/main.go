@@ -111,7 +111,8 @@ func parse(args []string) (s settings, rest []string, err error) {
 	return s, flags.Args(), nil
 }
 
-// report measures a figure, which names the run. A failure is written, too, so that the goals are not evaluated without it.
+// report measures a figure, which names the run. A failure is written, too, so that the goals are
+// not evaluated without it.
 func (s settings) report(ctx context.Context, figure string) error {
 	r, failure := s.measure(ctx, figure)
 	if failure != nil {

@@ -1,5 +1,5 @@
-// Package traffic describes the bytes and packets that an append causes. The benchmark tokens measures them and
-// writes a Report to traffic.json. The package knows no prices.
+// Package traffic describes the bytes and packets that an append causes. The benchmark tokens
+// measures them and writes a Report to traffic.json. The package knows no prices.
 package traffic
 
 // Names of the loads in a Report.
@@ -10,7 +10,8 @@ const (
 	Large       = "16 KiB"
 )
 
-// Report has the averages for one append of JSON, with producer headers and a bearer token, on three nodes.
+// Report has the averages for one append of JSON, with producer headers and a bearer token, on
+// three nodes.
 type Report struct {
 	Version string `json:"version"` // the servers' version
 	Loads   []Load `json:"loads"`
@@ -41,13 +42,14 @@ type Flow struct {
 	Packets float64 `json:"packets"` // bare acknowledgements are included
 }
 
-// Between is the traffic among the nodes, which use TLS. Each stream has one SSE reader, and clients use any node.
-// Batches grow with the rate, so the traffic for one append falls.
+// Between is the traffic among the nodes, which use TLS. Each stream has one SSE reader, and
+// clients use any node. Batches grow with the rate, so the traffic for one append falls.
 type Between struct {
 	Rate    int     `json:"rate"`  // appends a second, in the whole cluster
 	Bytes   float64 `json:"bytes"` // PacketHeader is included for each packet
 	Packets float64 `json:"packets"`
-	// CPU is the microseconds of all nodes, with the delivery. The price table sizes its machines by it.
+	// CPU is the microseconds of all nodes, with the delivery. The price table sizes its machines
+	// by it.
 	CPU float64 `json:"cpu_us"`
 }
 

@@ -16,7 +16,8 @@ import (
 // patience is how long a request is repeated.
 const patience = 2 * time.Minute
 
-// client sends one request at a time. It costs less CPU time than http.Client, which would hide the servers' differences.
+// client sends one request at a time. It costs less CPU time than http.Client, which would hide the
+// servers' differences.
 type client struct {
 	roots []string
 	node  int
@@ -29,7 +30,8 @@ func newClient(t bench.Target, node int) *client {
 	return &client{roots: strings.Split(t.URL, ","), node: node}
 }
 
-// do repeats a request until it succeeds, or gets an error that is not temporary. Each line of headers ends in CRLF.
+// do repeats a request until it succeeds, or gets an error that is not temporary. Each line of
+// headers ends in CRLF.
 func (c *client) do(method, path, headers, body string) (r *http.Response, content []byte, err error) {
 	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		r, content, err = c.exchange(method, path, headers, body, deadline)

@@ -88,7 +88,8 @@ func uuid() string {
 func (w *writer) run(ctx context.Context) error {
 	defer w.close()
 	for ctx.Err() == nil {
-		// These names lie among the aged ones in the index, but the subscription does not select them.
+		// These names lie among the aged ones in the index, but the subscription does not select
+		// them.
 		path, content := "runs/"+uuid()+"/live", sha256.New()
 		send := func(method, headers string, measured bool) error {
 			body, began := strings.Repeat(uuid()+"\n", 3), time.Now()

@@ -1,12 +1,13 @@
-// Command year is the client behind integration/bench/year.sh. It is not released, so its flags may change.
+// Command year is the client behind integration/bench/year.sh. It is not released, so its flags may
+// change.
 //
 //	year load TARGET FLAGS    writes streams, and prints a line for each: its path, and the SHA-256 of what was acknowledged
 //	year verify TARGET        reads the streams of such lines on standard input, and fails if one differs
 //	year job TARGET           adds a job to the subscription "workers", claims it and acknowledges it
 //	year goals DIRECTORY      prints the reports in a directory against their goals
 //
-// TARGET is as for `ursula bench compare`. Requests are repeated at the next node until they succeed, so nodes may be
-// killed meanwhile.
+// TARGET is as for `ursula bench compare`. Requests are repeated at the next node until they
+// succeed, so nodes may be killed meanwhile.
 package main
 
 import (

@@ -36,7 +36,8 @@ func Pair(cert, key string) (pair tls.Certificate, chain []*x509.Certificate, er
 	return pair, chain, nil
 }
 
-// List reads all certificates of a file. It rejects a truncated file, because a partial CA list would lock out valid peers.
+// List reads all certificates of a file. It rejects a truncated file, because a partial CA list
+// would lock out valid peers.
 func List(path string) ([]*x509.Certificate, error) {
 	list, _, err := read(path)
 	return list, err

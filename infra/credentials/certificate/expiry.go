@@ -14,7 +14,8 @@ func Expiring(c *x509.Certificate, now time.Time) bool {
 	return c.NotAfter.Sub(now) < min(renewalMargin, c.NotAfter.Sub(c.NotBefore)/4)
 }
 
-// FirstToExpire returns the certificate that expires first, among a chain and its CA. Of several versions of that CA, the longest-lived counts.
+// FirstToExpire returns the certificate that expires first, among a chain and its CA. Of several
+// versions of that CA, the longest-lived counts.
 func FirstToExpire(chain, authorities []*x509.Certificate) *x509.Certificate {
 	var first, issuer *x509.Certificate
 	for _, a := range authorities {

@@ -1,8 +1,9 @@
 // Package jwt checks the tokens (JWTs) of an OpenID Connect issuer.
 //
-// It fetches the issuer's keys periodically, and when no known key has signed a token. Each key set replaces the previous
-// one, so a withdrawn key is invalid after the next fetch. While the issuer is unreachable the known keys stay valid, so
-// existing tokens keep working. RSA, ECDSA and EdDSA signatures are supported; unsigned and HMAC tokens are ignored.
+// It fetches the issuer's keys periodically, and when no known key has signed a token. Each key set
+// replaces the previous one, so a withdrawn key is invalid after the next fetch. While the issuer
+// is unreachable the known keys stay valid, so existing tokens keep working. RSA, ECDSA and EdDSA
+// signatures are supported; unsigned and HMAC tokens are ignored.
 package jwt
 
 import (
@@ -88,7 +89,8 @@ func algorithms() []jose.SignatureAlgorithm {
 	}
 }
 
-// verifiedPayload checks a token's signature. It fetches the keys if no known one has signed the token.
+// verifiedPayload checks a token's signature. It fetches the keys if no known one has signed the
+// token.
 func (i *Issuer) verifiedPayload(signed *jose.JSONWebSignature) ([]byte, error) {
 	header, known := signed.Signatures[0].Header, i.keys.current.Load()
 	keys := known.find(header.KeyID, header.Algorithm)
@@ -96,7 +98,8 @@ func (i *Issuer) verifiedPayload(signed *jose.JSONWebSignature) ([]byte, error) 
 		return payload, nil
 	}
 	if known.size() > 0 { // without keys, the setting is more likely wrong than the token
-		// Another issuer's token is no reason to fetch keys. Unverified claims only choose the refusal.
+		// Another issuer's token is no reason to fetch keys. Unverified claims only choose the
+		// refusal.
 		unverified, _ := claims.Parse(signed.UnsafePayloadWithoutVerification())
 		if err := i.checkIssuer(unverified); err != nil && len(keys) > 0 {
 			return nil, errSignature

@@ -43,7 +43,8 @@ type keySet struct {
 
 	mu      sync.Mutex
 	running *fetch // nil: none
-	// last is the time of the last fetch, by the wall clock, which also runs while the process is suspended.
+	// last is the time of the last fetch, by the wall clock, which also runs while the process is
+	// suspended.
 	last    time.Time
 	failure *fetchError // error of the last fetch
 	// absent is a negative cache: hashes of withdrawn or unknown ids; the newest is last.
@@ -75,22 +76,24 @@ func newKeySet(o *Options) *keySet {
 	}
 }
 
-// fetchFor fetches the keys for a request, if the budget allows, and waits for at most longestWait. found reports whether
-// a set has what the request needs. fetchFor returns the last fetch or nil, and whether that has ended.
+// fetchFor fetches the keys for a request, if the budget allows, and waits for at most longestWait.
+// found reports whether a set has what the request needs. fetchFor returns the last fetch or nil,
+// and whether that has ended.
 func (k *keySet) fetchFor(budget *rate.Limiter, found func(*published) bool) (f *fetch, ended bool) {
 	deadline := time.Now().Add(longestWait)
 	f, joined := k.start(context.Background(), budget.Allow)
 	ended = f != nil && f.wait(time.Until(deadline))
 	if joined && ended && f.failure == nil && !found(k.current.Load()) {
-		// That fetch began before the token arrived, and may predate its key. Only a later one shows that the key is absent.
+		// That fetch began before the token arrived, and may predate its key. Only a later one
+		// shows that the key is absent.
 		f, _ = k.start(context.Background(), budget.Allow)
 		ended = f != nil && f.wait(time.Until(deadline))
 	}
 	return f, ended
 }
 
-// refetchChanged fetches the keys after a signature has failed against the known set, because a new key may reuse an id or
-// have none. It returns nil unless the keys have changed.
+// refetchChanged fetches the keys after a signature has failed against the known set, because a new
+// key may reuse an id or have none. It returns nil unless the keys have changed.
 func (k *keySet) refetchChanged(known *published) *published {
 	k.fetchFor(k.rechecks, func(p *published) bool { return !p.same(known) })
 	if now := k.current.Load(); !now.same(known) {
@@ -99,7 +102,8 @@ func (k *keySet) refetchChanged(known *published) *published {
 	return nil
 }
 
-// fetchUnknown fetches the keys for a token whose key is unknown, and returns those that may have signed it.
+// fetchUnknown fetches the keys for a token whose key is unknown, and returns those that may have
+// signed it.
 func (k *keySet) fetchUnknown(id, algorithm string) ([]any, error) {
 	f, ended := k.fetchFor(k.allowed, func(p *published) bool { return len(p.find(id, algorithm)) > 0 })
 	now := k.current.Load()
@@ -183,8 +187,8 @@ func (k *keySet) refresh(ctx context.Context) *fetch {
 	return f
 }
 
-// start is refresh, but returns nil if there is no fetch and a new one is not allowed. It also reports whether the fetch was
-// already running.
+// start is refresh, but returns nil if there is no fetch and a new one is not allowed. It also
+// reports whether the fetch was already running.
 func (k *keySet) start(ctx context.Context, allowed func() bool) (f *fetch, joined bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -274,7 +278,8 @@ type savedKeys struct {
 	Keys   []json.RawMessage `json:"keys"`
 }
 
-// Keep loads the keys that are saved in d, and makes Watch save new ones there. Call it before Watch.
+// Keep loads the keys that are saved in d, and makes Watch save new ones there. Call it before
+// Watch.
 func (i *Issuer) Keep(d Directory) error {
 	i.directory = d
 	text, err := d.Load(keysFile)
@@ -337,8 +342,8 @@ func (i *Issuer) Watch(ctx context.Context) {
 	}
 }
 
-// Poll fetches the keys if that is due, and waits until at most 2 seconds after the fetch began. It is for programs that
-// are suspended between requests, where Watch's timers do not run.
+// Poll fetches the keys if that is due, and waits until at most 2 seconds after the fetch began. It
+// is for programs that are suspended between requests, where Watch's timers do not run.
 func (i *Issuer) Poll() {
 	if i.keys.current.Load().size() > 0 && i.keys.due() <= 0 { // without keys, none can be outdated
 		f := i.keys.refresh(context.Background())

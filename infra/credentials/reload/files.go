@@ -1,7 +1,7 @@
 // Package reload caches the parsed content of files, and reloads it when they change.
 //
-// New content is used only if all files exist, load and pass Options.Check. Otherwise the old content stays, and the
-// reason is logged. The package does not interpret the files.
+// New content is used only if all files exist, load and pass Options.Check. Otherwise the old
+// content stays, and the reason is logged. The package does not interpret the files.
 package reload
 
 import (
@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// checkPeriod is the polling interval. Current checks too, but polling reports a bad file to the operator before its next use.
+// checkPeriod is the polling interval. Current checks too, but polling reports a bad file to the
+// operator before its next use.
 const checkPeriod = 2 * time.Second
 
 // Options say what files contain. Fields are required unless they say otherwise.
@@ -23,7 +24,8 @@ type Options[T any] struct {
 	Load  func() (T, error) // reads the files; the error names the wrong one
 	// Check returns why clients or peers would reject the content; optional.
 	Check func(T) error
-	// CheckMessage is logged if the content in use fails Check, such as "clients refuse this certificate".
+	// CheckMessage is logged if the content in use fails Check, such as "clients refuse this
+	// certificate".
 	CheckMessage string
 	Name         func(T) []any // describes new content in the log, as keys and values
 	// Changed is called after each reload, but not after the first load; optional.

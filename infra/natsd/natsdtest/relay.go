@@ -2,8 +2,9 @@
 //
 // nats-server opens its routes with net.Listen and net.Dial and has no hook for either, and a
 // goroutine that waits for a socket stops the clock of a synctest bubble. The relay is an
-// in-process client of one server that copies every tail event and awareness packet to the relays of all peers. Unlike
-// a route it does not pass subscriptions on, so a server sees interest in every stream.
+// in-process client of one server that copies every tail event and awareness packet to the relays
+// of all peers. Unlike a route it does not pass subscriptions on, so a server sees interest in
+// every stream.
 package natsdtest
 
 import (

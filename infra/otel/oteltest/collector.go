@@ -1,5 +1,5 @@
-// Package oteltest provides a fake OTLP/HTTP collector of traces and metrics, which can also fail or hang. It depends on
-// the protocol, and not on the code under test.
+// Package oteltest provides a fake OTLP/HTTP collector of traces and metrics, which can also fail
+// or hang. It depends on the protocol, and not on the code under test.
 package oteltest
 
 import (

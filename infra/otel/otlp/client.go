@@ -33,8 +33,8 @@ type Secret struct {
 // secretAge is how long the value of a secret is used before it is read again.
 const secretAge = time.Minute
 
-// Client holds one of the SDK's clients, whose headers are fixed, and replaces it when the secret changes. The secret
-// is read only when there is something to send, so a server starts without it.
+// Client holds one of the SDK's clients, whose headers are fixed, and replaces it when the secret
+// changes. The secret is read only when there is something to send, so a server starts without it.
 type Client[T any] struct {
 	signal  Signal
 	secret  Secret
@@ -42,7 +42,8 @@ type Client[T any] struct {
 	current atomic.Pointer[T]
 
 	value string // the last valid one
-	// read is the time of the last read by the wall clock, which goes on while a process is suspended.
+	// read is the time of the last read by the wall clock, which goes on while a process is
+	// suspended.
 	read time.Time
 }
 
@@ -60,7 +61,8 @@ func NewClient[T any](signal Signal, secret Secret, open func(headers map[string
 // Current returns the client that is in use. It may be called during Send.
 func (c *Client[T]) Current() T { return *c.current.Load() }
 
-// Send calls send with a client that has the last valid secret. The error never contains it. Calls must not overlap.
+// Send calls send with a client that has the last valid secret. The error never contains it. Calls
+// must not overlap.
 func (c *Client[T]) Send(ctx context.Context, send func(T) error) error {
 	unread := c.refresh(ctx)
 	if unread != nil && c.value == "" {
@@ -99,7 +101,8 @@ func (c *Client[T]) refresh(ctx context.Context) error {
 	return nil
 }
 
-// envHeaders returns the valid headers of OpenTelemetry's variables. The SDK can replace them, but not add to them.
+// envHeaders returns the valid headers of OpenTelemetry's variables. The SDK can replace them, but
+// not add to them.
 func envHeaders(signal Signal) map[string]string {
 	headers := map[string]string{}
 	own := strings.TrimSpace(os.Getenv("OTEL_EXPORTER_OTLP_" + string(signal) + "_HEADERS"))

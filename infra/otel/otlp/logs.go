@@ -10,9 +10,9 @@ import (
 	"ursula/core/base/redact"
 )
 
-// RouteSDKLog sends the SDK's own errors to log. By default it writes them to standard error together
-// with the input that it could not parse, such as a header with a credential. The SDK has one logger for
-// the whole process.
+// RouteSDKLog sends the SDK's own errors to log. By default it writes them to standard error
+// together with the input that it could not parse, such as a header with a credential. The SDK has
+// one logger for the whole process.
 func RouteSDKLog(log *slog.Logger) { global.SetLogger(logr.New(sdkLog{log})) }
 
 // sdkLog is a logr.LogSink that records errors without their input.

@@ -1,5 +1,5 @@
-// Package otlp has what the exports of traces and of metrics share: where they go, how they name the server, and
-// how their credentials stay out of the log.
+// Package otlp has what the exports of traces and of metrics share: where they go, how they name
+// the server, and how their credentials stay out of the log.
 package otlp
 
 import (
@@ -25,7 +25,8 @@ func SignalURL(own, endpoint, path string) string {
 	return strings.TrimSuffix(endpoint, "/") + path
 }
 
-// Describe returns the resource that identifies this server. OTEL_RESOURCE_ATTRIBUTES may add to it.
+// Describe returns the resource that identifies this server. OTEL_RESOURCE_ATTRIBUTES may add to
+// it.
 func Describe(ctx context.Context, service, instance string) (*resource.Resource, error) {
 	about, err := resource.New(ctx,
 		resource.WithSchemaURL(semconv.SchemaURL),
@@ -38,8 +39,8 @@ func Describe(ctx context.Context, service, instance string) (*resource.Resource
 	return resource.NewWithAttributes(about.SchemaURL(), ValidLabels(about.Attributes())...), nil
 }
 
-// ValidText replaces invalid bytes. Protocol Buffers cannot encode a message with a string that is not UTF-8, so one
-// such string would lose a whole batch.
+// ValidText replaces invalid bytes. Protocol Buffers cannot encode a message with a string that is
+// not UTF-8, so one such string would lose a whole batch.
 func ValidText(s string) string { return strings.ToValidUTF8(s, string(utf8.RuneError)) }
 
 // ValidLabels repairs the attributes of a metric or a resource in place, and returns them.

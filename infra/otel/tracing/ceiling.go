@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// burst is how many traces of one share may start at once, so that all of a new user's first requests are traced.
+// burst is how many traces of one share may start at once, so that all of a new user's first
+// requests are traced.
 const burst = 10
 
-// ceiling limits the traces that a server starts to one a second. Each kind of trace has a fixed share of that rate,
-// so that a flood of one kind does not displace the others.
+// ceiling limits the traces that a server starts to one a second. Each kind of trace has a fixed
+// share of that rate, so that a flood of one kind does not displace the others.
 type ceiling struct {
 	sampled share // requests whose client asks for a trace
 	plain   share // requests without a traceparent
@@ -28,15 +29,16 @@ func newCeiling(now time.Time) *ceiling {
 	}
 }
 
-// The position of the last digit of a traceparent's flags, and the digits in which the sampled flag is set.
+// The position of the last digit of a traceparent's flags, and the digits in which the sampled flag
+// is set.
 const (
 	flagsDigit    = len("00-") + 32 + len("-") + 16 + len("-0")
 	sampledDigits = "13579bdf"
 )
 
-// shareOf returns the share that pays for the trace of a request, or nil if its client wants none. It does not parse
-// the header, which would allocate for each request that is then refused. An invalid header can thus use the wrong
-// share, but no more than a valid one can.
+// shareOf returns the share that pays for the trace of a request, or nil if its client wants none.
+// It does not parse the header, which would allocate for each request that is then refused. An
+// invalid header can thus use the wrong share, but no more than a valid one can.
 func (c *ceiling) shareOf(h http.Header, ignoreParent bool) *share {
 	switch parent := h["Traceparent"]; {
 	case ignoreParent || len(parent) == 0 || len(parent[0]) <= flagsDigit:
@@ -47,8 +49,8 @@ func (c *ceiling) shareOf(h http.Header, ignoreParent bool) *share {
 	return nil
 }
 
-// share is a token bucket that holds burst tokens. A refusal only reads memory, whereas rate.Limiter would have all
-// requests take one lock. A nil share has no tokens.
+// share is a token bucket that holds burst tokens. A refusal only reads memory, whereas
+// rate.Limiter would have all requests take one lock. A nil share has no tokens.
 type share struct {
 	since time.Time
 	every time.Duration // time between two tokens

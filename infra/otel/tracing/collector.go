@@ -31,8 +31,8 @@ func (c collector) Start(ctx context.Context) error { return c.client.Current().
 // Stop implements otlptrace.Client.
 func (c collector) Stop(ctx context.Context) error { return c.client.Current().Stop(ctx) }
 
-// UploadTraces implements otlptrace.Client. It tries again after a broken connection, which the SDK does not: a
-// suspended process has not seen the collector close an idle one.
+// UploadTraces implements otlptrace.Client. It tries again after a broken connection, which the SDK
+// does not: a suspended process has not seen the collector close an idle one.
 func (c collector) UploadTraces(ctx context.Context, batch []*tracepb.ResourceSpans) error {
 	return c.client.Send(ctx, func(client otlptrace.Client) error {
 		err := client.UploadTraces(ctx, batch)
@@ -43,7 +43,8 @@ func (c collector) UploadTraces(ctx context.Context, batch []*tracepb.ResourceSp
 	})
 }
 
-// collectorExporter also sends an empty batch, which the SDK's exporter skips. That shows whether the collector answers.
+// collectorExporter also sends an empty batch, which the SDK's exporter skips. That shows whether
+// the collector answers.
 type collectorExporter struct {
 	*otlptrace.Exporter
 	to collector

@@ -10,11 +10,13 @@ import (
 // How long a function stays awake for its spans.
 const (
 	shortWait = 50 * time.Millisecond // wait if the collector is not known to answer
-	// longWait applies if the collector is known to answer. It is enough for a new connection to another continent.
+	// longWait applies if the collector is known to answer. It is enough for a new connection to
+	// another continent.
 	longWait = time.Second
 )
 
-// Function traces the requests of a process that is suspended between them, and so cannot send in the background.
+// Function traces the requests of a process that is suspended between them, and so cannot send in
+// the background.
 type Function struct{ *Traces }
 
 // OpenFunction is Open for such a process. It returns nil if nothing is traced.
@@ -27,8 +29,8 @@ func OpenFunction(o Options, routes Routes, log *slog.Logger) (*Function, error)
 	return &Function{t}, nil
 }
 
-// Handler traces the requests of next. A traced request names its span in traceparent, for the server that it may
-// be forwarded to.
+// Handler traces the requests of next. A traced request names its span in traceparent, for the
+// server that it may be forwarded to.
 func (f *Function) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began, status := time.Now(), 0 // aborted, unless next returns
@@ -44,7 +46,8 @@ func (f *Function) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// Settle sends new spans before the process is suspended. An export that takes too long goes on when it next runs.
+// Settle sends new spans before the process is suspended. An export that takes too long goes on
+// when it next runs.
 func (f *Function) Settle() {
 	if !f.queue.takeDirty() {
 		return

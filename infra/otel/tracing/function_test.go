@@ -31,7 +31,8 @@ func (d *distant) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan
 	}
 }
 
-// invoker returns a function that handles a request, and reports how long the process then stays awake.
+// invoker returns a function that handles a request, and reports how long the process then stays
+// awake.
 func invoker(t *testing.T, o Options) func(traceparent string) time.Duration {
 	o.Ceiling = true
 	f, err := OpenFunction(o, Routes{

@@ -36,8 +36,9 @@ func (c *Counts) Observe(meter metric.Meter) error {
 	return err
 }
 
-// queue batches spans, and exports them sendAfter after the first one or once there are batchSize. The SDK's batch
-// processor wakes a goroutine for each span, which costs more than the span (BenchmarkTracedAppend).
+// queue batches spans, and exports them sendAfter after the first one or once there are batchSize.
+// The SDK's batch processor wakes a goroutine for each span, which costs more than the span
+// (BenchmarkTracedAppend).
 type queue struct {
 	exporter sdktrace.SpanExporter
 	counts   *Counts
@@ -136,7 +137,8 @@ func (q *queue) export(ctx context.Context, batch []sdktrace.ReadOnlySpan) error
 	return err
 }
 
-// probe sends an empty batch in the background. It opens the connection and finds out whether the collector answers.
+// probe sends an empty batch in the background. It opens the connection and finds out whether the
+// collector answers.
 func (q *queue) probe() {
 	q.exporting <- struct{}{}
 	go func() {

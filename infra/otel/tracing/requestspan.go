@@ -22,7 +22,8 @@ const routeKey = attribute.Key("ursula.route")
 // slow is the duration from which a request that is not traced gets a span afterwards.
 const slow = time.Second
 
-// Begin starts the span of a request, and returns the request to use from then on. The span is nil if the request is not traced.
+// Begin starts the span of a request, and returns the request to use from then on. The span is nil
+// if the request is not traced.
 func (t *Traces) Begin(r *http.Request, began time.Time) (*http.Request, trace.Span) {
 	if t == nil || !t.shouldSample(r, began) {
 		return r, nil
@@ -31,7 +32,8 @@ func (t *Traces) Begin(r *http.Request, began time.Time) (*http.Request, trace.S
 	return r.WithContext(ctx), span
 }
 
-// shouldSample decides whether a request is traced. Without a ceiling it follows the traceparent header, or else samples at random.
+// shouldSample decides whether a request is traced. Without a ceiling it follows the traceparent
+// header, or else samples at random.
 func (t *Traces) shouldSample(r *http.Request, now time.Time) bool {
 	if t.ceiling != nil {
 		return t.ceiling.shareOf(r.Header, t.ignoreParent).take(now)
@@ -53,15 +55,16 @@ func (t *Traces) start(r *http.Request, began time.Time) (context.Context, trace
 	return t.tracer.Start(t.extract(r), t.name(r), trace.WithTimestamp(began), trace.WithSpanKind(trace.SpanKindServer))
 }
 
-// Abandon undoes Begin for a request that will begin again. Its span is never ended, and so is not exported.
+// Abandon undoes Begin for a request that will begin again. Its span is never ended, and so is not
+// exported.
 func (t *Traces) Abandon(s trace.Span, r *http.Request) {
 	if s != nil && t.ceiling != nil {
 		t.ceiling.shareOf(r.Header, t.ignoreParent).refund()
 	}
 }
 
-// shouldSampleLate decides whether a request that was not traced gets a span because it failed or was slow. That span
-// has no children: to have them, every request would have to record its steps.
+// shouldSampleLate decides whether a request that was not traced gets a span because it failed or
+// was slow. That span has no children: to have them, every request would have to record its steps.
 func (t *Traces) shouldSampleLate(r *http.Request, status int, took time.Duration, began time.Time) bool {
 	if t == nil || t.ceiling == nil {
 		return false
@@ -138,8 +141,8 @@ func version(r *http.Request) string {
 	return strconv.Itoa(r.ProtoMajor) + "." + strconv.Itoa(r.ProtoMinor)
 }
 
-// Finish ends the span of a request, if it has one or gets one now. Status 0 is an abort. Attributes
-// are all set here, because the SDK copies them each time.
+// Finish ends the span of a request, if it has one or gets one now. Status 0 is an abort.
+// Attributes are all set here, because the SDK copies them each time.
 func (t *Traces) Finish(s trace.Span, r *http.Request, status int, took time.Duration, began time.Time) {
 	if s == nil {
 		if !t.shouldSampleLate(r, status, took, began) {
@@ -172,7 +175,8 @@ func (t *Traces) Inject(ctx context.Context, h http.Header) bool {
 	return true
 }
 
-// Forwarded returns a view of t for requests from other servers. It continues all their traces and starts none.
+// Forwarded returns a view of t for requests from other servers. It continues all their traces and
+// starts none.
 func (t *Traces) Forwarded() *Traces {
 	forwarded := *t
 	forwarded.sample, forwarded.ignoreParent, forwarded.ceiling = 0, false, nil

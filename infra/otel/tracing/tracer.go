@@ -39,7 +39,8 @@ func (t tracer) Span(ctx context.Context) port.Span {
 	return nil
 }
 
-// Continue implements port.Tracer. The ceiling does not apply, because the server that started the trace has applied its own.
+// Continue implements port.Tracer. The ceiling does not apply, because the server that started the
+// trace has applied its own.
 func (t tracer) Continue(ctx context.Context, from port.Context, name string) (context.Context, port.Span) {
 	parent := remote(from)
 	if !parent.IsValid() || !parent.IsSampled() {
@@ -127,8 +128,8 @@ func (s span) End(at time.Time, err error) {
 	s.span.End(trace.WithTimestamp(at))
 }
 
-// step is an immutable, finished span with only a name and times. It avoids the 20 allocations of the SDK's mutable span,
-// and inherits its resource and scope from its parent.
+// step is an immutable, finished span with only a name and times. It avoids the 20 allocations of
+// the SDK's mutable span, and inherits its resource and scope from its parent.
 type step struct {
 	sdk.ReadOnlySpan
 	name         string

@@ -18,8 +18,9 @@ import (
 
 // Options say which requests are traced, and where the spans go.
 type Options struct {
-	// Endpoint is the base URL of an OTLP/HTTP collector, to which /v1/traces is appended. Empty: nothing is traced. The
-	// exporter's environment variables, such as OTEL_EXPORTER_OTLP_HEADERS, also apply.
+	// Endpoint is the base URL of an OTLP/HTTP collector, to which /v1/traces is appended. Empty:
+	// nothing is traced. The exporter's environment variables, such as OTEL_EXPORTER_OTLP_HEADERS,
+	// also apply.
 	Endpoint string
 	// URL is where spans go, if not below Endpoint.
 	URL string
@@ -33,7 +34,8 @@ type Options struct {
 	IgnoreParent bool
 	// Sample is the fraction of requests without a traceparent header that are traced.
 	Sample float64
-	// Ceiling replaces Sample: the server starts at most one trace a second, whatever clients ask for.
+	// Ceiling replaces Sample: the server starts at most one trace a second, whatever clients ask
+	// for.
 	Ceiling bool
 	// Service is service.name. Empty: ursula.
 	Service string
@@ -48,7 +50,8 @@ const (
 	batchSize = 512
 	// sendTimeout bounds how long the collector may take for a batch, attempts included.
 	sendTimeout = 30 * time.Second
-	// maxWaiting bounds the spans that are queued or being sent. Further spans are dropped, so that requests never wait for the collector.
+	// maxWaiting bounds the spans that are queued or being sent. Further spans are dropped, so that
+	// requests never wait for the collector.
 	maxWaiting = 2048
 	// maxAttribute bounds the characters of an attribute, unless a variable sets another limit.
 	// Collectors refuse a batch that is too large, and clients choose paths and user agents.
@@ -120,7 +123,8 @@ func (t *Traces) sampleRandomly() bool { return t.sample > 0 && rand.Float64() <
 // Flush exports the queued spans.
 func (t *Traces) Flush(ctx context.Context) error { return t.queue.ForceFlush(ctx) }
 
-// Close exports the queued spans and stops. If ctx ends first, it drops them without waiting for the collector.
+// Close exports the queued spans and stops. If ctx ends first, it drops them without waiting for
+// the collector.
 func (t *Traces) Close(ctx context.Context) error {
 	if t == nil {
 		return nil

@@ -14,8 +14,8 @@ import (
 // repairingClient sends spans whatever text they contain.
 type repairingClient struct{ otlptrace.Client }
 
-// UploadTraces implements otlptrace.Client. A batch with invalid text fails before anything is sent, so
-// valid batches need not be searched.
+// UploadTraces implements otlptrace.Client. A batch with invalid text fails before anything is
+// sent, so valid batches need not be searched.
 func (c repairingClient) UploadTraces(ctx context.Context, batch []*tracepb.ResourceSpans) error {
 	err := c.Client.UploadTraces(ctx, batch)
 	if err != nil && repair((&tracepb.TracesData{ResourceSpans: batch}).ProtoReflect()) {
@@ -24,8 +24,8 @@ func (c repairingClient) UploadTraces(ctx context.Context, batch []*tracepb.Reso
 	return err
 }
 
-// repair replaces invalid bytes in all strings of a message, and reports whether there were any. OTLP
-// has no map fields.
+// repair replaces invalid bytes in all strings of a message, and reports whether there were any.
+// OTLP has no map fields.
 func repair(m protoreflect.Message) (changed bool) {
 	visit := func(v protoreflect.Value, set func(protoreflect.Value)) {
 		switch v := v.Interface().(type) {

@@ -38,7 +38,8 @@ type exchange struct {
 	} `json:"response,omitzero"`
 }
 
-// segmentOf turns the span of a request into a segment with the name of its service, and any other into a subsegment.
+// segmentOf turns the span of a request into a segment with the name of its service, and any other
+// into a subsegment.
 func segmentOf(s sdktrace.ReadOnlySpan) segment {
 	id, rest := s.SpanContext().TraceID().String(), map[attribute.Key]any{}
 	d := segment{

@@ -1,6 +1,7 @@
 // Package xray sends spans to AWS X-Ray, for a Lambda function, which has no collector beside it.
 //
-// It calls PutTraceSegments, because X-Ray's OTLP endpoint needs Transaction Search, a setting of the whole account.
+// It calls PutTraceSegments, because X-Ray's OTLP endpoint needs Transaction Search, a setting of
+// the whole account.
 package xray
 
 import (
@@ -38,7 +39,8 @@ func Open(ctx context.Context) (*Exporter, error) {
 	})}, nil
 }
 
-// ExportSpans implements sdktrace.SpanExporter. Without spans it still calls X-Ray, which shows whether that answers.
+// ExportSpans implements sdktrace.SpanExporter. Without spans it still calls X-Ray, which shows
+// whether that answers.
 func (e *Exporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	if len(spans) == 0 {
 		return e.put(ctx, nil)

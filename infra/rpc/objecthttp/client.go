@@ -135,8 +135,8 @@ type reply struct {
 	received int // bytes of call.into, verified
 }
 
-// do makes a call and consumes the response. Errors wrap those of objstore, ErrStalled, ErrDigest or *StatusError, or come
-// from the connection. io.EOF is not wrapped, as objstore.Store requires.
+// do makes a call and consumes the response. Errors wrap those of objstore, ErrStalled, ErrDigest
+// or *StatusError, or come from the connection. io.EOF is not wrapped, as objstore.Store requires.
 func (c *Client) do(ctx context.Context, call call) (reply, error) {
 	if err := objstore.CheckKey(call.key); err != nil {
 		return reply{}, err
@@ -277,7 +277,8 @@ func (o *outgoing) Close() error {
 	return nil
 }
 
-// wait blocks until the HTTP transport has closed the body, which may be after it has returned the response.
+// wait blocks until the HTTP transport has closed the body, which may be after it has returned the
+// response.
 func (o *outgoing) wait() {
 	if o != nil {
 		<-o.closed

@@ -1,9 +1,11 @@
-// Package objecthttp transfers objects between the local object stores of nodes, over HTTP on connections that the caller
-// provides. Client implements peerstore.Remote, and Server serves the peer's store.
+// Package objecthttp transfers objects between the local object stores of nodes, over HTTP on
+// connections that the caller provides. Client implements peerstore.Remote, and Server serves the
+// peer's store.
 //
-// Invariants: a body is accepted only if the digest in its trailer matches; an object is stored only once it is complete,
-// so an interrupted transfer leaves nothing; either side aborts a call that makes no progress; a server's memory is
-// bounded by Receivers times MaxObject. docs/internals/formats/objects.md specifies the requests.
+// Invariants: a body is accepted only if the digest in its trailer matches; an object is stored
+// only once it is complete, so an interrupted transfer leaves nothing; either side aborts a call
+// that makes no progress; a server's memory is bounded by Receivers times MaxObject.
+// docs/internals/formats/objects.md specifies the requests.
 //
 // The package does not know who the peers are, whether they may talk to each
 // other, or what objects contain.

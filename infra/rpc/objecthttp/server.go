@@ -21,15 +21,16 @@ import (
 // DefaultReceivers is how many objects a server receives at a time by default.
 const DefaultReceivers = 4
 
-// ServerOptions configure a Server. Bucket is required and must be a local store: a server never forwards requests.
+// ServerOptions configure a Server. Bucket is required and must be a local store: a server never
+// forwards requests.
 type ServerOptions struct {
 	Bucket    objstore.Store
 	Logger    *slog.Logger  // nil discards
 	Idle      time.Duration // 0 means DefaultIdle
 	MaxObject int64         // bytes; 0 means peerstore.DefaultMaxObject
 	Receivers int           // 0 means DefaultReceivers
-	// Stalled reports whether the disk hangs. Reads and deletions are then refused, so that no peer waits for them. It must
-	// not block. Optional.
+	// Stalled reports whether the disk hangs. Reads and deletions are then refused, so that no peer
+	// waits for them. It must not block. Optional.
 	Stalled func() bool
 }
 
@@ -106,7 +107,8 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	http.Error(w, err.Error(), errorTable.Match(err).Status)
 }
 
-// errorTable maps errors to statuses. Other errors get status 500. The responses are plain text and have no codes.
+// errorTable maps errors to statuses. Other errors get status 500. The responses are plain text and
+// have no codes.
 var errorTable = problem.Table{
 	{Err: objstore.ErrNotFound, Status: http.StatusNotFound},
 	{Err: objstore.ErrKey, Status: http.StatusBadRequest},
@@ -147,7 +149,8 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send sends a span within the object. After an error it omits the digest, so that the client detects the truncation.
+// send sends a span within the object. After an error it omits the digest, so that the client
+// detects the truncation.
 func (s *Server) send(w http.ResponseWriter, r *http.Request, status int, part span) {
 	header := w.Header()
 	header.Set("Trailer", digestHeader)
@@ -182,8 +185,8 @@ func (s *Server) stream(ctx context.Context, w http.ResponseWriter, key string, 
 	return sum.Sum32(), nil
 }
 
-// put receives an object and stores it. The client waits for 100 Continue, which the first read of the body triggers, so
-// it sends nothing before it is admitted.
+// put receives an object and stores it. The client waits for 100 Continue, which the first read of
+// the body triggers, so it sends nothing before it is admitted.
 func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	size, err := s.size(r)
 	if err == nil {
@@ -263,5 +266,6 @@ func (p *progressReader) Read(b []byte) (int, error) {
 	return p.body.Read(b[:min(len(b), pieceSize)])
 }
 
-// clearDeadline is needed because net/http keeps reading while the object is stored, to detect a disconnect.
+// clearDeadline is needed because net/http keeps reading while the object is stored, to detect a
+// disconnect.
 func (p *progressReader) clearDeadline() error { return p.control.SetReadDeadline(time.Time{}) }

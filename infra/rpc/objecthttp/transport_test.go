@@ -14,8 +14,8 @@ import (
 	"ursula/infra/rpc/transport/transporttest"
 )
 
-// A peer stops in the middle of a body while its connection stays healthy. net/http gives up by closing the stream, so this
-// needs the streams between nodes and not a pipe.
+// A peer stops in the middle of a body while its connection stays healthy. net/http gives up by
+// closing the stream, so this needs the streams between nodes and not a pipe.
 func TestPeerHangsMidBodyOnARealStream(t *testing.T) {
 	one, two := transporttest.OnTCP(t, "1"), transporttest.OnTCP(t, "2")
 	transporttest.MakePeers(one, two)

@@ -12,13 +12,14 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// SendAhead sends entries that the leader is about to store to the followers that have all earlier entries, so that the
-// leader writes to its disk in parallel with them (Raft thesis, 10.2.1). Raft passes entries to its pipelines only after
-// storing them; the pipeline then adopts the request that is already in flight. The leader still counts toward the quorum
-// only after it has stored the entries, and a follower only after it has responded.
+// SendAhead sends entries that the leader is about to store to the followers that have all earlier
+// entries, so that the leader writes to its disk in parallel with them (Raft thesis, 10.2.1). Raft
+// passes entries to its pipelines only after storing them; the pipeline then adopts the request
+// that is already in flight. The leader still counts toward the quorum only after it has stored the
+// entries, and a follower only after it has responded.
 //
-// The entries must be consecutive and of one term, and commit must be a committed index. SendAhead never blocks; what it
-// cannot send, Raft sends later.
+// The entries must be consecutive and of one term, and commit must be a committed index. SendAhead
+// never blocks; what it cannot send, Raft sends later.
 func (g *Group) SendAhead(entries []*raft.Log, commit uint64) {
 	if inOneFrame(entries) {
 		for _, p := range g.openPipelines() {
@@ -68,7 +69,8 @@ func requestLast(r *raft.AppendEntriesRequest) lastRequest {
 	return lastRequest{r.RPCHeader, r.Term, r.LeaderCommitIndex, last(r)}
 }
 
-// pushAhead queues a request before Raft makes it, if it continues the last one and no other request has been sent ahead.
+// pushAhead queues a request before Raft makes it, if it continues the last one and no other
+// request has been sent ahead.
 func (p *pipeline) pushAhead(entries []*raft.Log, commit uint64) *future {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,12 +89,12 @@ func (p *pipeline) pushAhead(entries []*raft.Log, commit uint64) *future {
 	return f
 }
 
-// maxAheadAge is the maximum age at which a request that was sent ahead may be adopted. Raft counts the response as a
-// contact at the time of its own request.
+// maxAheadAge is the maximum age at which a request that was sent ahead may be adopted. Raft counts
+// the response as a contact at the time of its own request.
 const maxAheadAge = 100 * time.Millisecond
 
-// adopt returns the request that was sent ahead if it matches args. Otherwise it discards that request, because Raft's
-// view of the follower is authoritative.
+// adopt returns the request that was sent ahead if it matches args. Otherwise it discards that
+// request, because Raft's view of the follower is authoritative.
 func (p *pipeline) adopt(args *raft.AppendEntriesRequest) *future {
 	p.mu.Lock()
 	defer p.mu.Unlock()

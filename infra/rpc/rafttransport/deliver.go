@@ -7,8 +7,8 @@ var (
 	errRejected  = errors.New("the follower has another log or a later term")
 )
 
-// deliver passes completed futures to Raft, in order. It runs on the connection's reader and must not block, so it starts
-// deliverSlowly if the channel is full. mu is held.
+// deliver passes completed futures to Raft, in order. It runs on the connection's reader and must
+// not block, so it starts deliverSlowly if the channel is full. mu is held.
 func (p *pipeline) deliver() {
 	if p.behind {
 		return
@@ -41,8 +41,8 @@ func (p *pipeline) deliverSlowly() {
 	p.behind = false
 }
 
-// next returns the first future if it is answered and Raft has asked for it, and otherwise nil. If that request has failed, next
-// ends the pipeline instead.
+// next returns the first future if it is answered and Raft has asked for it, and otherwise nil. If
+// that request has failed, next ends the pipeline instead.
 func (p *pipeline) next() *future {
 	if p.err != nil || len(p.queue) == 0 || !p.queue[0].ready || p.queue[0] == p.ahead {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// entryMemory bounds the memory of entries in transit. Requests that fit into a frame never wait for larger ones, and
-// are never refused because of them.
+// entryMemory bounds the memory of entries in transit. Requests that fit into a frame never wait
+// for larger ones, and are never refused because of them.
 type entryMemory struct {
 	sent         quota.Queues   // large requests without an answer, by follower
 	sentBytes    atomic.Int64   // size of the requests in sent, for all followers
@@ -49,14 +49,15 @@ func wholeEntries() entrySource {
 	}
 }
 
-// LoadEntries lets requests have entries without their data, so that a request takes no memory while it waits. size
-// returns the bytes of such an entry, and load a copy that has them. Call it before the first request.
+// LoadEntries lets requests have entries without their data, so that a request takes no memory
+// while it waits. size returns the bytes of such an entry, and load a copy that has them. Call it
+// before the first request.
 func (g *Group) LoadEntries(size func(*raft.Log) int, load func(*raft.Log) (*raft.Log, error)) {
 	g.source = entrySource{size, load}
 }
 
-// reserve waits until a follower has answered enough other requests. The caller calls release, at least once, when it
-// no longer waits for the answer.
+// reserve waits until a follower has answered enough other requests. The caller calls release, at
+// least once, when it no longer waits for the answer.
 func (g *Group) reserve(ctx context.Context, peer string, args *raft.AppendEntriesRequest) (release func(), err error) {
 	size := int64(0)
 	for _, e := range args.Entries {
@@ -76,15 +77,16 @@ func (g *Group) reserve(ctx context.Context, peer string, args *raft.AppendEntri
 	}), nil
 }
 
-// entryTimeout returns the timeout of a request that has its reservation. It grows with the large requests in flight, which may
-// be ahead of it on the link. Otherwise a slow link would carry them again and again.
+// entryTimeout returns the timeout of a request that has its reservation. It grows with the large
+// requests in flight, which may be ahead of it on the link. Otherwise a slow link would carry them
+// again and again.
 func (t *Transport) entryTimeout() time.Duration {
 	const perByte = time.Second / (1 << 20)
 	return t.options.Timeout + time.Duration(t.memory.sentBytes.Load())*perByte
 }
 
-// compressed returns transport.Compressed if a request with these entries may be compressed, and else 0. One without
-// entries is not, so that idle connections need no history.
+// compressed returns transport.Compressed if a request with these entries may be compressed, and
+// else 0. One without entries is not, so that idle connections need no history.
 func (g *Group) compressed(entries []*raft.Log) transport.Mode {
 	secret := g.t.options.Secret
 	if len(entries) == 0 || secret != nil && slices.ContainsFunc(entries, func(e *raft.Log) bool { return secret(e.Data) }) {
@@ -93,7 +95,8 @@ func (g *Group) compressed(entries []*raft.Log) transport.Mode {
 	return transport.Compressed
 }
 
-// sendEntries loads the entries of a request and sends it. It leaves args unchanged, and does not copy a large entry.
+// sendEntries loads the entries of a request and sends it. It leaves args unchanged, and does not
+// copy a large entry.
 func (g *Group) sendEntries(c *transport.Conn, h wire.Header, args *raft.AppendEntriesRequest, stop <-chan struct{}) (err error) {
 	const mode = transport.Ordered | transport.Wait
 	loaded := *args

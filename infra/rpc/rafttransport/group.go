@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxInflight limits the unanswered requests of a pipeline. A group's queue holds those of two pipelines: the old leader's and the new one's.
+// maxInflight limits the unanswered requests of a pipeline. A group's queue holds those of two
+// pipelines: the old leader's and the new one's.
 const (
 	maxInflight = 32
 	groupQueue  = 2 * maxInflight
@@ -28,12 +29,14 @@ type Group struct {
 	heartbeat atomic.Pointer[func(raft.RPC)]
 	check     atomic.Pointer[func() error]
 	revise    atomic.Pointer[func(any) any] // see ReviseRequests
-	// term is the term in which the main loop last followed or voted; 0 while it may be a candidate.
+	// term is the term in which the main loop last followed or voted; 0 while it may be a
+	// candidate.
 	term atomic.Uint64
 
 	mu     sync.Mutex // serializes sends on pending and consumer
 	closed bool
-	// waitingSince is when the main loop last answered a request, or got one while it had none; in nanoseconds since created.
+	// waitingSince is when the main loop last answered a request, or got one while it had none; in
+	// nanoseconds since created.
 	waitingSince atomic.Int64
 	created      time.Time
 
@@ -123,7 +126,8 @@ func (g *Group) Inject(rpc raft.RPC) bool {
 // check fails, the peer gets its error instead. check may wait for the disk.
 func (g *Group) CheckResponses(check func() error) { g.check.Store(&check) }
 
-// ReviseRequests has the group pass each request of a peer through revise before Raft gets it, except heartbeats and snapshots.
+// ReviseRequests has the group pass each request of a peer through revise before Raft gets it,
+// except heartbeats and snapshots.
 func (g *Group) ReviseRequests(revise func(request any) any) { g.revise.Store(&revise) }
 
 // checked returns the response that may be sent in place of r.

@@ -13,13 +13,14 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// heartbeatPeriod is the interval at which heartbeats are sent, to all peers at once. It roughly equals Raft's shortest heartbeat interval.
+// heartbeatPeriod is the interval at which heartbeats are sent, to all peers at once. It roughly
+// equals Raft's shortest heartbeat interval.
 const heartbeatPeriod = 250 * time.Millisecond
 
 // heartbeats batches the heartbeats of all groups to a peer into one message per heartbeatPeriod.
 //
-// Invariant: a heartbeat is answered only by a message that was sent after the heartbeat was queued. So the response
-// proves as recent a contact as it would without batching.
+// Invariant: a heartbeat is answered only by a message that was sent after the heartbeat was
+// queued. So the response proves as recent a contact as it would without batching.
 type heartbeats struct {
 	mu         sync.Mutex
 	collecting map[*transport.Conn]*round
@@ -35,8 +36,8 @@ type round struct {
 	done      chan struct{} // closed when confirmed or err is set
 }
 
-// sendHeartbeat sends a heartbeat in a batch. If the follower does not confirm it, it is resent as a separate request,
-// which the follower's main loop handles.
+// sendHeartbeat sends a heartbeat in a batch. If the follower does not confirm it, it is resent as
+// a separate request, which the follower's main loop handles.
 func (g *Group) sendHeartbeat(target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	c, err := g.t.links.Conn(string(target))
 	if err != nil {
@@ -59,7 +60,8 @@ func header(node string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(node), Addr: []byte(node)}
 }
 
-// join adds a heartbeat to the connection's open round, and returns the round and the heartbeat's index in it.
+// join adds a heartbeat to the connection's open round, and returns the round and the heartbeat's
+// index in it.
 func (t *Transport) join(c *transport.Conn, h message.GroupTerm) (r *round, i int) {
 	t.heartbeats.mu.Lock()
 	defer t.heartbeats.mu.Unlock()

@@ -186,7 +186,8 @@ func TestAVoterConfirmsHeartbeatsOfItsLeader(t *testing.T) {
 	})
 }
 
-// A group that cannot store its term sends no response, and so confirms no heartbeat of that term either.
+// A group that cannot store its term sends no response, and so confirms no heartbeat of that term
+// either.
 func TestAFailedCheckWithholdsResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := pair(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The requests of a group share one response channel, so a missing or extra response would shift all later ones.
+// The requests of a group share one response channel, so a missing or extra response would shift
+// all later ones.
 func TestRaftAnswersEachRequestOnceAndInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newNetwork().node(t, "1").Group(7)

@@ -69,8 +69,8 @@ func (g *Group) openPipeline(peer string, out chan raft.AppendFuture) (*pipeline
 	return p, nil
 }
 
-// Reopen returns a new pipeline to the same follower, with the same Consumer. Its first future is the given request, which
-// the follower has just answered.
+// Reopen returns a new pipeline to the same follower, with the same Consumer. Its first future is
+// the given request, which the follower has just answered.
 func (p *pipeline) Reopen(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendPipeline, error) {
 	next, err := p.g.openPipeline(string(p.from), p.out)
 	if err != nil {
@@ -87,7 +87,8 @@ func (p *pipeline) Reopen(args *raft.AppendEntriesRequest, resp *raft.AppendEntr
 // AfterEnd calls f in a new goroutine once the pipeline has failed or is closed.
 func (p *pipeline) AfterEnd(f func()) { context.AfterFunc(p.active, f) }
 
-// Delivered returns the last entry whose acknowledgement went to the Consumer, or zeros, and whether a rejection went there.
+// Delivered returns the last entry whose acknowledgement went to the Consumer, or zeros, and
+// whether a rejection went there.
 func (p *pipeline) Delivered() (term, index uint64, rejected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

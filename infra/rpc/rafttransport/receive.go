@@ -60,8 +60,9 @@ type pendingRPC struct {
 	size   int    // size of a request with entries, else 0
 }
 
-// enqueue passes a request to Raft's main loop without blocking. It returns false if the queue or its memory is exhausted, or if the
-// loop has been blocked for longer than the peers' timeout: each retry of their entries would then take more memory.
+// enqueue passes a request to Raft's main loop without blocking. It returns false if the queue or
+// its memory is exhausted, or if the loop has been blocked for longer than the peers' timeout: each
+// retry of their entries would then take more memory.
 func (g *Group) enqueue(r pendingRPC, command any) bool {
 	entries, ok := command.(*raft.AppendEntriesRequest)
 	if ok {
@@ -93,8 +94,9 @@ func (g *Group) enqueue(r pendingRPC, command any) bool {
 	return true
 }
 
-// answer sends the responses of Raft's main loop to the peers. One goroutine per group is enough, because the loop answers
-// each request once, in order. The loop never blocks on g.responses, which has the capacity of g.pending.
+// answer sends the responses of Raft's main loop to the peers. One goroutine per group is enough,
+// because the loop answers each request once, in order. The loop never blocks on g.responses, which
+// has the capacity of g.pending.
 func (g *Group) answer() {
 	defer close(g.answered)
 	for {

@@ -60,8 +60,8 @@ func (g *Group) RequestPreVote(_ raft.ServerID, target raft.ServerAddress, args 
 	return g.callPeer(target, message.KindPreVote, args, resp)
 }
 
-// TimeoutNow implements raft.Transport. It does not wait for the response, which is empty: Raft rejects proposals during
-// this call, even if it has lost and regained the leadership meanwhile.
+// TimeoutNow implements raft.Transport. It does not wait for the response, which is empty: Raft
+// rejects proposals during this call, even if it has lost and regained the leadership meanwhile.
 func (g *Group) TimeoutNow(_ raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
 	c, err := g.t.links.Conn(string(target))
 	if err != nil {
@@ -97,8 +97,8 @@ func (g *Group) call(c *transport.Conn, k wire.Kind, m transport.Mode, args, res
 	return g.exchange(c, k, g.t.options.Timeout, resp, func(h wire.Header) error { return send(c, h, m, args, nil) })
 }
 
-// voteTimeouts is how many times Options.Timeout a vote may take. The voter syncs twice, and a group without it may have no
-// leader.
+// voteTimeouts is how many times Options.Timeout a vote may take. The voter syncs twice, and a
+// group without it may have no leader.
 const voteTimeouts = 6
 
 // exchange is call with a function that sends the request. Quit ends the wait.
@@ -149,7 +149,8 @@ func (w *call) Lost(cause error) {
 	close(w.done)
 }
 
-// decodeAnswer decodes a response. Only its header may have byte slices, because the body is not copied.
+// decodeAnswer decodes a response. Only its header may have byte slices, because the body is not
+// copied.
 func decodeAnswer(m transport.Message, from []byte, resp any) error {
 	if err := m.Err(string(from)); err != nil {
 		return err
@@ -175,8 +176,9 @@ func last(r *raft.AppendEntriesRequest) position {
 	return before(r)
 }
 
-// limit shortens a request to the first entries that fit, and at least one. It also caps the commit index at the last of
-// them: a follower commits all it has up to that index, and after that entry it may have entries of another leader.
+// limit shortens a request to the first entries that fit, and at least one. It also caps the commit
+// index at the last of them: a follower commits all it has up to that index, and after that entry
+// it may have entries of another leader.
 func (g *Group) limit(args *raft.AppendEntriesRequest) {
 	args.Entries = g.fitting(args.Entries)
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, last(args).index)
@@ -194,8 +196,9 @@ func (g *Group) fitting(entries []*raft.Log) []*raft.Log {
 	return entries
 }
 
-// connWaiters holds the newest AppendEntries request that waits for each disconnected peer. Raft backs off after a failed
-// request, so requests wait instead of failing, and the peer gets its entries as soon as it reconnects.
+// connWaiters holds the newest AppendEntries request that waits for each disconnected peer. Raft
+// backs off after a failed request, so requests wait instead of failing, and the peer gets its
+// entries as soon as it reconnects.
 type connWaiters struct {
 	mu      sync.Mutex
 	quit    bool
@@ -207,7 +210,8 @@ type connWaiter struct {
 	canceled chan struct{} // closed when a newer request waits, or after Quit
 }
 
-// begin replaces the peer's waiter. It returns false after Quit, or if a request of a later term is waiting.
+// begin replaces the peer's waiter. It returns false after Quit, or if a request of a later term is
+// waiting.
 func (a *connWaiters) begin(peer raft.ServerAddress, term uint64) (w connWaiter, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -247,9 +251,10 @@ func (g *Group) awaitConn(target raft.ServerAddress, term uint64) (*transport.Co
 // Reaches reports whether a node is connected.
 func (g *Group) Reaches(node string) bool { return g.t.links.Connected(node) }
 
-// Quit fails all current and future requests of a leader, so that it loses contact with its followers. Call it before shutting down
-// the group's Raft, which waits for its requests and, while it has contact with a quorum, for entries that can no longer be stored.
-// It also ends the transfer of snapshots, in both directions.
+// Quit fails all current and future requests of a leader, so that it loses contact with its
+// followers. Call it before shutting down the group's Raft, which waits for its requests and, while
+// it has contact with a quorum, for entries that can no longer be stored. It also ends the transfer
+// of snapshots, in both directions.
 func (g *Group) Quit() {
 	g.quit()
 	g.connWaiters.mu.Lock()

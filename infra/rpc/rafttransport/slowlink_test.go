@@ -13,7 +13,8 @@ import (
 	"ursula/infra/rpc/transport/transporttest"
 )
 
-// slowListener accepts connections that buffer what the peer writes, and deliver 2 MB of it a second.
+// slowListener accepts connections that buffer what the peer writes, and deliver 2 MB of it a
+// second.
 type slowListener struct{ net.Listener }
 
 func (l slowListener) Accept() (net.Conn, error) {

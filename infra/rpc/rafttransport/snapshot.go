@@ -81,8 +81,9 @@ func (g *Group) sendSnapshot(peer string, args *raft.InstallSnapshotRequest, res
 	return message.Decode(body, []byte(peer), resp)
 }
 
-// exchangeContent sends a snapshot's content, and returns the answer. It reads meanwhile, because a write does not notice that the
-// follower has closed the stream or failed. The caller closes the stream.
+// exchangeContent sends a snapshot's content, and returns the answer. It reads meanwhile, because a
+// write does not notice that the follower has closed the stream or failed. The caller closes the
+// stream.
 func exchangeContent(s idleLimited, peer string, data io.Reader, size int64) ([]byte, error) {
 	_ = s.SetReadDeadline(time.Time{})
 	var body []byte
@@ -103,7 +104,8 @@ func exchangeContent(s idleLimited, peer string, data io.Reader, size int64) ([]
 	return body, err
 }
 
-// abortOnQuit makes Quit end the transfer on a stream. Raft's shutdown waits for a transfer, which may take minutes.
+// abortOnQuit makes Quit end the transfer on a stream. Raft's shutdown waits for a transfer, which
+// may take minutes.
 func (g *Group) abortOnQuit(s net.Conn) (stop func() bool) {
 	return context.AfterFunc(g.active, func() { _ = s.Close() })
 }
@@ -136,8 +138,8 @@ func (t *Transport) acceptSnapshots() {
 	}
 }
 
-// receiveSnapshot lets Raft's main loop read the content from the stream. That loop casts no vote meanwhile, so the sender may pause
-// only for the usual time, whatever the size.
+// receiveSnapshot lets Raft's main loop read the content from the stream. That loop casts no vote
+// meanwhile, so the sender may pause only for the usual time, whatever the size.
 func (t *Transport) receiveSnapshot(s idleLimited) {
 	defer s.Close()
 	g, request, err := t.readSnapshotRequest(s, s.RemoteAddr().String())
@@ -180,7 +182,8 @@ func (t *Transport) readSnapshotRequest(r io.Reader, from string) (*Group, *raft
 	return g, request, message.Decode(b[4:], []byte(from), request)
 }
 
-// heldIsSuccess reports success for a snapshot that was skipped because the replica already has all of its entries.
+// heldIsSuccess reports success for a snapshot that was skipped because the replica already has all
+// of its entries.
 func heldIsSuccess(r raft.RPCResponse) raft.RPCResponse {
 	var held interface{ Held() bool }
 	response, ok := r.Response.(*raft.InstallSnapshotResponse)
@@ -228,7 +231,8 @@ func sendContent(w io.Writer, r io.Reader, n int64) error {
 	return nil
 }
 
-// content reads what sendContent wrote. It returns only verified bytes, because the follower stores them under a new checksum.
+// content reads what sendContent wrote. It returns only verified bytes, because the follower stores
+// them under a new checksum.
 type content struct {
 	from   io.Reader
 	left   int64 // bytes still to come

@@ -134,7 +134,8 @@ func TestASnapshotThatNobodyReads(t *testing.T) {
 	}
 }
 
-// The sender announces a large snapshot, of which the follower reads nothing for longer than a small one may pause.
+// The sender announces a large snapshot, of which the follower reads nothing for longer than a
+// small one may pause.
 func TestTheTransferOfALargeSnapshotOutlastsAPause(t *testing.T) {
 	options := rafttransport.Options{SnapshotIdle: 200 * time.Millisecond}
 	one, two := on(t, transporttest.OnTCP(t, "1"), options), onTCP(t, "2")
@@ -155,7 +156,8 @@ func TestTheTransferOfALargeSnapshotOutlastsAPause(t *testing.T) {
 	}
 }
 
-// Raft's main loop reads the content, and casts no vote meanwhile. So a leader whose disk hangs must not hold it for long.
+// Raft's main loop reads the content, and casts no vote meanwhile. So a leader whose disk hangs
+// must not hold it for long.
 func TestAFollowerGivesUpALargeSnapshotThatStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		two := newNetwork().node(t, "2")

@@ -41,15 +41,18 @@ import (
 type Options struct {
 	// Node is the id of this node.
 	Node string
-	// Timeout bounds each request but for snapshots and votes; see also entryTimeout. The default is 5 s.
+	// Timeout bounds each request but for snapshots and votes; see also entryTimeout. The default
+	// is 5 s.
 	Timeout time.Duration
-	// SnapshotIdle is how long a small snapshot may make no progress (see rpc.StateIdle). The default is 30 s.
+	// SnapshotIdle is how long a small snapshot may make no progress (see rpc.StateIdle). The
+	// default is 30 s.
 	SnapshotIdle time.Duration
-	// EntryBytes bounds the large requests that this node has received and not answered; it refuses more. Each
-	// follower is sent a quarter as much at a time. A single request may be larger. The default is no limit.
+	// EntryBytes bounds the large requests that this node has received and not answered; it refuses
+	// more. Each follower is sent a quarter as much at a time. A single request may be larger. The
+	// default is no limit.
 	EntryBytes int64
-	// Secret reports whether the data of an entry may contain keys or credentials. Such an entry is not compressed. By
-	// default none is secret.
+	// Secret reports whether the data of an entry may contain keys or credentials. Such an entry is
+	// not compressed. By default none is secret.
 	Secret func(data []byte) bool
 }
 

@@ -8,10 +8,11 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// A follower syncs once for each request, and handles votes in the same queue. With a full pipeline, one whose syncs take
-// 300 ms would answer a vote after 10 s. So a follower that takes longer than lateAnswer gets only lateInflight requests at
-// a time, and Raft puts more entries into each. A backlog would fill the pipeline before the first answer, so its window
-// starts at lateInflight, and grows by one with each answer.
+// A follower syncs once for each request, and handles votes in the same queue. With a full
+// pipeline, one whose syncs take 300 ms would answer a vote after 10 s. So a follower that takes
+// longer than lateAnswer gets only lateInflight requests at a time, and Raft puts more entries into
+// each. A backlog would fill the pipeline before the first answer, so its window starts at
+// lateInflight, and grows by one with each answer.
 const (
 	lateAnswer   = 100 * time.Millisecond
 	lateInflight = 2

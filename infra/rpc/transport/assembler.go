@@ -9,8 +9,8 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// assembler reassembles fragmented messages. It allocates only for what has arrived, and allows maxInterleaved incomplete
-// messages. The zero value has no other limit.
+// assembler reassembles fragmented messages. It allocates only for what has arrived, and allows
+// maxInterleaved incomplete messages. The zero value has no other limit.
 type assembler struct {
 	memory  callMemory // shared with other connections
 	begun   map[uint64]*fragments

@@ -12,8 +12,9 @@ import (
 // traffic counts the bytes between two nodes in one class, over all its connections.
 type traffic struct{ in, out atomic.Uint64 }
 
-// baseConn is the lowest layer of a connection, below TLS. It counts traffic and, after startBuffering, buffers writes:
-// crypto/tls cannot resume a short write, and would make a system call for each record.
+// baseConn is the lowest layer of a connection, below TLS. It counts traffic and, after
+// startBuffering, buffers writes: crypto/tls cannot resume a short write, and would make a system
+// call for each record.
 type baseConn struct {
 	net.Conn
 	socket    *socket.Conn // Conn as a socket, or nil if it is not one
@@ -24,7 +25,8 @@ type baseConn struct {
 	buffer []byte
 }
 
-// maxBuffered bounds the buffer. Only a peer that keeps requesting key updates without reading can reach it.
+// maxBuffered bounds the buffer. Only a peer that keeps requesting key updates without reading can
+// reach it.
 const maxBuffered = 2 * writeBytes
 
 var errBufferFull = errors.New("too many records of TLS wait to be written")
@@ -37,7 +39,8 @@ func newBaseConn(raw net.Conn) *baseConn {
 	return l
 }
 
-// startBuffering makes Write append to the buffer that take drains. Call it before the connection is shared.
+// startBuffering makes Write append to the buffer that take drains. Call it before the connection
+// is shared.
 func (l *baseConn) startBuffering() { l.buffering = true }
 
 // Read implements net.Conn.

@@ -21,7 +21,8 @@ func (r *recorder) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TLS numbers its records, so one that its Read has written must precede later ones, even if the socket takes a byte at a time.
+// TLS numbers its records, so one that its Read has written must precede later ones, even if the
+// socket takes a byte at a time.
 func TestRecordsFromReadKeepTheirPlace(t *testing.T) {
 	c := newConn(newOpened(&recorder{}), 1, nil)
 	var sent []byte

@@ -119,7 +119,8 @@ func (w *call) wait(ctx context.Context, u rpc.Until) ([]byte, error) {
 	return w.answer, w.err
 }
 
-// abandon cancels the call at the peer. A request that was not sent completely has certainly not been executed.
+// abandon cancels the call at the peer. A request that was not sent completely has certainly not
+// been executed.
 func (w *call) abandon(cause error) error {
 	if w.withdraw() {
 		if w.lost == nil { // the connection is up, but too slow
@@ -132,7 +133,8 @@ func (w *call) abandon(cause error) error {
 	return lost(cause)
 }
 
-// withdraw removes a fragmented request from the outbox, and reports whether any fragments were unsent.
+// withdraw removes a fragmented request from the outbox, and reports whether any fragments were
+// unsent.
 func (w *call) withdraw() bool {
 	if w.large == nil {
 		return false
@@ -144,8 +146,8 @@ func (w *call) withdraw() bool {
 
 func (w *call) cancel() wire.Header { return wire.Header{Kind: wire.Cancel, ID: w.header.ID} }
 
-// Notify sends a one-way message (a notice) of up to 64 KiB. It never blocks, and returns false if the peer is not connected
-// or the outbox is full. Notices may be lost or reordered.
+// Notify sends a one-way message (a notice) of up to 64 KiB. It never blocks, and returns false if
+// the peer is not connected or the outbox is full. Notices may be lost or reordered.
 func (t *Transport) Notify(peer string, m rpc.Method, payload []byte) bool {
 	p, err := t.peer(peer)
 	if err != nil || len(payload) > wire.MaxBody {
@@ -161,11 +163,12 @@ func (t *Transport) Notify(peer string, m rpc.Method, payload []byte) bool {
 
 var errCanceled = errors.New("the call is over")
 
-// answerGrace is how long a call still waits after rpc.Until.Cancel is closed. A live peer answers within it, which is cheaper than a retry.
+// answerGrace is how long a call still waits after rpc.Until.Cancel is closed. A live peer answers
+// within it, which is cheaper than a retry.
 const answerGrace = 100 * time.Millisecond
 
-// waitAfterCancel waits for the answer after rpc.Until.Cancel is closed: for answerGrace if the call may be retried, and
-// otherwise until ctx ends. It returns nil if the call has completed.
+// waitAfterCancel waits for the answer after rpc.Until.Cancel is closed: for answerGrace if the
+// call may be retried, and otherwise until ctx ends. It returns nil if the call has completed.
 func (w *call) waitAfterCancel(ctx context.Context, again bool) error {
 	var late <-chan time.Time
 	if again {
@@ -207,7 +210,8 @@ type timedWaiter struct {
 
 func newPending() *pending { return &pending{waiters: map[uint64]timedWaiter{}} }
 
-// Expect registers w for the answer to a request that is about to be sent, and returns the request's id. A timeout of 0 means none.
+// Expect registers w for the answer to a request that is about to be sent, and returns the
+// request's id. A timeout of 0 means none.
 func (c *Conn) Expect(w Waiter, timeout time.Duration) (id uint64, err error) {
 	until := uint64(0)
 	if timeout > 0 {

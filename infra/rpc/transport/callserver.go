@@ -11,14 +11,16 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// A call is offered to its method's InlineHandler, AsyncHandler and Handler, in that order, until one accepts it.
+// A call is offered to its method's InlineHandler, AsyncHandler and Handler, in that order, until
+// one accepts it.
 
-// InlineHandler handles a call or notice inline, on the goroutine that reads the connection, so it must not block. The payload is
-// valid until it returns. If ok is false, the next handler is tried.
+// InlineHandler handles a call or notice inline, on the goroutine that reads the connection, so it
+// must not block. The payload is valid until it returns. If ok is false, the next handler is tried.
 type InlineHandler func(from string, payload []byte) (answer []byte, ok bool)
 
-// AsyncHandler starts an asynchronous call on the goroutine that reads the connection, so it must not block. It owns the payload. If ok is
-// true, it must eventually answer through reply; no goroutine waits meanwhile. It is not notified of cancellation.
+// AsyncHandler starts an asynchronous call on the goroutine that reads the connection, so it must
+// not block. It owns the payload. If ok is true, it must eventually answer through reply; no
+// goroutine waits meanwhile. It is not notified of cancellation.
 type AsyncHandler func(from string, payload []byte, reply *Reply) (ok bool)
 
 // HandleInline sets a method's InlineHandler. The method needs a Handler too.
@@ -40,7 +42,8 @@ const (
 // callLoad is what counts against those bounds.
 type callLoad struct{ calls, bytes int }
 
-// callMemory counts the payloads above wire.MaxBody of all peers (see Options.CallBytes). The zero value has no limit.
+// callMemory counts the payloads above wire.MaxBody of all peers (see Options.CallBytes). The zero
+// value has no limit.
 type callMemory struct{ clients, cluster *quota.Counter }
 
 func newCallMemory(limit int64) callMemory {
@@ -179,7 +182,8 @@ func (s *callServer) end(h wire.Header, size int) {
 	}
 }
 
-// answer sends the answer, unless ctx ends first: the caller has then given up, or lost the connection.
+// answer sends the answer, unless ctx ends first: the caller has then given up, or lost the
+// connection.
 func (s *callServer) answer(ctx context.Context, h wire.Header, answer []byte, err error) {
 	if ctx.Err() != nil {
 		return
@@ -209,8 +213,8 @@ type Reply struct {
 	size   int         // size of the call's payload
 }
 
-// Answer queues the answer, for Send to write. Call it once. If the outbox is full, a goroutine waits and the call stays
-// in flight, which applies backpressure to a peer that does not read.
+// Answer queues the answer, for Send to write. Call it once. If the outbox is full, a goroutine
+// waits and the call stays in flight, which applies backpressure to a peer that does not read.
 func (r *Reply) Answer(answer []byte) {
 	if len(answer) <= wire.MaxBody {
 		_, err := r.server.c.queueParts(r.header.Answer(0), 0, [][]byte{answer}, nil)

@@ -8,7 +8,8 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// highest returns the highest version to offer. One without blocks keeps the peer from compressing too.
+// highest returns the highest version to offer. One without blocks keeps the peer from compressing
+// too.
 func (o *Options) highest() byte {
 	if o.Uncompressed {
 		return wire.WithBlocks - 1
@@ -46,7 +47,8 @@ func (c *Conn) encodeBatch(frames []byte, compressed bool) (err error) {
 	return err
 }
 
-// compressedStream is a stream that carries blocks. It has a history of its own, which no other service shares.
+// compressedStream is a stream that carries blocks. It has a history of its own, which no other
+// service shares.
 type compressedStream struct {
 	net.Conn
 

@@ -204,7 +204,8 @@ func (t *Transport) receiveRaw(c *Conn, m Message) error {
 	return c.Refuse(m.Header, wire.Failed, "unknown request")
 }
 
-// Conn returns the ClassLog connection to a peer. It waits for a dial in progress, but not for a retry.
+// Conn returns the ClassLog connection to a peer. It waits for a dial in progress, but not for a
+// retry.
 func (t *Transport) Conn(peer string) (*Conn, error) {
 	p, err := t.peer(peer)
 	if err != nil {
@@ -253,7 +254,8 @@ const (
 // monitor watches a connection with one timer: whether bytes arrive, whether a write makes
 // progress, and which requests have timed out.
 //
-// It counts ticks rather than time, so that a pause of this process only delays one tick and does not make the peer look dead.
+// It counts ticks rather than time, so that a pause of this process only delays one tick and does
+// not make the peer look dead.
 type monitor struct {
 	tick time.Duration
 	now  atomic.Uint64 // ticks so far
@@ -309,8 +311,8 @@ func (m *monitor) check(c *Conn) {
 	}
 }
 
-// observe compares the traffic with that of the last tick. After silence, only the side that dialed pings:
-// the other one hears the pings. A side that only receives pings too, because on a slow link
+// observe compares the traffic with that of the last tick. After silence, only the side that dialed
+// pings: the other one hears the pings. A side that only receives pings too, because on a slow link
 // the sender's pings wait behind its data.
 func (m *monitor) observe(c *Conn) (ping bool, err error) {
 	m.mu.Lock()

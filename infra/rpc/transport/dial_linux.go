@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unacknowledgedMillis is TCP_USER_TIMEOUT: how long the kernel retransmits unacknowledged data. The default is 15 minutes.
+// unacknowledgedMillis is TCP_USER_TIMEOUT: how long the kernel retransmits unacknowledged data.
+// The default is 15 minutes.
 const unacknowledgedMillis = 10_000
 
 func limitUnacknowledged(_, _ string, raw syscall.RawConn) error {

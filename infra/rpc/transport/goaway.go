@@ -9,18 +9,20 @@ import (
 )
 
 const (
-	// goAwayID is the id of the answer that asks a peer to send no more calls. No call has it, so releases up to 0.5
-	// drop that answer as a late one.
+	// goAwayID is the id of the answer that asks a peer to send no more calls. No call has it, so
+	// releases up to 0.5 drop that answer as a late one.
 	goAwayID = 0
-	// goAwayTimeout limits the wait for peers that have long calls in progress, are silent, or ignore the request.
+	// goAwayTimeout limits the wait for peers that have long calls in progress, are silent, or
+	// ignore the request.
 	goAwayTimeout = 250 * time.Millisecond
 	goAwayPoll    = 2 * time.Millisecond
 )
 
 var errGoneAway = errors.New("the peer is stopping")
 
-// Shutdown is Close, but first lets peers and edges end their connections for calls. A call that crossed the end of its
-// connection would fail with ErrLost, and its sender could not repeat it elsewhere.
+// Shutdown is Close, but first lets peers and edges end their connections for calls. A call that
+// crossed the end of its connection would fail with ErrLost, and its sender could not repeat it
+// elsewhere.
 func (t *Transport) Shutdown() error { return t.close(t.dismissCallers) }
 
 func (t *Transport) dismissCallers() {

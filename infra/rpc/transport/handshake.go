@@ -22,7 +22,8 @@ import (
 // opened is a connection after the handshake: each side knows the other and has admitted it.
 type opened struct {
 	conn net.Conn // TLS on top of base, or base itself
-	// base is the underlying connection. Closing it skips TLS's close_notify, which would block if the peer does not read.
+	// base is the underlying connection. Closing it skips TLS's close_notify, which would block if
+	// the peer does not read.
 	base    *baseConn
 	peer    PeerIdentity
 	class   Class
@@ -170,7 +171,8 @@ func dialFrom(local net.Addr) func(context.Context, string) (net.Conn, error) {
 // maxUnidentified bounds the connections whose handshake is not complete.
 const maxUnidentified = 64
 
-// unidentified holds those connections. At the limit it closes the oldest, so that silent connections cannot lock out peers.
+// unidentified holds those connections. At the limit it closes the oldest, so that silent
+// connections cannot lock out peers.
 type unidentified struct {
 	mu    sync.Mutex
 	conns list.List // net.Conn values, oldest first
@@ -216,8 +218,8 @@ func (t *Transport) admit(self, peer PeerIdentity, class Class) error {
 	return t.options.Admit(peer, class)
 }
 
-// recheckAll closes the connections of nodes that Admit now rejects. Since the handshake, the member may have been
-// replaced by another data directory at the same address.
+// recheckAll closes the connections of nodes that Admit now rejects. Since the handshake, the
+// member may have been replaced by another data directory at the same address.
 func (t *Transport) recheckAll() {
 	for _, p := range t.allPeers() {
 		recheckLink(t, p.log)
@@ -235,8 +237,8 @@ func recheckLink[C carrier](t *Transport, l *link[C]) {
 	}
 }
 
-// recheck calls Admit again for a connection. Call it once the connection is visible to recheckAll, so that one of the two
-// notices a membership change during the handshake.
+// recheck calls Admit again for a connection. Call it once the connection is visible to recheckAll,
+// so that one of the two notices a membership change during the handshake.
 func (t *Transport) recheck(c carrier) {
 	peer, class := c.admitted()
 	if err := t.admit(t.options.Identity(), peer, class); err != nil {

@@ -30,7 +30,8 @@ var errReplaced = errors.New("the peer has connected again")
 
 func newInbound() *inbound { return &inbound{conns: map[inboundKey]numbered{}} }
 
-// add replaces an older connection, which a restarted peer may have left open. Handshakes may finish out of order, so the number decides.
+// add replaces an older connection, which a restarted peer may have left open. Handshakes may
+// finish out of order, so the number decides.
 func (i *inbound) add(k inboundKey, c numbered) {
 	i.mu.Lock()
 	outdated, closed := i.conns[k], i.closed
@@ -67,8 +68,8 @@ func (i *inbound) drop(node string) {
 
 var errAbandoned = errors.New("this node cannot answer the calls in progress")
 
-// AbandonCalls ends the connections on which peers and edges send calls and open streams, so that they stop waiting for
-// answers. They connect again.
+// AbandonCalls ends the connections on which peers and edges send calls and open streams, so that
+// they stop waiting for answers. They connect again.
 func (t *Transport) AbandonCalls() {
 	for k, c := range t.inbound.all() {
 		if k.class != ClassLog {

@@ -43,11 +43,12 @@ func newLink[C carrier](t *Transport, dial func(context.Context, *traffic) (C, e
 	}
 }
 
-// redialWait is how long get waits for an attempt after a failure. Attempts to reach a silent peer take seconds each, and the
-// caller may have another peer to ask.
+// redialWait is how long get waits for an attempt after a failure. Attempts to reach a silent peer
+// take seconds each, and the caller may have another peer to ask.
 const redialWait = 250 * time.Millisecond
 
-// get returns the connection. It waits for a dial in progress, until canceled is closed, but not for a retry.
+// get returns the connection. It waits for a dial in progress, until canceled is closed, but not
+// for a retry.
 func (l *link[C]) get(ctx context.Context, canceled <-chan struct{}) (C, error) {
 	c, up, dialing, err := l.state()
 	if !up && dialing != nil {
@@ -118,7 +119,8 @@ func (l *link[C]) ended(err error) {
 	l.changed()
 }
 
-// set records the outcome of a dial or the loss of the connection, and reports whether the link is closed.
+// set records the outcome of a dial or the loss of the connection, and reports whether the link is
+// closed.
 func (l *link[C]) set(c C, up bool, err error) (closed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

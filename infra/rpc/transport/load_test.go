@@ -16,7 +16,8 @@ import (
 
 const windowCalls = 480
 
-// propose makes calls of rpc.Propose one after the other, without waiting for their results. Their payloads are their numbers.
+// propose makes calls of rpc.Propose one after the other, without waiting for their results. Their
+// payloads are their numbers.
 func propose(t *testing.T, from *transporttest.Node, u rpc.Until, calls int) <-chan error {
 	results := make(chan error, calls)
 	for i := range calls {

@@ -28,16 +28,19 @@ type Mode uint8
 
 // Modes can be combined.
 const (
-	// Urgent messages have reserved capacity. They must be small, and their senders must bound their number.
+	// Urgent messages have reserved capacity. They must be small, and their senders must bound
+	// their number.
 	Urgent Mode = 1 << iota
 	// Ordered messages of a channel arrive in order, and use at most channelBytes of the outbox.
 	Ordered
 	// Wait blocks the sender while the outbox is full.
 	Wait
-	// Compressed messages share a compression history. Packet sizes then leak information about their content, so they must
-	// contain no keys or credentials. A fragmented message is never compressed.
+	// Compressed messages share a compression history. Packet sizes then leak information about
+	// their content, so they must contain no keys or credentials. A fragmented message is never
+	// compressed.
 	Compressed
-	// Priority messages have twice the queue limit, so others cannot starve them. A fragmented one overtakes ordinary ones that have not started.
+	// Priority messages have twice the queue limit, so others cannot starve them. A fragmented one
+	// overtakes ordinary ones that have not started.
 	Priority
 )
 
@@ -134,7 +137,8 @@ func (o *outbox) hasQueued() bool {
 func (o *outbox) signal() { dirty.Wake(o.ready) }
 
 // take returns the bytes to write next: all frames, and a fragment of each of the first large
-// messages, and whether all of that may be compressed. used is the result of the last call, whose memory is reused.
+// messages, and whether all of that may be compressed. used is the result of the last call, whose
+// memory is reused.
 func (o *outbox) take(used []byte) (taken []byte, compressed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

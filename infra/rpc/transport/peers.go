@@ -166,7 +166,8 @@ func (p *peer) reporter(class Class) func(error) {
 type PeerStatus struct {
 	ID      string
 	Address string
-	// Links are the connections for this node's requests to the peer, by class; an edge has none of ClassLog.
+	// Links are the connections for this node's requests to the peer, by class; an edge has none of
+	// ClassLog.
 	Links []LinkStatus
 	Calls CallStatus
 }

@@ -8,8 +8,9 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// Send queues and flushes a message, whose body encode appends to a buffer. With Wait it blocks while the outbox is full,
-// until stop is closed or the connection ends. If it returns an error, the message is not sent.
+// Send queues and flushes a message, whose body encode appends to a buffer. With Wait it blocks
+// while the outbox is full, until stop is closed or the connection ends. If it returns an error,
+// the message is not sent.
 func (c *Conn) Send(h wire.Header, m Mode, encode func([]byte) ([]byte, error), stop <-chan struct{}) error {
 	large, err := c.encode(h, m, encode, stop)
 	if err == nil && !large {
@@ -18,7 +19,8 @@ func (c *Conn) Send(h wire.Header, m Mode, encode func([]byte) ([]byte, error), 
 	return err
 }
 
-// Answer queues an answer. Only the goroutine that reads the connection may call it; that goroutine flushes before it next blocks.
+// Answer queues an answer. Only the goroutine that reads the connection may call it; that goroutine
+// flushes before it next blocks.
 func (c *Conn) Answer(h wire.Header, encode func([]byte) ([]byte, error)) error {
 	c.answered = true
 	_, err := c.encode(h, Urgent, encode, nil)
@@ -277,8 +279,9 @@ func (o *outbox) takeFragments(b []byte) []byte {
 	return b
 }
 
-// drop removes a large message, after which the caller may reuse its parts. It reports whether fragments were unsent. If
-// so, it queues notice, which makes the peer discard the partial message before another one needs its slot.
+// drop removes a large message, after which the caller may reuse its parts. It reports whether
+// fragments were unsent. If so, it queues notice, which makes the peer discard the partial message
+// before another one needs its slot.
 func (o *outbox) drop(l *large, notice []byte) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -120,8 +120,8 @@ type services struct {
 	listeners map[rpc.Service]*listener
 }
 
-// Service returns a listener for the streams that peers open to a name. Their RemoteAddr is an Addr. If the name already
-// has a listener, the new one is returned closed.
+// Service returns a listener for the streams that peers open to a name. Their RemoteAddr is an
+// Addr. If the name already has a listener, the new one is returned closed.
 func (t *Transport) Service(name rpc.Service) net.Listener {
 	s := &t.services
 	s.mu.Lock()

@@ -14,7 +14,8 @@ var _ rpc.Starter = (*Transport)(nil)
 
 var errNotConnected = errors.New("not connected")
 
-// Start implements rpc.Starter. Unlike Call, it never waits for a dial, the window or space in the outbox.
+// Start implements rpc.Starter. Unlike Call, it never waits for a dial, the window or space in the
+// outbox.
 func (t *Transport) Start(u rpc.Until, peer string, m rpc.Method, payload []byte, to rpc.Receiver) (rpc.Outbox, error) {
 	p, err := t.peer(peer)
 	if err != nil {
@@ -97,15 +98,15 @@ func (s *asyncCall) end(answer []byte, err error) {
 	s.to.Receive(answer, err)
 }
 
-// cancelWatch ends the started calls of a connection whose rpc.Until.Cancel is closed. No goroutine selects on those
-// channels, so one timer polls them for as long as there are such calls.
+// cancelWatch ends the started calls of a connection whose rpc.Until.Cancel is closed. No goroutine
+// selects on those channels, so one timer polls them for as long as there are such calls.
 type cancelWatch struct {
 	mu    sync.Mutex
 	armed bool
 }
 
-// cancelPoll is the time between two polls. A call ends at the second poll that finds it canceled, which is answerGrace later
-// on average.
+// cancelPoll is the time between two polls. A call ends at the second poll that finds it canceled,
+// which is answerGrace later on average.
 const cancelPoll = answerGrace * 2 / 3
 
 func (w *cancelWatch) arm(calls *pending) {

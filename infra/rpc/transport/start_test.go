@@ -86,7 +86,8 @@ func TestAStartedCallThatIsOver(t *testing.T) {
 	})
 }
 
-// A peer of an earlier release is asked only once on a connection. One that has no handler yet is asked again.
+// A peer of an earlier release is asked only once on a connection. One that has no handler yet is
+// asked again.
 func TestAStartedCallOfAnUnknownMethod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, one, _ := pair(t)

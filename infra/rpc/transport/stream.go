@@ -44,13 +44,15 @@ func (t *Transport) newSession(o *opened) *session {
 	return &session{Session: y, t: t, opened: o}
 }
 
-// coalescingConn merges the separate writes of a yamux frame's header and body, which would take two packets. yamux writes from one goroutine.
+// coalescingConn merges the separate writes of a yamux frame's header and body, which would take
+// two packets. yamux writes from one goroutine.
 type coalescingConn struct {
 	opened *opened
 	frame  []byte // a header that waits for its body, or empty
 }
 
-// The header of yamux has a version, a type, flags, a stream and a length. Only the type data has a body.
+// The header of yamux has a version, a type, flags, a stream and a length. Only the type data has a
+// body.
 const (
 	yamuxHeader  = 12
 	yamuxData    = 0
@@ -125,8 +127,9 @@ func (s *session) fail(error) { _ = s.Close() }
 
 // stream is a yamux stream that keeps the contract of net.Conn and knows its peer.
 //
-// yamux's own Close only ends the sending direction: a Read waits on until the peer closes too, or for five minutes. net/http
-// and the other users of streams close a connection to interrupt its calls, so Close here ends both directions.
+// yamux's own Close only ends the sending direction: a Read waits on until the peer closes too, or
+// for five minutes. net/http and the other users of streams close a connection to interrupt its
+// calls, so Close here ends both directions.
 type stream struct {
 	net.Conn
 	peer Addr

@@ -29,7 +29,8 @@ func streamPair(t *testing.T, service rpc.Service) (opened, accepted net.Conn, s
 	return opened, accepted, two
 }
 
-// blockedCalls starts a Read and a Write on a stream whose peer stops after one byte in each direction.
+// blockedCalls starts a Read and a Write on a stream whose peer stops after one byte in each
+// direction.
 func blockedCalls(t *testing.T, s, peer net.Conn) (read, write <-chan error) {
 	t.Helper()
 	reads, writes := make(chan error, 1), make(chan error, 1)
@@ -50,7 +51,8 @@ func blockedCalls(t *testing.T, s, peer net.Conn) (read, write <-chan error) {
 	return reads, writes
 }
 
-// net/http, the NATS proxy and the receiver of snapshots all close a stream to interrupt calls on it.
+// net/http, the NATS proxy and the receiver of snapshots all close a stream to interrupt calls on
+// it.
 func TestCloseInterruptsReadAndWrite(t *testing.T) {
 	for _, side := range []string{"opened", "accepted"} {
 		t.Run(side, func(t *testing.T) {
@@ -107,7 +109,8 @@ func TestCloseDeliversWhatWasWritten(t *testing.T) {
 	}
 }
 
-// A reader cannot tell a lost connection from a closed stream, so every service marks the end of its messages itself.
+// A reader cannot tell a lost connection from a closed stream, so every service marks the end of
+// its messages itself.
 func TestLostConnectionInterruptsReadAndWrite(t *testing.T) {
 	s, peer, server := streamPair(t, "x")
 	read, write := blockedCalls(t, s, peer)

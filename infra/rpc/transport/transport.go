@@ -1,8 +1,8 @@
 // Package transport carries requests, notices and streams between nodes, which have ids. It
 // does not know what they mean, who is a member, or who leads.
 //
-// Two nodes have a connection for each Class in each direction. The side that dialed sends requests, and the other side
-// answers on the same connection. The path of a call:
+// Two nodes have a connection for each Class in each direction. The side that dialed sends
+// requests, and the other side answers on the same connection. The path of a call:
 //
 //	Call ── Expect: an id ──> outbox ── flush: one write for all that wait ──> TLS, TCP ──.
 //	                                                                                     |
@@ -22,7 +22,8 @@
 //   - The write queue is bounded, and so is each channel's part of it.
 //   - Calls for clients (rpc.Method.ForClients) cannot use up the capacity of other methods.
 //   - Ordered messages of a channel arrive in the order in which they were sent.
-//   - Only messages that allow it enter the compression history, so the content of other messages affects no size.
+//   - Only messages that allow it enter the compression history, so the content of other messages
+//     affects no size.
 //   - A connection on which nothing arrives for Options.DeadAfter ends.
 //
 // See DESIGN.md for the rationale, and package wire for the encoding.
@@ -97,16 +98,17 @@ type Options struct {
 	// DeadAfter is how long a connection may be silent, and how long a handshake may take.
 	// The default is 3 s.
 	DeadAfter time.Duration
-	// CallBytes bounds the calls above 64 KiB that are arriving or being answered, of all peers together. Others
-	// are refused with ErrBusy. A single call may be larger. The calls for clients and the cluster's own are counted
-	// separately. The default is no limit.
+	// CallBytes bounds the calls above 64 KiB that are arriving or being answered, of all peers
+	// together. Others are refused with ErrBusy. A single call may be larger. The calls for clients
+	// and the cluster's own are counted separately. The default is no limit.
 	CallBytes int64
-	// Secret reports whether the payload of a call may contain keys or credentials, although its method is
-	// rpc.Method.Compressed. Such a call is not compressed. By default none is secret.
+	// Secret reports whether the payload of a call may contain keys or credentials, although its
+	// method is rpc.Method.Compressed. Such a call is not compressed. By default none is secret.
 	Secret func(m rpc.Method, payload []byte) bool
 	// Uncompressed turns compression off for all connections of this process, in both directions.
 	Uncompressed bool
-	// ShortOfCPU suspends the compression of what this process sends while it returns true. It must not block, and may be nil.
+	// ShortOfCPU suspends the compression of what this process sends while it returns true. It must
+	// not block, and may be nil.
 	ShortOfCPU func() bool
 }
 
@@ -136,9 +138,11 @@ func (o *Options) local() net.Addr {
 var (
 	// ErrUnreachable: the request was certainly not carried out, and will not be.
 	ErrUnreachable = rpc.ErrUnreachable
-	// ErrBusy is wrapped together with ErrUnreachable if the peer, or the connection to it, is overloaded.
+	// ErrBusy is wrapped together with ErrUnreachable if the peer, or the connection to it, is
+	// overloaded.
 	ErrBusy = rpc.ErrBusy
-	// ErrRefused is wrapped together with ErrUnreachable and the reason if either node does not admit the other.
+	// ErrRefused is wrapped together with ErrUnreachable and the reason if either node does not
+	// admit the other.
 	ErrRefused = errors.New("connection was refused")
 	// ErrLost: the request may have been carried out, or may still be. Its connection broke,
 	// or the caller stopped waiting.
@@ -263,7 +267,8 @@ func (t *Transport) pause(err error, d time.Duration) {
 	_ = backoff.Sleep(t.ctx, d)
 }
 
-// FirstToExpire returns the certificate whose expiry will make peers refuse this node, or nil without TLS.
+// FirstToExpire returns the certificate whose expiry will make peers refuse this node, or nil
+// without TLS.
 func (t *Transport) FirstToExpire() *x509.Certificate {
 	if t.certificates == nil {
 		return nil

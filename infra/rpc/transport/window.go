@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// windowCalls is less than the peer admits. The rest is for calls with priority, also at releases up to 0.6, where all
-	// methods share maxCalls.
+	// windowCalls is less than the peer admits. The rest is for calls with priority, also at
+	// releases up to 0.6, where all methods share maxCalls.
 	windowCalls = maxCalls - 32
 	// windowTimeout limits the wait for a slot.
 	windowTimeout = 2 * time.Second
 )
 
-// window is a FIFO semaphore for the calls in flight of one method on one connection. If the peer refused excess calls
-// instead, callers that were just answered would starve those that back off.
+// window is a FIFO semaphore for the calls in flight of one method on one connection. If the peer
+// refused excess calls instead, callers that were just answered would starve those that back off.
 type window chan struct{}
 
 // newWindows returns a window for each method that carries the work of clients.
@@ -31,7 +31,8 @@ func newWindows() map[rpc.Method]window {
 	return windows
 }
 
-// acquire takes a slot. It need not watch the connection: when that closes, the calls in flight fail and release their slots.
+// acquire takes a slot. It need not watch the connection: when that closes, the calls in flight
+// fail and release their slots.
 func (w window) acquire(ctx context.Context, canceled <-chan struct{}) error {
 	select {
 	case w <- struct{}{}:

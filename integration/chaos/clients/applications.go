@@ -24,8 +24,9 @@ type application struct {
 	bucket string
 }
 
-// begin schedules the creation of the bucket, then start, and from then on step. The creation bypasses the script's
-// availability check, because a healthy cluster rejects the settings while a member lacks their feature version.
+// begin schedules the creation of the bucket, then start, and from then on step. The creation
+// bypasses the script's availability check, because a healthy cluster rejects the settings while a
+// member lacks their feature version.
 func (a *application) begin(settings string, start, step, finish func()) {
 	a.finish = func() {}
 	a.plan = func(ctx context.Context) {
@@ -39,8 +40,8 @@ func (a *application) begin(settings string, start, step, finish func()) {
 	}
 }
 
-// agent appends State messages in a bucket with message_offsets. Readers must get the end of each message's append, in
-// the stream and in its forks.
+// agent appends State messages in a bucket with message_offsets. Readers must get the end of each
+// message's append, in the stream and in its forks.
 type agent struct {
 	application
 	ends  []string // end offset of each append
@@ -125,9 +126,10 @@ func (a *agent) read(stream string, from, to int) {
 	})
 }
 
-// editor writes a document in a bucket with yjs as the official provider does: it closes its producer, and reuses its sequence
-// numbers. It also publishes snapshots and trims. A reader must get every update, in responses of whole frames, wherever it
-// starts. An update is its label, and a snapshot lists the labels of its updates.
+// editor writes a document in a bucket with yjs as the official provider does: it closes its
+// producer, and reuses its sequence numbers. It also publishes snapshots and trims. A reader must
+// get every update, in responses of whole frames, wherever it starts. An update is its label, and a
+// snapshot lists the labels of its updates.
 type editor struct {
 	application
 	ends  []string // an offset after each update

@@ -8,7 +8,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestWrongDigestsAreFound has a node name the digest of other bytes, and of the same from elsewhere.
+// TestWrongDigestsAreFound has a node name the digest of other bytes, and of the same from
+// elsewhere.
 func TestWrongDigestsAreFound(t *testing.T) {
 	reply := wire.Reply{Header: http.Header{}, Body: []byte("common words")}
 	reply.Header.Set(digest, wire.Digest([]byte("words")))

@@ -12,7 +12,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// call sends a request with a timeout. A cluster that has been healthy for some time must answer it.
+// call sends a request with a timeout. A cluster that has been healthy for some time must answer
+// it.
 func (p *baseClient) call(ctx context.Context, node int, what string, send request) (wire.Reply, error) {
 	notes := p.world.notes
 	limit, settled, began := timeout, notes.settled(), time.Now()
@@ -39,7 +40,8 @@ func (p *baseClient) call(ctx context.Context, node int, what string, send reque
 	return reply, err
 }
 
-// pushedBack reports whether a write was refused because of the limits on queued commands and unflushed bytes.
+// pushedBack reports whether a write was refused because of the limits on queued commands and
+// unflushed bytes.
 func pushedBack(reply wire.Reply) bool {
 	return bytes.Contains(reply.Body, []byte("too many commands wait")) || outOfMemory(reply)
 }
@@ -66,8 +68,8 @@ func (e *exchange) String() string {
 	return fmt.Sprintf("%s %s with %d bytes and %v", e.last.Method, e.last.URL.RequestURI(), e.last.ContentLength, e.last.Header)
 }
 
-// needsLeadersStore reports whether a group's leader may have to read cold objects for a request that another server has
-// received. docs/operate/store-health.md lists these requests.
+// needsLeadersStore reports whether a group's leader may have to read cold objects for a request
+// that another server has received. docs/operate/store-health.md lists these requests.
 func needsLeadersStore(r *http.Request) bool {
 	has := func(part string) bool { return strings.Contains(r.URL.Path, part) }
 	switch query := r.URL.Query(); r.Method {
@@ -79,7 +81,8 @@ func needsLeadersStore(r *http.Request) bool {
 	return false
 }
 
-// Hindrance is a way in which the faulty object store of a leader affects the clients of a cluster that is healthy otherwise.
+// Hindrance is a way in which the faulty object store of a leader affects the clients of a cluster
+// that is healthy otherwise.
 type Hindrance int
 
 const (

@@ -14,9 +14,10 @@ import (
 	"ursula/integration/wire"
 )
 
-// awarenessClient posts awareness messages at any servers while it follows their channel at another, from the offset that its last
-// connection reached. Message n is a line with label n, and is sent once. Faults may lose messages, but no connection
-// repeats or invents one, and the document never changes.
+// awarenessClient posts awareness messages at any servers while it follows their channel at
+// another, from the offset that its last connection reached. Message n is a line with label n, and
+// is sent once. Faults may lose messages, but no connection repeats or invents one, and the
+// document never changes.
 type awarenessClient struct {
 	script
 	offset string
@@ -74,7 +75,8 @@ func (m *awarenessClient) verify() {
 	}})
 }
 
-// exchangeMessages opens one connection, posts a few messages, and waits for those that were acknowledged.
+// exchangeMessages opens one connection, posts a few messages, and waits for those that were
+// acknowledged.
 func (m *awarenessClient) exchangeMessages(ctx context.Context) {
 	live, hangUp := context.WithCancel(ctx)
 	var reader sync.WaitGroup

@@ -16,8 +16,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// brancher forks the streams of all other clients at their last writes, while those go on to write, close, trim and delete
-// them. A fork must end with that write. It is in a bucket of its own, so it holds its source only while it copies.
+// brancher forks the streams of all other clients at their last writes, while those go on to write,
+// close, trim and delete them. A fork must end with that write. It is in a bucket of its own, so it
+// holds its source only while it copies.
 type brancher struct {
 	script
 	forks int
@@ -83,7 +84,8 @@ type tip struct {
 	body                        []byte
 }
 
-// tips holds the last write of each client, so that infrequent writers are forked as often as busy ones. A nil *tips discards writes.
+// tips holds the last write of each client, so that infrequent writers are forked as often as busy
+// ones. A nil *tips discards writes.
 type tips struct {
 	mu   sync.Mutex
 	last map[int]tip

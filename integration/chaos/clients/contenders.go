@@ -24,8 +24,9 @@ type arena struct {
 	inactive []*contested // oldest first
 }
 
-// contested is a stream of an arena. It is idle between visits, so that contention also hits streams that were
-// flushed, checkpointed and evicted. It is abandoned before its history becomes too long to search.
+// contested is a stream of an arena. It is idle between visits, so that contention also hits
+// streams that were flushed, checkpointed and evicted. It is abandoned before its history becomes
+// too long to search.
 type contested struct {
 	name      string
 	ready     bool // all contenders may use it
@@ -33,18 +34,21 @@ type contested struct {
 	backdated int  // reads that count as invoked edgeLag earlier
 
 	idleSince time.Time // when the stream became idle
-	// renewal is the time until which a stream with a TTL gets only HEAD requests, which do not renew it.
+	// renewal is the time until which a stream with a TTL gets only HEAD requests, which do not
+	// renew it.
 	renewal time.Time
 }
 
 const (
 	contenders = 4
-	// The operations on one contested stream, and the writes of unknown outcome among them. Each of the latter
-	// can double the search.
+	// The operations on one contested stream, and the writes of unknown outcome among them. Each of
+	// the latter can double the search.
 	maxContestedOps, maxContestedOpen = 120, 4
-	// On a fast network, all backdated reads of a stream overlap, and each can double the search too.
+	// On a fast network, all backdated reads of a stream overlap, and each can double the search
+	// too.
 	maxBackdated = 12
-	// edgeLag is how long an edge may serve a closed stream from the object store after its deletion.
+	// edgeLag is how long an edge may serve a closed stream from the object store after its
+	// deletion.
 	edgeLag = time.Second
 )
 
@@ -53,7 +57,8 @@ type move func(c *contender, ctx context.Context, o *linear.Op)
 
 func newArena(random *rand.Rand, ttl time.Duration) *arena {
 	a := &arena{ttl: ttl, think: []time.Duration{think / 2, 4 * think, 25 * think, 50 * think}[random.IntN(4)], streams: make([]*contested, 1+random.IntN(2))}
-	// Edges read the object store with a lag of some seconds, so only the longer idle time lets them serve a stream from there.
+	// Edges read the object store with a lag of some seconds, so only the longer idle time lets
+	// them serve a stream from there.
 	a.visit, a.idleTime = maxContestedOps, []time.Duration{4 * time.Second, 15 * time.Second}[random.IntN(2)]
 	add := func(weights []int, moves ...move) {
 		for _, m := range moves {
@@ -103,7 +108,8 @@ func (a *arena) take(p *baseClient) (s *contested, fresh bool) {
 	return s, fresh
 }
 
-// mayRenew reports whether an operation may renew the TTL of a stream. Renewals are aimed at the time around its expiry.
+// mayRenew reports whether an operation may renew the TTL of a stream. Renewals are aimed at the
+// time around its expiry.
 func (a *arena) mayRenew(s *contested, random *rand.Rand) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -114,7 +120,8 @@ func (a *arena) mayRenew(s *contested, random *rand.Rand) bool {
 	return true
 }
 
-// note counts the outcome of an operation. A stream with a TTL is created once, and replaced soon after its expiry.
+// note counts the outcome of an operation. A stream with a TTL is created once, and replaced soon
+// after its expiry.
 func (a *arena) note(s *contested, o *linear.Op) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -221,8 +228,9 @@ func (c *contender) read(ctx context.Context, o *linear.Op) {
 	c.observe(ctx, o, send)
 }
 
-// observe sends a read and records it. An edge may show a closed stream as it was edgeLag earlier, so such a read
-// is backdated. An edge that reaches no node may be a minute stale, so during faults the read is discarded.
+// observe sends a read and records it. An edge may show a closed stream as it was edgeLag earlier,
+// so such a read is backdated. An edge that reaches no node may be a minute stale, so during faults
+// the read is discarded.
 func (c *contender) observe(ctx context.Context, o *linear.Op, send request) {
 	c.try(ctx, c.anyNode(), o, send)
 	if o.Closed && c.world.edges {

@@ -6,8 +6,9 @@ import (
 	"ursula/integration/linear"
 )
 
-// Crashed records that all servers have crashed and restarted since Run returned, and reads every stream. An unanswered
-// request died with its server, so it cannot take effect after these reads unless its client repeats it.
+// Crashed records that all servers have crashed and restarted since Run returned, and reads every
+// stream. An unanswered request died with its server, so it cannot take effect after these reads
+// unless its client repeats it.
 func (c *Workload) Crashed(ctx context.Context) error {
 	c.world.notes.crashed()
 	for _, w := range c.workers {
@@ -22,7 +23,8 @@ func (c *Workload) Crashed(ctx context.Context) error {
 // Check returns the problems of the history. No request may be in progress.
 func (c *Workload) Check() error { return problems(c.History()) }
 
-// crashed sets the deadline of the unanswered operations. Forks get none: a server completes them in the background.
+// crashed sets the deadline of the unanswered operations. Forks get none: a server completes them
+// in the background.
 func (n *historyLog) crashed() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

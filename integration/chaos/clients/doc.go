@@ -20,18 +20,22 @@
 //	owned     has one writer, an Owner, who creates, forks, closes and deletes it
 //	/bucket-  streams of a bucket that is created and deleted
 //
-// The other clients are the only writers of their resources, and check each response themselves: recordClient (records, epochs,
-// trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times), foldClient (compaction by key, with retention and forks),
-// settingsClient (default TTLs and retention, under changing settings), quotaClient (usage, quotas, purges), subscriber (pull-wake and
-// webhooks, also at the root of a bucket), inbox (following a list and a prefix), awarenessClient (awareness), agent (message offsets),
-// editor (Yjs documents), rivals (fencing by epochs) and pipeliner (HTTP pipelining). A response that breaks a rule is a
-// violation, and is reported alongside the history. With Options.Forks, a brancher forks the streams of all other clients.
+// The other clients are the only writers of their resources, and check each response themselves:
+// recordClient (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry
+// times), foldClient (compaction by key, with retention and forks), settingsClient (default TTLs
+// and retention, under changing settings), quotaClient (usage, quotas, purges), subscriber
+// (pull-wake and webhooks, also at the root of a bucket), inbox (following a list and a prefix),
+// awarenessClient (awareness), agent (message offsets), editor (Yjs documents), rivals (fencing by
+// epochs) and pipeliner (HTTP pipelining). A response that breaks a rule is a violation, and is
+// reported alongside the history. With Options.Forks, a brancher forks the streams of all other
+// clients.
 //
-// No two streams, incarnations or positions have the same bytes, except that a fork has its source's. Shared streams
-// get a linear.Payload, and the others labels. Every read is checked, also of a part and at a restored node.
+// No two streams, incarnations or positions have the same bytes, except that a fork has its
+// source's. Shared streams get a linear.Payload, and the others labels. Every read is checked, also
+// of a part and at a restored node.
 //
-// A Workload runs all of these. A test that decides itself which requests are sent, or when, takes Clients and
-// Owners from a Session, which has the same history and checks.
+// A Workload runs all of these. A test that decides itself which requests are sent, or when, takes
+// Clients and Owners from a Session, which has the same history and checks.
 //
 // The seed determines what each client chooses, but not how the clients interleave. The package
 // injects no faults.

@@ -20,8 +20,9 @@ var (
 	errMissed     = errors.New("a live reader waits for what is there")
 )
 
-// Finish completes the history after the last fault: clients finish their pending operations, live readers catch up, and every
-// stream is read from every node. It returns an error if the healed cluster does not complete this before ctx is done.
+// Finish completes the history after the last fault: clients finish their pending operations, live
+// readers catch up, and every stream is read from every node. It returns an error if the healed
+// cluster does not complete this before ctx is done.
 func (c *Workload) Finish(ctx context.Context) error {
 	c.world.ending.Store(true)
 	for _, w := range c.workers {
@@ -40,7 +41,8 @@ func (c *Workload) Finish(ctx context.Context) error {
 	return c.readFinals(ctx)
 }
 
-// checkLiveReaders appends once to each lasting stream, and checks that all live readers at its tail receive the append.
+// checkLiveReaders appends once to each lasting stream, and checks that all live readers at its
+// tail receive the append.
 func (c *Workload) checkLiveReaders(ctx context.Context) error {
 	ends := map[string]*atomic.Int64{}
 	for _, stream := range c.world.lasting {
@@ -64,7 +66,8 @@ func (c *Workload) checkLiveReaders(ctx context.Context) error {
 	return readers.Wait()
 }
 
-// appendLast sends the last append to a stream. It first stores the expected tail in end, so that readers stop on receiving it.
+// appendLast sends the last append to a stream. It first stores the expected tail in end, so that
+// readers stop on receiving it.
 func (c *Workload) appendLast(ctx context.Context, stream string, end *atomic.Int64) error {
 	for ctx.Err() == nil {
 		o := &linear.Op{Stream: stream, Kind: linear.Append, Token: c.last.token(), Size: c.last.size()}
@@ -82,8 +85,9 @@ func (c *Workload) appendLast(ctx context.Context, stream string, end *atomic.In
 	return fmt.Errorf("%w: an append to %s", errUnanswered, stream)
 }
 
-// readFinals reads the final state of every stream and bucket from every node, and also records these reads as operations. Nodes
-// may disagree if an abandoned write arrives meanwhile, so such streams are read again, at most once per unanswered write.
+// readFinals reads the final state of every stream and bucket from every node, and also records
+// these reads as operations. Nodes may disagree if an abandoned write arrives meanwhile, so such
+// streams are read again, at most once per unanswered write.
 func (c *Workload) readFinals(ctx context.Context) error {
 	streams := c.world.streams()
 	for round := 0; len(streams) > 0; round++ {
@@ -105,7 +109,8 @@ func (c *Workload) readFinals(ctx context.Context) error {
 }
 
 func (c *Workload) askNodes(ctx context.Context, streams []string) ([]linear.Final, error) {
-	// lanes is the concurrency per node. One lane would take minutes with small pages and a slow network.
+	// lanes is the concurrency per node. One lane would take minutes with small pages and a slow
+	// network.
 	const lanes = 8
 	parts := slices.Collect(slices.Chunk(streams, len(streams)/lanes+1))
 	answers := make([][]linear.Final, len(c.world.nodes)*len(parts))
@@ -134,8 +139,9 @@ func disputed(finals []linear.Final) (streams []string) {
 	return streams
 }
 
-// Successor reads every bucket and stream from a node that was restored from the cluster's object store. It skips
-// expiring streams, because a restore restarts TTLs. The self-checking clients repeat their last reads on that node.
+// Successor reads every bucket and stream from a node that was restored from the cluster's object
+// store. It skips expiring streams, because a restore restarts TTLs. The self-checking clients
+// repeat their last reads on that node.
 func (c *Workload) Successor(ctx context.Context, url string) error {
 	return c.Restored(ctx, wire.New(url))
 }
@@ -195,7 +201,8 @@ func readWhole(path string) request {
 	return withDigest(path)
 }
 
-// retryRead retries a read until the node returns the resource or reports it absent, and records the result.
+// retryRead retries a read until the node returns the resource or reports it absent, and records
+// the result.
 func (c *Workload) retryRead(ctx context.Context, node int, question linear.Op, send request) (*linear.Op, wire.Reply, error) {
 	asker := baseClient{id: 1000 + node, world: c.world, random: rand.New(rand.NewPCG(0, uint64(node)))}
 	for ctx.Err() == nil {
@@ -223,7 +230,8 @@ const (
 	digestStart = "Stream-Digest-Start"
 )
 
-// withDigest reads a stream page by page, and asks for its digest. It begins again if the stream has grown meanwhile.
+// withDigest reads a stream page by page, and asks for its digest. It begins again if the stream
+// has grown meanwhile.
 func withDigest(path string) request {
 	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
 		for {

@@ -14,8 +14,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestALateWriteIsNoDivergence has a write arrive when one of two nodes has been asked about the stream, and the other has
-// not. Somebody must have sent it.
+// TestALateWriteIsNoDivergence has a write arrive when one of two nodes has been asked about the
+// stream, and the other has not. Somebody must have sent it.
 func TestALateWriteIsNoDivergence(t *testing.T) {
 	for outcome, want := range map[linear.Outcome]int{linear.Unknown: 0, linear.OK: 1} {
 		notes := &historyLog{begin: time.Now()}
@@ -31,8 +31,8 @@ func TestALateWriteIsNoDivergence(t *testing.T) {
 	}
 }
 
-// TestALateWriteIsNoLoss has a write arrive after the nodes were asked, and before their successor is. The successor may also
-// lack what they had.
+// TestALateWriteIsNoLoss has a write arrive after the nodes were asked, and before their successor
+// is. The successor may also lack what they had.
 func TestALateWriteIsNoLoss(t *testing.T) {
 	early, late := []linear.Token{{Client: 1, Seq: 1}}, []linear.Token{{Client: 1, Seq: 1}, {Client: 2, Seq: 1}}
 	for _, c := range []struct {

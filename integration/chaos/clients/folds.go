@@ -10,8 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// foldClient writes the rows of a State stream in a bucket that compacts and trims it. A new reader of the stream,
-// or of a fork at its tail, must get the same rows as by applying every message.
+// foldClient writes the rows of a State stream in a bucket that compacts and trims it. A new reader
+// of the stream, or of a fork at its tail, must get the same rows as by applying every message.
 type foldClient struct {
 	script
 	bucket     string
@@ -33,7 +33,8 @@ type change struct {
 	} `json:"headers"`
 }
 
-// apply merges a change into its row. It does not modify the previous row, which clones of the table share.
+// apply merges a change into its row. It does not modify the previous row, which clones of the
+// table share.
 func (t table) apply(c change) {
 	row := map[string]int{}
 	maps.Copy(row, t[c.Key])
@@ -55,8 +56,8 @@ func newFoldClient(p baseClient) *foldClient {
 	return c
 }
 
-// configure tries once to change the bucket's settings. It bypasses the availability check, because a healthy
-// cluster rejects them while a member lacks their feature version.
+// configure tries once to change the bucket's settings. It bypasses the availability check, because
+// a healthy cluster rejects them while a member lacks their feature version.
 func (c *foldClient) configure(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -55,8 +55,9 @@ func (n *historyLog) addFinals(finals []linear.Final) {
 	n.finals = append(n.finals, finals...)
 }
 
-// addRestored records the final states on a restored node. If the original nodes agreed on a stream that an unanswered write
-// may since have changed, the restored state replaces theirs. Theirs remains in the history as reads.
+// addRestored records the final states on a restored node. If the original nodes agreed on a stream
+// that an unanswered write may since have changed, the restored state replaces theirs. Theirs
+// remains in the history as reads.
 func (n *historyLog) addRestored(finals []linear.Final) {
 	late := n.unanswered()
 	n.mu.Lock()
@@ -151,7 +152,8 @@ const (
 	kindCallback     = "callback"
 )
 
-// Kinds returns all kinds of operations. A long run in which one never succeeds proves nothing about it.
+// Kinds returns all kinds of operations. A long run in which one never succeeds proves nothing
+// about it.
 func Kinds() []string {
 	return []string{
 		string(linear.Create), string(linear.Append), string(linear.Close), string(linear.Delete), string(linear.Head), string(linear.Read),

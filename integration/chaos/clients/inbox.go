@@ -12,8 +12,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// inbox follows its own streams with two requests at a time, a list and a prefix, and writes to them meanwhile. Message n of a
-// stream is label n. Each step connects anew, to any node.
+// inbox follows its own streams with two requests at a time, a list and a prefix, and writes to
+// them meanwhile. Message n of a stream is label n. Each step connects anew, to any node.
 type inbox struct {
 	script
 	written [listedStreams]int // messages
@@ -29,8 +29,9 @@ const (
 	listedStreams = 4
 	inboxPrefix   = "inbox/"
 
-	// inboxWait is how long the client waits for the report of its last write. It is longer than a recovery, so
-	// a change that the server missed during a fault is noticed, and shorter than the life of a connection.
+	// inboxWait is how long the client waits for the report of its last write. It is longer than a
+	// recovery, so a change that the server missed during a fault is noticed, and shorter than the
+	// life of a connection.
 	inboxWait = 45 * time.Second
 )
 
@@ -147,8 +148,8 @@ func (in *inbox) await(live context.Context, list, prefix *connection) {
 	}
 }
 
-// refresh reads the states again, and reports whether they are as expected. A request that timed out may have
-// taken effect after its repetition.
+// refresh reads the states again, and reports whether they are as expected. A request that timed
+// out may have taken effect after its repetition.
 func (in *inbox) refresh(ctx context.Context) (same bool) {
 	before := maps.Clone(in.states)
 	for n := range 3 {
@@ -171,7 +172,8 @@ func (c *connection) read(in *inbox, reports *wire.Reports, err error, take func
 		if err != nil {
 			return
 		}
-		// The event stands for a GET, which may fail during faults. The stream has left the list, so the reader reconnects.
+		// The event stands for a GET, which may fail during faults. The stream has left the list,
+		// so the reader reconnects.
 		if status, _ := report.Status.(float64); status >= http.StatusInternalServerError && !in.world.notes.settled() {
 			return
 		}

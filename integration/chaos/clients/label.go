@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// label returns message n of a stream, for a self-checking client that never reuses the stream's name. Like a
-// linear.Payload, it is unique to the stream and position. It is a JSON string without white space.
+// label returns message n of a stream, for a self-checking client that never reuses the stream's
+// name. Like a linear.Payload, it is unique to the stream and position. It is a JSON string without
+// white space.
 func label(stream string, n int) string { return fmt.Sprintf(`"%s#%d"`, stream, n) }
 
 // labels returns the messages in the range [from, to).

@@ -8,7 +8,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// ledger holds what is known about each append to a stream, by its number. Append n is a line with label n.
+// ledger holds what is known about each append to a stream, by its number. Append n is a line with
+// label n.
 type ledger []acknowledgement
 
 type acknowledgement struct {
@@ -17,7 +18,8 @@ type acknowledgement struct {
 	refused  bool   // definitely not stored
 }
 
-// check compares a stream's content with the acknowledgements. An unacknowledged append may be missing, or be stored late.
+// check compares a stream's content with the acknowledgements. An unacknowledged append may be
+// missing, or be stored late.
 func (sent ledger) check(stream, content string) error {
 	stored, last, end := make([]bool, len(sent)), -1, int64(0)
 	for line := range strings.Lines(content) {

@@ -13,7 +13,8 @@ import (
 // answered reports whether an operation needs no retry.
 func answered(o *linear.Op) bool { return o.Outcome != linear.Unknown && o.Outcome != linear.Refused }
 
-// present reports whether the operation took effect, in this attempt or in one whose response was lost.
+// present reports whether the operation took effect, in this attempt or in one whose response was
+// lost.
 func present(o *linear.Op) bool { return o.Outcome == linear.OK || o.Outcome == linear.Repeated }
 
 func (p *baseClient) create(ctx context.Context, o *linear.Op, fields ...wire.Field) {
@@ -28,8 +29,8 @@ func closing(stream string) request {
 	}
 }
 
-// closer creates a stream, lets other clients write to it for a while, and closes it. It closes its first stream
-// immediately, so that every history contains a close.
+// closer creates a stream, lets other clients write to it for a while, and closes it. It closes its
+// first stream immediately, so that every history contains a close.
 type closer struct {
 	baseClient
 	stream  string
@@ -92,8 +93,9 @@ func (p *recreator) step(ctx context.Context) {
 	p.pause(ctx, 4*think)
 }
 
-// reviver closes streams, and leaves them idle until edges can serve them from the object store. Then it recreates each through
-// one server, and sends a long append through any. That server must not check the append against the closed stream.
+// reviver closes streams, and leaves them idle until edges can serve them from the object store.
+// Then it recreates each through one server, and sends a long append through any. That server must
+// not check the append against the closed stream.
 type reviver struct {
 	baseClient
 	inactive []dormant // oldest first
@@ -145,7 +147,8 @@ func (r *reviver) step(ctx context.Context) {
 	}
 }
 
-// forker reads a lasting stream and forks it at the end of what it read. A fork of a pair crosses buckets.
+// forker reads a lasting stream and forks it at the end of what it read. A fork of a pair crosses
+// buckets.
 type forker struct {
 	baseClient
 	pending *linear.Op
@@ -187,7 +190,8 @@ func (f *forker) draw(ctx context.Context) bool {
 	return true
 }
 
-// tenant creates and deletes a bucket and its streams. Tenants share the bucket, so its deletion races with their creations.
+// tenant creates and deletes a bucket and its streams. Tenants share the bucket, so its deletion
+// races with their creations.
 type tenant struct{ baseClient }
 
 func (t *tenant) step(ctx context.Context) {
@@ -228,8 +232,9 @@ func (t *tenant) change(ctx context.Context, o *linear.Op) {
 	})
 }
 
-// ttlClient creates a stream with a TTL, uses it intermittently, and creates another when it has expired. It never
-// retries a creation, because a retry after the expiry would start a second incarnation.
+// ttlClient creates a stream with a TTL, uses it intermittently, and creates another when it has
+// expired. It never retries a creation, because a retry after the expiry would start a second
+// incarnation.
 type ttlClient struct {
 	baseClient
 	ttl    time.Duration // whole seconds
@@ -237,7 +242,8 @@ type ttlClient struct {
 	stream string
 }
 
-// The client pauses in one of idleOneIn steps, for a time proportional to the smaller of the TTL and idleScale.
+// The client pauses in one of idleOneIn steps, for a time proportional to the smaller of the TTL
+// and idleScale.
 const (
 	idleOneIn = 8
 	idleScale = 3 * time.Second
@@ -290,7 +296,8 @@ func (m *ttlClient) write(ctx context.Context) {
 	m.dropIfExpired(ctx, o)
 }
 
-// dropIfExpired abandons the stream if o found it expired. It sends one more HEAD, since another node's clock may be behind.
+// dropIfExpired abandons the stream if o found it expired. It sends one more HEAD, since another
+// node's clock may be behind.
 func (m *ttlClient) dropIfExpired(ctx context.Context, o *linear.Op) {
 	if o.Outcome == linear.Absent {
 		m.ask(ctx, &linear.Op{Stream: m.stream, Kind: linear.Head}, head(m.stream))

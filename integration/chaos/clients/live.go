@@ -11,7 +11,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// tailer follows one stream live, and reconnects to a random node at its last offset. Its tail field may be read only after it stops.
+// tailer follows one stream live, and reconnects to a random node at its last offset. Its tail
+// field may be read only after it stops.
 type tailer struct {
 	baseClient
 	sse    bool
@@ -21,7 +22,8 @@ type tailer struct {
 	position atomic.Int64 // byte position of offset
 }
 
-// maxConnectionTime limits a tailer's time on one connection during faults, because a partitioned node leaves it silent.
+// maxConnectionTime limits a tailer's time on one connection during faults, because a partitioned
+// node leaves it silent.
 const maxConnectionTime = 3 * time.Second
 
 func newTailer(p baseClient, sse bool) *tailer {
@@ -36,7 +38,8 @@ func (t *tailer) step(ctx context.Context) {
 	t.pause(ctx, think)
 }
 
-// until follows the stream up to position end, and reports whether it got there before ctx was done.
+// until follows the stream up to position end, and reports whether it got there before ctx was
+// done.
 func (t *tailer) until(ctx context.Context, end func() int64) bool {
 	reached := func() bool { return t.tail.From+int64(len(t.tail.Content)) >= end() }
 	for !reached() && ctx.Err() == nil {
@@ -82,8 +85,9 @@ const (
 	delivery = 10 * time.Second
 )
 
-// checkWait is called after a wait on a working connection. It reports a violation if an acknowledged append was
-// undelivered for too long, even if a later append or a timeout has now delivered it.
+// checkWait is called after a wait on a working connection. It reports a violation if an
+// acknowledged append was undelivered for too long, even if a later append or a timeout has now
+// delivered it.
 func (t *tailer) checkWait(began time.Duration) {
 	notes := t.world.notes
 	next, lacks := t.world.marks.after(t.tail.Stream, t.position.Load())
@@ -100,7 +104,8 @@ func (t *tailer) classify(err error) {
 	}
 }
 
-// poll sends a long-poll, or sometimes a small catch-up read, which an edge can serve from the object store.
+// poll sends a long-poll, or sometimes a small catch-up read, which an edge can serve from the
+// object store.
 func (t *tailer) poll(ctx context.Context, node *wire.Client) bool {
 	ask, offset, waits, began := node.Poll, t.offset, !t.chance(3), t.world.notes.now()
 	if !waits {
@@ -120,7 +125,8 @@ func (t *tailer) poll(ctx context.Context, node *wire.Client) bool {
 	return t.take(reply.Body, reply.Next())
 }
 
-// take records received data and the offset after it. Callers discard data that arrived without an offset, and read it again.
+// take records received data and the offset after it. Callers discard data that arrived without an
+// offset, and read it again.
 func (t *tailer) take(data []byte, next string) bool {
 	at, err := wire.Position(next)
 	t.tail.Content += string(data)

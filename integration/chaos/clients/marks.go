@@ -18,7 +18,8 @@ type mark struct {
 	at             time.Duration // time of the acknowledgement
 }
 
-// marks indexes the acknowledged appends of streams that are never deleted. It is safe for concurrent use.
+// marks indexes the acknowledged appends of streams that are never deleted. It is safe for
+// concurrent use.
 type marks struct {
 	mu      sync.Mutex
 	streams []string

@@ -35,17 +35,17 @@ func (s *Owned) Acknowledged() *Write {
 	return s.Last
 }
 
-// Reset continues the stream from a state that a read has found, with the offset that the read returned. No request
-// may be in progress.
+// Reset continues the stream from a state that a read has found, with the offset that the read
+// returned. No request may be in progress.
 func (s *Owned) Reset(to *Write, offset string) {
 	s.Last, s.offset, s.Pending, s.retried = to, offset, false, false
 }
 
-// Owner is the only writer of some streams, which it creates, appends to, forks and deletes. It repeats each request until
-// it has an answer, so the states of a stream form one sequence.
+// Owner is the only writer of some streams, which it creates, appends to, forks and deletes. It
+// repeats each request until it has an answer, so the states of a stream form one sequence.
 //
-// Its methods return the write, which is nil if nothing has changed. They also return it if ctx ends before the
-// answer. Any other error is a wrong answer.
+// Its methods return the write, which is nil if nothing has changed. They also return it if ctx
+// ends before the answer. Any other error is a wrong answer.
 type Owner struct {
 	client  *Client
 	streams []*Owned

@@ -10,8 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// pageReader reads a few pages from the middle of a stream, each from a random node by catch-up read, long-poll or
-// SSE. It exercises reads of evicted bytes during faults.
+// pageReader reads a few pages from the middle of a stream, each from a random node by catch-up
+// read, long-poll or SSE. It exercises reads of evicted bytes during faults.
 type pageReader struct{ baseClient }
 
 func (b *pageReader) step(ctx context.Context) {

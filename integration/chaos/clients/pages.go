@@ -10,8 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// toTail returns a read from an offset to the tail, which is one request unless the servers have small pages. Then it
-// joins the pages, so the stream must not be created again meanwhile.
+// toTail returns a read from an offset to the tail, which is one request unless the servers have
+// small pages. Then it joins the pages, so the stream must not be created again meanwhile.
 func (w *world) toTail(stream, offset string) request {
 	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
 		all, err := node.Read(ctx, stream, offset)
@@ -32,7 +32,8 @@ func (w *world) toTail(stream, offset string) request {
 	}
 }
 
-// withTimeout limits a call. With small pages a read takes many requests, and renew gives each of them the whole time.
+// withTimeout limits a call. With small pages a read takes many requests, and renew gives each of
+// them the whole time.
 func (w *world) withTimeout(ctx context.Context, limit time.Duration) (limited context.Context, renew, cancel func()) {
 	if !w.smallPages {
 		limited, cancel = context.WithTimeout(ctx, limit)

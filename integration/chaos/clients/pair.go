@@ -9,8 +9,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// A pair is two streams that only transactions write, always with the same append to both. The history treats
-// them as one stream, so package linear detects a transaction that is partial, duplicated or lost.
+// A pair is two streams that only transactions write, always with the same append to both. The
+// history treats them as one stream, so package linear detects a transaction that is partial,
+// duplicated or lost.
 
 // pairStreams returns the names of a pair's streams, relative to its affinity key.
 func pairStreams() []string { return []string{"left", "right"} }
@@ -32,8 +33,8 @@ func paths(stream string) []string {
 	return all
 }
 
-// mirror converts between the bytes in the history and those stored at path. It inverts the bytes of a pair's
-// right stream, so that a mix-up of the two streams is detected.
+// mirror converts between the bytes in the history and those stored at path. It inverts the bytes
+// of a pair's right stream, so that a mix-up of the two streams is detected.
 func mirror(path string, data []byte) []byte {
 	if !strings.HasPrefix(path, "/pair/") || !strings.HasSuffix(path, "/right") {
 		return data
@@ -45,7 +46,8 @@ func mirror(path string, data []byte) []byte {
 	return inverted
 }
 
-// initialize returns a request that creates a stream, both streams of a pair, or a document with an empty first snapshot.
+// initialize returns a request that creates a stream, both streams of a pair, or a document with an
+// empty first snapshot.
 func initialize(stream string) request {
 	return func(ctx context.Context, node *wire.Client) (reply wire.Reply, err error) {
 		if isPair(stream) {
@@ -96,8 +98,8 @@ func answersOf(reply wire.Reply) (answers []partAnswer) {
 	return answers
 }
 
-// asAppendReply converts a transaction's response to that of a single append. If the results of its streams differ, the
-// status is 0, which is reported as a violation.
+// asAppendReply converts a transaction's response to that of a single append. If the results of its
+// streams differ, the status is 0, which is reported as a violation.
 func asAppendReply(reply wire.Reply) wire.Reply {
 	answers, odd := answersOf(reply), wire.Reply{Body: reply.Body}
 	if len(answers) == 0 {

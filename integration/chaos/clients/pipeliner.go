@@ -8,8 +8,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// pipeliner sends several appends on a connection without waiting for their responses. Append n is a line with label n.
-// A producer resends all appends from the first unacknowledged one. Without producer headers, no append is sent twice.
+// pipeliner sends several appends on a connection without waiting for their responses. Append n is
+// a line with label n. A producer resends all appends from the first unacknowledged one. Without
+// producer headers, no append is sent twice.
 type pipeliner struct {
 	script
 	stream   string
@@ -19,7 +20,8 @@ type pipeliner struct {
 	sent     ledger
 }
 
-// maxPipeline is small enough for a server that commits the appends one by one to answer within the timeout.
+// maxPipeline is small enough for a server that commits the appends one by one to answer within the
+// timeout.
 const maxPipeline = 6
 
 func newPipeliner(p baseClient, producer bool) *pipeliner {
@@ -33,7 +35,8 @@ func newPipeliner(p baseClient, producer bool) *pipeliner {
 }
 
 func (c *pipeliner) choose(context.Context) {
-	// The first pipeline may find the stream evicted from the cache, and then its appends are committed one by one.
+	// The first pipeline may find the stream evicted from the cache, and then its appends are
+	// committed one by one.
 	for range 2 {
 		c.queue = append(c.queue, task{"pipeline to " + c.stream, c.send, c.accept})
 	}

@@ -13,9 +13,10 @@ import (
 	"ursula/integration/wire"
 )
 
-// publisher competes with other publishers to replace the snapshots of documents. Each snapshot is the previous one plus one append, and
-// is conditional on the previous one. The history therefore treats a document as a stream: publishing is an append, and fetching the
-// snapshot is a full read. Some documents are stored in their stream's attributes instead, and replaced with If-Match.
+// publisher competes with other publishers to replace the snapshots of documents. Each snapshot is
+// the previous one plus one append, and is conditional on the previous one. The history therefore
+// treats a document as a stream: publishing is an append, and fetching the snapshot is a full read.
+// Some documents are stored in their stream's attributes instead, and replaced with If-Match.
 type publisher struct{ baseClient }
 
 func isDocument(stream string) bool { return strings.HasPrefix(stream, "document/") }
@@ -64,10 +65,12 @@ func extendAttributes(o *linear.Op, last wire.Reply) request {
 
 func snapshotOf(document string) string { return "__ds/snapshot/" + document }
 
-// replacements exceeds the number of times that a snapshot is replaced while a client tries to read it.
+// replacements exceeds the number of times that a snapshot is replaced while a client tries to read
+// it.
 const replacements = 10
 
-// newest reads the newest snapshot. That takes two requests, so it retries if the snapshot is replaced between them.
+// newest reads the newest snapshot. That takes two requests, so it retries if the snapshot is
+// replaced between them.
 func newest(document string) request {
 	if inAttributes(document) {
 		return readAttributes(document)

@@ -21,7 +21,8 @@ type quotaClient struct {
 	content []byte // content of the client's stream 0
 	// lateWrites is set if a request for this bucket had no answer. It may still take effect.
 	lateWrites bool
-	// reused is when the bucket took the name of a purged one, or zero. Quotas notice deletions late.
+	// reused is when the bucket took the name of a purged one, or zero. Quotas notice deletions
+	// late.
 	reused time.Time
 	// fullSince is when each quota was reached.
 	fullSince map[string]time.Time
@@ -141,7 +142,8 @@ func (a *quotaClient) checkUsage() {
 	}
 }
 
-// purge deletes the bucket with its streams. The name is used again unless a late write could reach it.
+// purge deletes the bucket with its streams. The name is used again unless a late write could reach
+// it.
 func (a *quotaClient) purge() {
 	a.write(http.MethodDelete, "?purge=true", nil, func(reply wire.Reply) error {
 		if !a.lateWrites {

@@ -16,8 +16,8 @@ import (
 )
 
 // recordClient keeps a JSON stream in which record n is label n, and a snapshot at record n is
-// label n of recordSnapshots. It publishes snapshots, trims the stream, forks it, and changes its producer's epoch.
-// Its fields describe the stream after all queued requests.
+// label n of recordSnapshots. It publishes snapshots, trims the stream, forks it, and changes its
+// producer's epoch. Its fields describe the stream after all queued requests.
 type recordClient struct {
 	script
 	records    int

@@ -9,8 +9,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// rivals are instances of one producer that fence each other. Instance n has epoch n, and sends one append, once: a line with
-// label n. An append that a server resends after a lost answer therefore often meets a later epoch.
+// rivals are instances of one producer that fence each other. Instance n has epoch n, and sends one
+// append, once: a line with label n. An append that a server resends after a lost answer therefore
+// often meets a later epoch.
 type rivals struct {
 	script
 	sent ledger

@@ -9,8 +9,9 @@ import (
 	"ursula/integration/wire"
 )
 
-// newBucketSubscriber returns a pull-wake subscriber at the root of its own bucket, whose streams have deep paths. It
-// uses the id and paths of the given subscriber of the built-in bucket, so each notices what leaks from the other.
+// newBucketSubscriber returns a pull-wake subscriber at the root of its own bucket, whose streams
+// have deep paths. It uses the id and paths of the given subscriber of the built-in bucket, so each
+// notices what leaks from the other.
 //
 // It begins once the cluster has the feature version for it, which some histories never reach.
 func newBucketSubscriber(p baseClient, twin *subscriber) *subscriber {

@@ -42,8 +42,9 @@ func (s *script) then(method, target string, body []byte, accept check, fields .
 	}, accept})
 }
 
-// expect returns a check that accepts one status and counts a kind of operation, unless that is empty.
-// If the request was repeated, it also accepts the statuses that say that it had taken effect before.
+// expect returns a check that accepts one status and counts a kind of operation, unless that is
+// empty. If the request was repeated, it also accepts the statuses that say that it had taken
+// effect before.
 func (s *script) expect(kind string, status int, ifRepeated ...int) check {
 	return func(reply wire.Reply) error {
 		if reply.Status != status && (!s.repeated || !slices.Contains(ifRepeated, reply.Status)) {

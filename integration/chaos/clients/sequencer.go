@@ -10,8 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// sequencer appends to a JSON stream with Stream-Seq, and forks it in the middle of an append. Record n is
-// label n. It also creates streams with Stream-Expires-At.
+// sequencer appends to a JSON stream with Stream-Seq, and forks it in the middle of an append.
+// Record n is label n. It also creates streams with Stream-Expires-At.
 type sequencer struct {
 	script
 	records int

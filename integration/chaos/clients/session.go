@@ -55,10 +55,12 @@ func (s *Session) Ops() []linear.Op {
 	return h.Ops
 }
 
-// Crashed records that all servers have crashed and restarted since the last request. See Workload.Crashed.
+// Crashed records that all servers have crashed and restarted since the last request. See
+// Workload.Crashed.
 func (s *Session) Crashed() { s.notes.crashed() }
 
-// Verify reads every stream on each node, and checks the history so far. No request may be in progress.
+// Verify reads every stream on each node, and checks the history so far. No request may be in
+// progress.
 func (s *Session) Verify(ctx context.Context, nodes ...*wire.Client) error {
 	var streams []string
 	for _, o := range s.Ops() {
@@ -111,7 +113,8 @@ func problems(h *linear.History, violations []string) error {
 	return errors.Join(all[:min(len(all), shown)]...)
 }
 
-// Client sends requests one at a time, and records them in a history. Only the context limits their time.
+// Client sends requests one at a time, and records them in a history. Only the context limits their
+// time.
 type Client struct {
 	id    int
 	notes *historyLog
@@ -125,14 +128,15 @@ func (c *Client) Create(ctx context.Context, stream string) (wire.Reply, error) 
 	return c.do(ctx, &linear.Op{Stream: stream, Kind: linear.Create}, initialize(stream))
 }
 
-// Append sends one append without producer headers. Its size is between linear.MinSize and linear.MaxSize.
+// Append sends one append without producer headers. Its size is between linear.MinSize and
+// linear.MaxSize.
 func (c *Client) Append(ctx context.Context, stream string, size int) (wire.Reply, error) {
 	o := &linear.Op{Stream: stream, Kind: linear.Append, Token: c.token(), Size: size}
 	return c.do(ctx, o, write(o))
 }
 
-// Produce repeats an append with producer headers until it is answered, and returns an error unless it was accepted.
-// Only one client may call it for a stream, and not again after an error.
+// Produce repeats an append with producer headers until it is answered, and returns an error unless
+// it was accepted. Only one client may call it for a stream, and not again after an error.
 func (c *Client) Produce(ctx context.Context, stream string, size int) error {
 	o := linear.Op{Stream: stream, Kind: linear.Append, Token: c.token(), Size: size, Producer: 1, Seq: c.next[stream]}
 	reply, _, err := c.repeat(ctx, o, write(&o))
@@ -182,7 +186,8 @@ func (c *Client) do(ctx context.Context, o *linear.Op, send request) (wire.Reply
 	return reply, err
 }
 
-// repeat sends a request until its answer is definite or ctx ends, and returns the number of attempts.
+// repeat sends a request until its answer is definite or ctx ends, and returns the number of
+// attempts.
 func (c *Client) repeat(ctx context.Context, o linear.Op, send request) (_ wire.Reply, attempts int, _ error) {
 	for {
 		attempt := o

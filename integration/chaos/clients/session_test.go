@@ -10,7 +10,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestOnlyAForkMayAppearAfterACrash has a creation without an answer, whose stream is missing after the restart and there later.
+// TestOnlyAForkMayAppearAfterACrash has a creation without an answer, whose stream is missing after
+// the restart and there later.
 func TestOnlyAForkMayAppearAfterACrash(t *testing.T) {
 	for _, source := range []string{"", "source"} {
 		s := NewSession()
@@ -25,7 +26,8 @@ func TestOnlyAForkMayAppearAfterACrash(t *testing.T) {
 	}
 }
 
-// TestVerifyFindsWhatANodeHasLost plants a loss on one of two nodes, and the loss of bytes that only a live reader knows.
+// TestVerifyFindsWhatANodeHasLost plants a loss on one of two nodes, and the loss of bytes that
+// only a live reader knows.
 func TestVerifyFindsWhatANodeHasLost(t *testing.T) {
 	record := string(linear.Payload(linear.Token{Client: 1, Seq: 1}, linear.MinSize))
 	for _, c := range []struct {

@@ -16,20 +16,24 @@ const (
 	kindDefaultTTL = "creation with the bucket's TTL"
 	kindRetention  = "trim by retention"
 
-	// longTTL is in seconds, and outlasts every test. Each TTL of a settingsClient is another number above it.
+	// longTTL is in seconds, and outlasts every test. Each TTL of a settingsClient is another
+	// number above it.
 	longTTL = 1_000_000
-	// entrySize is that of an append to a settingsClient's log. keep_bytes is a multiple, so retention has nothing to round.
+	// entrySize is that of an append to a settingsClient's log. keep_bytes is a multiple, so
+	// retention has nothing to round.
 	entrySize = 100
 	// maxLog keeps a settingsClient's log within one page.
 	maxLog = 500 * entrySize
 	// settingsLag is longer than changed settings take to reach all servers of a healthy cluster.
 	settingsLag = 5 * time.Second
-	// minBucketAge is the least time for which a settingsClient keeps a bucket. It spans at least one retention pass.
+	// minBucketAge is the least time for which a settingsClient keeps a bucket. It spans at least
+	// one retention pass.
 	minBucketAge = 45 * time.Second
 )
 
-// settingsClient keeps changing the TTL and the retention of its bucket, creates streams there in every way, and appends to one, its
-// log. Each stream must have the TTL that the settings demanded, and the settings must justify each trim.
+// settingsClient keeps changing the TTL and the retention of its bucket, creates streams there in
+// every way, and appends to one, its log. Each stream must have the TTL that the settings demanded,
+// and the settings must justify each trim.
 type settingsClient struct {
 	application
 	names  int // counter for stream names, bucket names and TTLs
@@ -44,7 +48,8 @@ type settingsClient struct {
 type settingsVersion struct {
 	ttl, keep int
 	ended     time.Time // when the next change was acknowledged; zero until then
-	// late means that an attempt to set this version got no response, so it may still take effect at any time.
+	// late means that an attempt to set this version got no response, so it may still take effect
+	// at any time.
 	late bool
 }
 
@@ -78,8 +83,8 @@ func (s *settingsClient) next() int {
 	return s.names
 }
 
-// draw returns random settings, usually with a TTL. During faults a leader may use any earlier version, so a
-// missing TTL is detectable only if all versions had one.
+// draw returns random settings, usually with a TTL. During faults a leader may use any earlier
+// version, so a missing TTL is detectable only if all versions had one.
 func (s *settingsClient) draw() settingsVersion {
 	t := settingsVersion{ttl: longTTL + s.next(), keep: []int{0, 1, 3, 10}[s.random.IntN(4)] * entrySize}
 	if s.chance(10) {
@@ -137,8 +142,9 @@ func (s *settingsClient) change() {
 	}, wire.Type("application/merge-patch+json"))
 }
 
-// justify advances the position up to which the log may be trimmed. Call it before sending an append or new settings.
-// Unlike a TTL, retention must not lag: old settings must not trim data appended after they were replaced.
+// justify advances the position up to which the log may be trimmed. Call it before sending an
+// append or new settings. Unlike a TTL, retention must not lag: old settings must not trim data
+// appended after they were replaced.
 func (s *settingsClient) justify() {
 	for _, t := range s.versions {
 		if t.keep > 0 && (t.late || t.ended.IsZero()) {
@@ -232,7 +238,8 @@ func (s *settingsClient) createStream() {
 	s.then(http.MethodDelete, way.path, nil, s.expect("", http.StatusNoContent, http.StatusNotFound))
 }
 
-// defaults returns the TTLs that the bucket may have given to a stream whose creation began at some time.
+// defaults returns the TTLs that the bucket may have given to a stream whose creation began at some
+// time.
 func (s *settingsClient) defaults(began time.Time, healthy bool) (ttls []int) {
 	for _, t := range s.versions {
 		if !healthy || t.inForce(began.Add(-max(settingsLag, s.world.slowest))) {

@@ -7,7 +7,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// sourceDeleter creates a stream, writes to it, forks it and deletes it. The fork's inherited bytes must outlive the source.
+// sourceDeleter creates a stream, writes to it, forks it and deletes it. The fork's inherited bytes
+// must outlive the source.
 type sourceDeleter struct {
 	baseClient
 	source  string

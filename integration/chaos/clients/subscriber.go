@@ -164,8 +164,8 @@ func (s *subscriber) claimed(reply wire.Reply) error {
 	return s.checkLinks(l.Streams, true)
 }
 
-// checkLinks compares cursors and tails with what the client has done. If they are not current, they
-// may be from any earlier time.
+// checkLinks compares cursors and tails with what the client has done. If they are not current,
+// they may be from any earlier time.
 func (s *subscriber) checkLinks(links []link, current bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -256,7 +256,8 @@ func (s *subscriber) drain() {
 	}
 }
 
-// ServeHTTP is the webhook's endpoint. In turn it fails, defers to a callback, and finishes the wake.
+// ServeHTTP is the webhook's endpoint. In turn it fails, defers to a callback, and finishes the
+// wake.
 func (s *subscriber) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	l := new(lease)
 	if json.NewDecoder(r.Body).Decode(l) != nil { // the connection broke

@@ -133,7 +133,8 @@ func (p *baseClient) pause(ctx context.Context, mean time.Duration) {
 	}
 }
 
-// classify sets the outcome, tail and closed flag of o from a response. It returns a description if the response is invalid.
+// classify sets the outcome, tail and closed flag of o from a response. It returns a description if
+// the response is invalid.
 func classify(o *linear.Op, reply wire.Reply, err error) (violation string) {
 	if err != nil {
 		o.Outcome, o.Note = failure(err), err.Error()

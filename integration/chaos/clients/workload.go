@@ -39,18 +39,21 @@ type Options struct {
 	Quiet time.Duration
 	// Bulk is the mean size of the large appends. The default is 60,000 bytes.
 	Bulk int
-	// Webhook is the URL at which the caller serves Receiver. If it is empty, no webhook is created.
+	// Webhook is the URL at which the caller serves Receiver. If it is empty, no webhook is
+	// created.
 	Webhook string
-	// Owners is the number of additional clients of type Owner. Their requests have no timeout, so they suit
-	// servers that crash, and not those that hang.
+	// Owners is the number of additional clients of type Owner. Their requests have no timeout, so
+	// they suit servers that crash, and not those that hang.
 	Owners int
-	// Uses reports whether the clients of one of Roles take part. If it is nil, all do but the contenders.
+	// Uses reports whether the clients of one of Roles take part. If it is nil, all do but the
+	// contenders.
 	Uses func(role string) bool
 	// Edges says that some of Nodes are edges. Only the contenders need to know.
 	Edges bool
 	// Slowest is how long a healthy cluster may take to answer. It is at least 2 s.
 	Slowest time.Duration
-	// Outdated says that members may lack sequence ranges, which are then left out, and conditional writes, which get 503.
+	// Outdated says that members may lack sequence ranges, which are then left out, and conditional
+	// writes, which get 503.
 	Outdated bool
 	// SmallPages says that ordinary streams exceed the servers' limit on a catch-up read.
 	SmallPages bool
@@ -224,13 +227,14 @@ func (c *Workload) Run(ctx context.Context) {
 // At converts a time to the history's clock: the time since the history began.
 func (c *Workload) At(moment time.Time) time.Duration { return moment.Sub(c.world.notes.begin) }
 
-// DiskFull records that a disk was full during an interval, in which reads may succeed without renewing a TTL.
-// No request may be in progress.
+// DiskFull records that a disk was full during an interval, in which reads may succeed without
+// renewing a TTL. No request may be in progress.
 func (c *Workload) DiskFull(from, to time.Time) {
 	c.world.notes.unrenewed(c.At(from), c.At(to))
 }
 
-// History returns the recorded history, and the violations that the clients found themselves. No request may be in progress.
+// History returns the recorded history, and the violations that the clients found themselves. No
+// request may be in progress.
 func (c *Workload) History() (*linear.History, []string) {
 	h, violations := c.world.notes.copy()
 	for _, t := range c.tailers {

@@ -78,8 +78,8 @@ func (w *world) name(sort string) string {
 	return name
 }
 
-// bucket returns the current bucket and the names of its streams. The bucket changes every bucketUses calls,
-// because checking time grows with the length of its history.
+// bucket returns the current bucket and the names of its streams. The bucket changes every
+// bucketUses calls, because checking time grows with the length of its history.
 func (w *world) bucket() (name string, streams []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -148,8 +148,8 @@ func (w *world) pickReborn(random *rand.Rand) string {
 // rebornUsage counts the uses of the current names of reborn streams.
 type rebornUsage struct{ first, uses, open int }
 
-// reborn is pickReborn with the lock held. The names change now and then, because each write without an answer
-// stays open in the search of such a stream.
+// reborn is pickReborn with the lock held. The names change now and then, because each write
+// without an answer stays open in the search of such a stream.
 func (w *world) reborn(random *rand.Rand) string {
 	l := &w.rebornUsage
 	if l.uses >= rebornUses || l.open >= rebornOpen {

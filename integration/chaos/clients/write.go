@@ -10,22 +10,25 @@ import (
 	"ursula/integration/wire"
 )
 
-// Write is one change of an Owned stream, and stands for the state after it. The writes to a name form a tree, which
-// branches where a restore has lost some. The zero Write is a stream that does not exist.
+// Write is one change of an Owned stream, and stands for the state after it. The writes to a name
+// form a tree, which branches where a restore has lost some. The zero Write is a stream that does
+// not exist.
 type Write struct {
 	linear.Op // the operation, with its expected response
 
 	Before *Write // the previous write to the name
 	Life   *Write // the creation of the stream; nil if the stream does not exist
 	Forked *Write // state of the source, if this write creates a fork
-	// Record is the last write that has added bytes. It is this one, unless this is a fork's creation or a deletion.
+	// Record is the last write that has added bytes. It is this one, unless this is a fork's
+	// creation or a deletion.
 	Record *Write
 	Count  int // number of records up to Record
 
 	Attempts int           // how often the write was sent
 	Took     time.Duration // duration of all attempts
 	Offset   string        // the stream's end offset, according to the response
-	// From and ETag are the offset and the ETag of a page that has only this append. Both are empty if none was read.
+	// From and ETag are the offset and the ETag of a page that has only this append. Both are empty
+	// if none was read.
 	From, ETag string
 
 	forkAt string // the offset in the source
@@ -41,7 +44,8 @@ func (w *Write) creation(name string, token linear.Token) *Write {
 	return next
 }
 
-// fork returns a write that creates a fork at the tail of source. The token only names the fork's producer.
+// fork returns a write that creates a fork at the tail of source. The token only names the fork's
+// producer.
 func (w *Write) fork(name string, token linear.Token, source *Write) *Write {
 	next := &Write{Before: w, Forked: source, Record: source.Record, Count: source.Count, Op: linear.Op{
 		Stream: name, Kind: linear.Create, Token: token, Source: source.Stream, Base: source.Tail, Tail: source.Tail,
@@ -67,7 +71,8 @@ func (w *Write) appended(token linear.Token, closes bool) *Write {
 	return next
 }
 
-// recordSize depends only on the stream and record number, so records that replace lost ones have different bytes at the same positions.
+// recordSize depends only on the stream and record number, so records that replace lost ones have
+// different bytes at the same positions.
 func recordSize(name string, count int) int {
 	hash := int(crc32.ChecksumIEEE(fmt.Append(nil, name, count)))
 	if hash%7 == 0 {

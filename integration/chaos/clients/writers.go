@@ -14,7 +14,8 @@ import (
 // plain appends without producer headers and never sends anything twice.
 type plain struct{ baseClient }
 
-// longBody is the size above which a server checks the stream before it reads the body of an append.
+// longBody is the size above which a server checks the stream before it reads the body of an
+// append.
 const longBody = 64 << 10
 
 func (p *plain) step(ctx context.Context) {
@@ -55,7 +56,8 @@ func ifMatch(seen wire.Reply) wire.Field {
 	return wire.Field{Name: "If-Match", Value: seen.Header.Get("ETag")}
 }
 
-// inBatch sends the two halves of an append as a batch. If the batch is not atomic, readers find a torn append.
+// inBatch sends the two halves of an append as a batch. If the batch is not atomic, readers find a
+// torn append.
 func inBatch(o *linear.Op) request {
 	var body []byte
 	for half := range slices.Chunk(linear.Payload(o.Token, o.Size), (o.Size+1)/2) {
@@ -78,8 +80,8 @@ func (p *plain) send(ctx context.Context, o *linear.Op) {
 	}
 }
 
-// sendInvalidTransaction sends a transaction that must fail because one of its streams is missing. It is not recorded, so the
-// checker reports any bytes that it stores as invented.
+// sendInvalidTransaction sends a transaction that must fail because one of its streams is missing.
+// It is not recorded, so the checker reports any bytes that it stores as invented.
 func (p *plain) sendInvalidTransaction(ctx context.Context, o *linear.Op) {
 	p.try(ctx, p.anyNode(), o, transact(o, append(pairStreams(), "missing")...))
 	if o.Outcome == linear.OK {
@@ -107,14 +109,16 @@ func write(o *linear.Op) request {
 	}
 }
 
-// producer appends with producer headers, and retries each append on random nodes until the response is definite.
+// producer appends with producer headers, and retries each append on random nodes until the
+// response is definite.
 type producer struct {
 	baseClient
 	number  int            // producer number in the history
 	next    map[string]int // the producer's next number in each stream
 	pending *linear.Op
 	open    bool // an attempt of the pending append has an unknown outcome
-	// abandoned lists the streams in whose next incarnation an attempt with an unknown outcome may still use its sequence number.
+	// abandoned lists the streams in whose next incarnation an attempt with an unknown outcome may
+	// still use its sequence number.
 	abandoned []string
 }
 
@@ -143,7 +147,8 @@ func (p *producer) step(ctx context.Context) {
 	p.pause(ctx, think)
 }
 
-// answered clears the pending append. A gap means that the stream was recreated, so the sequence restarts at 0.
+// answered clears the pending append. A gap means that the stream was recreated, so the sequence
+// restarts at 0.
 func (p *producer) answered(o *linear.Op) {
 	p.pending = nil
 	switch o.Outcome {
@@ -161,8 +166,9 @@ func (p *producer) answered(o *linear.Op) {
 
 func producerID(number int) string { return "producer-" + string(rune('a'+number)) }
 
-// bulkWriter sends large appends without retries, to force segment rotation, eviction and the detection of a full
-// disk. It moves to a new stream before the current one outgrows a single response.
+// bulkWriter sends large appends without retries, to force segment rotation, eviction and the
+// detection of a full disk. It moves to a new stream before the current one outgrows a single
+// response.
 type bulkWriter struct {
 	baseClient
 	bulk    int // see Options

@@ -15,7 +15,8 @@ import (
 // Fault is a kind of injected failure.
 type Fault string
 
-// The faults of a process, of a node's network, of the link between two nodes, and of the object store.
+// The faults of a process, of a node's network, of the link between two nodes, and of the object
+// store.
 const (
 	Kill  Fault = "kill"
 	Stop  Fault = "stop" // SIGTERM
@@ -87,7 +88,8 @@ func (f Fault) rule() s3proxy.Fault {
 	return s3proxy.Refuse(http.StatusInternalServerError, "InternalError")
 }
 
-// lateness is longer than an election, so a new leader may have taken over when a delayed request arrives.
+// lateness is longer than an election, so a new leader may have taken over when a delayed request
+// arrives.
 const lateness = 4 * time.Second
 
 // pair reports whether the fault affects the link between two nodes.
@@ -99,7 +101,8 @@ func (f Fault) process() bool { return f == Kill || f == Stop || f == Pause || f
 // Silences reports whether the affected node stops responding.
 func (f Fault) Silences() bool { return f == Kill || f == Skew || f == Pause }
 
-// CutsOff reports whether the affected node is partitioned from all others in at least one direction, and so cannot commit.
+// CutsOff reports whether the affected node is partitioned from all others in at least one
+// direction, and so cannot commit.
 func (f Fault) CutsOff() bool { return f == Isolate || f == Mute || f == Deafen }
 
 // begin injects the fault.
@@ -142,7 +145,8 @@ func (e Event) begin(c *cluster.Cluster) error {
 	return nil
 }
 
-// end removes the fault. A process that has not yet exited after SIGTERM is killed, as an operator would do.
+// end removes the fault. A process that has not yet exited after SIGTERM is killed, as an operator
+// would do.
 func (e Event) end(c *cluster.Cluster) error {
 	if e.Fault.OfStore() {
 		c.Store.Proxy.Set()
@@ -163,8 +167,9 @@ func (e Event) end(c *cluster.Cluster) error {
 	return nil
 }
 
-// Turnover removes members one at a time, and adds them again with empty disks. It alternates between graceful removal
-// and the loss of a node with its disk. A concurrent timeline may affect these nodes only through network faults.
+// Turnover removes members one at a time, and adds them again with empty disks. It alternates
+// between graceful removal and the loss of a node with its disk. A concurrent timeline may affect
+// these nodes only through network faults.
 type Turnover struct {
 	Nodes  []*cluster.Node
 	Random *rand.Rand
@@ -172,8 +177,8 @@ type Turnover struct {
 	Left, Lost int // the numbers of graceful removals and of lost nodes
 }
 
-// Start runs the turnover until end is called. Unless Nodes is empty, end waits until at least one member has
-// left, one was lost, and all have rejoined.
+// Start runs the turnover until end is called. Unless Nodes is empty, end waits until at least one
+// member has left, one was lost, and all have rejoined.
 func (t *Turnover) Start(ctx context.Context, c *cluster.Cluster) (end func() error) {
 	if len(t.Nodes) == 0 {
 		return func() error { return nil }

@@ -1,7 +1,8 @@
 // Package nemesis plans faults and injects them into a cluster.
 //
-// A seed determines the timeline, which is a printable value. It has concurrent lanes for processes, the
-// network, disks and the object store. Within a lane, each fault ends before the next begins.
+// A seed determines the timeline, which is a printable value. It has concurrent lanes for
+// processes, the network, disks and the object store. Within a lane, each fault ends before the
+// next begins.
 //
 // The package is independent of the workload and of the checks.
 package nemesis
@@ -55,7 +56,8 @@ func (t Timeline) String() string {
 	return text.String()
 }
 
-// Skew returns the largest difference between two nodes' clocks. A clock keeps its offset after the event.
+// Skew returns the largest difference between two nodes' clocks. A clock keeps its offset after the
+// event.
 func (t Timeline) Skew() time.Duration {
 	var low, high time.Duration
 	for _, e := range t {
@@ -64,8 +66,9 @@ func (t Timeline) Skew() time.Duration {
 	return high - low
 }
 
-// A fault lasts its lane's minimum plus up to longest, so some end within an election timeout and others span several.
-// Disk and store faults have a larger minimum; a node notices a full disk only when its preallocated space is used up.
+// A fault lasts its lane's minimum plus up to longest, so some end within an election timeout and
+// others span several. Disk and store faults have a larger minimum; a node notices a full disk only
+// when its preallocated space is used up.
 const (
 	shortest             = 100 * time.Millisecond
 	longest              = 3 * time.Second
@@ -73,7 +76,8 @@ const (
 	shortestStorageFault = 2 * time.Second
 )
 
-// Topology describes the cluster for which faults are planned. A single node gets no network faults.
+// Topology describes the cluster for which faults are planned. A single node gets no network
+// faults.
 type Topology struct {
 	Nodes int
 	Turns int  // the last Turns nodes take part in a Turnover, and get only network faults
@@ -132,7 +136,8 @@ func between(random *rand.Rand, low, high time.Duration) time.Duration {
 	return low + time.Duration(random.Int64N(int64(high-low)))
 }
 
-// Interval is the interval in which a fault was certainly active: from after its injection until before its removal.
+// Interval is the interval in which a fault was certainly active: from after its injection until
+// before its removal.
 type Interval struct {
 	Event
 	Began, Ended time.Time
@@ -155,8 +160,9 @@ func (t Timeline) moments() []moment {
 	return list
 }
 
-// Run executes the timeline in the test's goroutine, and returns the faults that it injected and removed. It
-// stops early if ctx is done or a node exits unexpectedly. Faults may then remain active; see cluster.Recover.
+// Run executes the timeline in the test's goroutine, and returns the faults that it injected and
+// removed. It stops early if ctx is done or a node exits unexpectedly. Faults may then remain
+// active; see cluster.Recover.
 func (t Timeline) Run(ctx context.Context, c *cluster.Cluster) (done []Interval, err error) {
 	begin := time.Now()
 	began := map[Event]time.Time{}

@@ -62,7 +62,8 @@ func TestSkewIsBetweenTheFurthestClocks(t *testing.T) {
 	}
 }
 
-// TestEdgesSufferAsProcessesAndInTheNetwork wants faults of edges, and none of their disks or between two.
+// TestEdgesSufferAsProcessesAndInTheNetwork wants faults of edges, and none of their disks or
+// between two.
 func TestEdgesSufferAsProcessesAndInTheNetwork(t *testing.T) {
 	seen := map[nemesis.Fault]bool{}
 	for seed := range uint64(100) {

@@ -1,5 +1,5 @@
-// Package server gives a release's cmd/ursula/server/client_test.go the helpers that it calls. Here they start
-// the program under test.
+// Package server gives a release's cmd/ursula/server/client_test.go the helpers that it calls. Here
+// they start the program under test.
 package server
 
 import (

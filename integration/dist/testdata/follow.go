@@ -1,4 +1,5 @@
-// Command follow follows the stream at a URL, and appends each digit after the one before has arrived.
+// Command follow follows the stream at a URL, and appends each digit after the one before has
+// arrived.
 package main
 
 import (

@@ -26,8 +26,8 @@ const (
 	forkEvery = 100
 	samples   = 1000 // approximate number of streams printed, half of them forks
 
-	// objectStreams is about as many ranges as compaction puts into one object. It would merge smaller objects during
-	// the measurement.
+	// objectStreams is about as many ranges as compaction puts into one object. It would merge
+	// smaller objects during the measurement.
 	objectStreams = 16 << 10
 )
 

@@ -1,5 +1,6 @@
-// Command age fills an empty S3 store as a cluster with one group would have in days of finished streams.
-// `ursula ctl restore` turns that store into a node. It is a program of integration/bench/year.sh.
+// Command age fills an empty S3 store as a cluster with one group would have in days of finished
+// streams. `ursula ctl restore` turns that store into a node. It is a program of
+// integration/bench/year.sh.
 //
 //	age ENDPOINT BUCKET PREFIX STREAMS
 //

@@ -23,7 +23,8 @@ import (
 
 var childSeed = flag.Uint64("child", 0, "run the test's bubble in this process, with this seed")
 
-// inBubble runs the calling test again in a process of its own, where it calls f. It returns the trace.
+// inBubble runs the calling test again in a process of its own, where it calls f. It returns the
+// trace.
 func inBubble(t *testing.T, seed uint64, f func(*testing.T, *Schedule)) string {
 	if *childSeed != 0 {
 		s := Begin(*childSeed, 500)
@@ -77,7 +78,8 @@ func TestEverySourceOfChanceFollowsTheSeed(t *testing.T) {
 	}
 }
 
-// A select arms its timers in the order in which it locks their channels, and each draws its rank within an instant.
+// A select arms its timers in the order in which it locks their channels, and each draws its rank
+// within an instant.
 func TestASelectOfSeveralTimersFollowsTheSeed(t *testing.T) {
 	race := func(*testing.T, *Schedule) {
 		var all sync.WaitGroup
@@ -98,7 +100,8 @@ func TestASelectOfSeveralTimersFollowsTheSeed(t *testing.T) {
 	}
 }
 
-// A watchdog reads the runtime's metrics in real time, so on a busy machine it does that before the bubble does.
+// A watchdog reads the runtime's metrics in real time, so on a busy machine it does that before the
+// bubble does.
 func TestReadingMetricsOutsideTheBubbleChangesNoTrace(t *testing.T) {
 	const outsiderIsFirst = "URSULA_TEST_OUTSIDER_IS_FIRST"
 	read := func() { metrics.Read([]metrics.Sample{{Name: "/sched/goroutines:goroutines"}}) }

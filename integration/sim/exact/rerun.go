@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Rerun returns two lines for the report of a failure: the commit, and the command that runs this test binary's package
-// with args, from the root of the repository. Call it outside the bubble.
+// Rerun returns two lines for the report of a failure: the commit, and the command that runs this
+// test binary's package with args, from the root of the repository. Call it outside the bubble.
 func Rerun(args []string) string {
 	command, pkg := "go test -tags invariants -count=10", "."
 	if Enabled {

@@ -5,11 +5,12 @@ import (
 	"os"
 )
 
-// scatterVariable makes Begin call scatter. Tests of replay set it, because a seed otherwise gets nearly the same
-// addresses in every run, which hides a dependence on them.
+// scatterVariable makes Begin call scatter. Tests of replay set it, because a seed otherwise gets
+// nearly the same addresses in every run, which hides a dependence on them.
 const scatterVariable = "URSULA_SIM_SCATTER"
 
-// scatter fragments the heap in a way that differs between processes, for as long as its result is reachable.
+// scatter fragments the heap in a way that differs between processes, for as long as its result is
+// reachable.
 func scatter() (kept []any) {
 	r := rand.New(rand.NewPCG(uint64(os.Getpid()), 0))
 	for size := 16; size <= 512; size += 16 {

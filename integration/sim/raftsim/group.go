@@ -1,17 +1,21 @@
-// Package raftsim is the small simulation of replication: one Raft group on five nodes, without servers around it. A node
-// is the shipped engine, journal, snapshot store and transport. Members, leaders and snapshots change all the time, so
-// faults meet these procedures far more often than in whole servers, and at a fraction of the CPU time.
+// Package raftsim is the small simulation of replication: one Raft group on five nodes, without
+// servers around it. A node is the shipped engine, journal, snapshot store and transport. Members,
+// leaders and snapshots change all the time, so faults meet these procedures far more often than in
+// whole servers, and at a fraction of the CPU time.
 //
-// The package has the nodes (node.go), their work (work.go), and the checks of what clients see (ledger.go). Package sim runs
-// the nodes in place of servers (raft_test.go), so they share its network, disks, faults, watch, flags and reduction of failures:
+// The package has the nodes (node.go), their work (work.go), and the checks of what clients see
+// (ledger.go). Package sim runs the nodes in place of servers (raft_test.go), so they share its
+// network, disks, faults, watch, flags and reduction of failures:
 //
 //	make sim SIM_ON=mode/raft
 //
-// In some episodes a node stays down until the others have committed without it. After each episode, the voters must converge
-// without a further write, accept one, and agree on the members and the content.
+// In some episodes a node stays down until the others have committed without it. After each
+// episode, the voters must converge without a further write, accept one, and agree on the members
+// and the content.
 //
-// No control plane helps the group, so a stall that a server would end by moving the leadership is a failure here. Not covered
-// are splits, the stream index, and dropped replicas: a removed node keeps its log.
+// No control plane helps the group, so a stall that a server would end by moving the leadership is
+// a failure here. Not covered are splits, the stream index, and dropped replicas: a removed node
+// keeps its log.
 package raftsim
 
 import (
@@ -30,7 +34,8 @@ import (
 	"ursula/core/stream"
 )
 
-// minVoters is the initial and the least number of voters, so the group can always do without one node.
+// minVoters is the initial and the least number of voters, so the group can always do without one
+// node.
 const minVoters = 3
 
 // Options configure a Group. All are required.
@@ -49,7 +54,8 @@ type Recorder interface {
 	Fail(error)
 }
 
-// Group is the state of a simulation that outlives the processes of its nodes. Its methods may be called concurrently.
+// Group is the state of a simulation that outlives the processes of its nodes. Its methods may be
+// called concurrently.
 type Group struct {
 	options      Options
 	ids          []string // sorted
@@ -125,7 +131,8 @@ func (g *Group) Create(limit time.Duration) error {
 // Append fails unless an append is acknowledged within a time limit.
 func (g *Group) Append(limit time.Duration) error { return g.onLeader(limit, (*node).append) }
 
-// Compare fails unless, within a time limit, all voters have the leader's voters and the content that the ledger demands.
+// Compare fails unless, within a time limit, all voters have the leader's voters and the content
+// that the ledger demands.
 func (g *Group) Compare(limit time.Duration) error {
 	return g.onLeader(limit, func(leader *node, ctx context.Context) error {
 		v := leader.engine.View()
@@ -143,7 +150,8 @@ func (g *Group) Compare(limit time.Duration) error {
 	})
 }
 
-// AwaitSpace fails unless, within a time limit and without a write, no journal takes its disk for full.
+// AwaitSpace fails unless, within a time limit and without a write, no journal takes its disk for
+// full.
 func (g *Group) AwaitSpace(limit time.Duration) error {
 	began := time.Now()
 	for _, id := range g.ids {

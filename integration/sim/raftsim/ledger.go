@@ -10,8 +10,8 @@ import (
 // recordBytes is the size of each append.
 const recordBytes = 8
 
-// ledger has what clients were told about the stream, and checks that it is linearizable. An operation passes as its floor
-// what end returned before it began.
+// ledger has what clients were told about the stream, and checks that it is linearizable. An
+// operation passes as its floor what end returned before it began.
 type ledger struct {
 	mu           sync.Mutex
 	records      int

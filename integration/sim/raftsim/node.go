@@ -33,7 +33,8 @@ type Process struct {
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	Seam   buggify.Seam
 	Logger *slog.Logger
-	// Alive is false once the process is killed. Its goroutines go on, but their results do not count. It must not block.
+	// Alive is false once the process is killed. Its goroutines go on, but their results do not
+	// count. It must not block.
 	Alive func() bool
 	// Opened is called when the replica is open.
 	Opened func(*raftgroup.Engine, *raftlog.Log)
@@ -142,7 +143,8 @@ func (n *node) open(messages raftgroup.Transport, fail func(error)) error {
 	return err
 }
 
-// reach stands in for a call between servers. It takes some time, and returns the other node, or nil if that is not connected.
+// reach stands in for a call between servers. It takes some time, and returns the other node, or
+// nil if that is not connected.
 func (n *node) reach(ctx context.Context, id string) *node {
 	if n.group.pause(ctx, 20*time.Millisecond) != nil || !n.Alive() || id != n.ID && !n.links.Connected(id) {
 		return nil

@@ -59,7 +59,8 @@ func (g *Group) chooseTasks() []task {
 	return chosen
 }
 
-// Work lets the nodes do their tasks until stop is called, which waits for the steps that are under way.
+// Work lets the nodes do their tasks until stop is called, which waits for the steps that are under
+// way.
 func (g *Group) Work() (stop func()) {
 	g.working.Store(true)
 	return func() {
@@ -115,7 +116,8 @@ func (n *node) appendMany(ctx context.Context) error {
 	return nil
 }
 
-// read checks that a linearizable read, on the leader or a follower, sees what was acknowledged or read before.
+// read checks that a linearizable read, on the leader or a follower, sees what was acknowledged or
+// read before.
 func (n *node) read(ctx context.Context) error {
 	floor := n.group.ledger.end()
 	if err := n.catchUp(ctx); err != nil {

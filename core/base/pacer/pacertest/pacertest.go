@@ -8,7 +8,8 @@ import (
 	"ursula/core/base/pacer"
 )
 
-// Load reports 100 journal writes per second to p, totalling bytesPerSecond, until the test ends. It returns once p is active.
+// Load reports 100 journal writes per second to p, totalling bytesPerSecond, until the test ends.
+// It returns once p is active.
 func Load(t *testing.T, p *pacer.Pacer, bytesPerSecond int) {
 	done := make(chan struct{})
 	t.Cleanup(func() { <-done })

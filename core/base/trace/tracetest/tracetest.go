@@ -1,4 +1,5 @@
-// Package tracetest records spans in memory for tests. Like a collector, it joins the spans of several nodes by their contexts.
+// Package tracetest records spans in memory for tests. Like a collector, it joins the spans of
+// several nodes by their contexts.
 package tracetest
 
 import (
@@ -43,7 +44,8 @@ var (
 
 type key struct{}
 
-// Request starts a trace with the given tracestate, and returns a context that carries its root span.
+// Request starts a trace with the given tracestate, and returns a context that carries its root
+// span.
 func (r *Recorder) Request(ctx context.Context, state string) (context.Context, *Span) {
 	s := r.begin("request", 0, trace.Context{Flags: 1, State: state}, time.Now())
 	return context.WithValue(ctx, key{}, s), s
@@ -135,7 +137,8 @@ func (r *Recorder) Named(name string) (named []*Span) {
 	return named
 }
 
-// Tree formats all spans, each indented below its parent. "..." marks an unfinished span, and "!" one whose parent is in another trace.
+// Tree formats all spans, each indented below its parent. "..." marks an unfinished span, and "!"
+// one whose parent is in another trace.
 func (r *Recorder) Tree() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,7 +164,8 @@ func (r *Recorder) write(b *strings.Builder, parent uint64, depth int) {
 	}
 }
 
-// Ordered reports whether the named spans are in chronological order. Each name must have exactly one span.
+// Ordered reports whether the named spans are in chronological order. Each name must have exactly
+// one span.
 func (r *Recorder) Ordered(names ...string) bool {
 	return slices.IsSortedFunc(names, func(a, b string) int {
 		return r.Named(a)[0].Ended.Compare(r.Named(b)[0].Began)

@@ -1,5 +1,6 @@
-// Package complete decides whether a backup has the parts of all of its groups. It goes by the parts alone, so it needs no
-// cluster. It does not know whether the store has the objects that the parts name.
+// Package complete decides whether a backup has the parts of all of its groups. It goes by the
+// parts alone, so it needs no cluster. It does not know whether the store has the objects that the
+// parts name.
 package complete
 
 import (
@@ -12,7 +13,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// ErrLacksPart says that a backup is incomplete: it is being written or deleted, or has lost a part.
+// ErrLacksPart says that a backup is incomplete: it is being written or deleted, or has lost a
+// part.
 var ErrLacksPart = errors.New("it lacks the part of a group, and cannot be restored in full")
 
 // PartError is ErrLacksPart for a known group.
@@ -23,13 +25,13 @@ func (e *PartError) Error() string { return fmt.Sprintf("%v: group %d", ErrLacks
 // Unwrap returns ErrLacksPart.
 func (e *PartError) Unwrap() error { return ErrLacksPart }
 
-// Check returns an error that wraps ErrLacksPart unless the parts are those of a complete backup of the store. Such a
-// backup covers all slots, and has a part for each group that its request reached: the initial groups, and the children
-// that the state in each part names. Slots alone prove too little, because group 0 keeps the buckets after it has given
-// all of its slots away.
+// Check returns an error that wraps ErrLacksPart unless the parts are those of a complete backup of
+// the store. Such a backup covers all slots, and has a part for each group that its request
+// reached: the initial groups, and the children that the state in each part names. Slots alone
+// prove too little, because group 0 keeps the buckets after it has given all of its slots away.
 //
-// Two kinds of groups write no part: one that was split off after its parent wrote a part, and a child that had no slots
-// when the cluster was restored.
+// Two kinds of groups write no part: one that was split off after its parent wrote a part, and a
+// child that had no slots when the cluster was restored.
 func Check(id manifest.StoreIdentity, parts []*manifest.BackupPart) error {
 	if groups := Lacking(id, parts); len(groups) > 0 {
 		return &PartError{groups[0]}
@@ -61,8 +63,8 @@ func Lacking(id manifest.StoreIdentity, parts []*manifest.BackupPart) []uint32 {
 	return slices.DeleteFunc(slices.Compact(required), func(group uint32) bool { return present[group] })
 }
 
-// Children returns the groups to which a root's group has given slots. It returns none for a state that cannot be decoded,
-// which the code that loads the state reports.
+// Children returns the groups to which a root's group has given slots. It returns none for a state
+// that cannot be decoded, which the code that loads the state reports.
 func Children(r *manifest.Root) []stream.MovedSlots {
 	state, err := stream.NewRebuild(nil, r.State, nil)
 	if err != nil {

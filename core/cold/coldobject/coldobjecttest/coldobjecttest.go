@@ -9,8 +9,8 @@ import (
 	"ursula/core/cold/coldobject"
 )
 
-// Contains reports whether a file contains the given text, either literally or, if the file is a cold object, in the
-// names or the decompressed data of its ranges. Unreadable blocks are skipped.
+// Contains reports whether a file contains the given text, either literally or, if the file is a
+// cold object, in the names or the decompressed data of its ranges. Unreadable blocks are skipped.
 func Contains(file []byte, text string) bool {
 	if bytes.Contains(file, []byte(text)) {
 		return true

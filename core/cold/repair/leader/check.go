@@ -16,8 +16,8 @@ const (
 	intact condition = iota
 	missing
 	damaged
-	// unreachable means that only a member which does not answer may have a good copy. A repair does
-	// not wait for it, because a second proven copy does no harm.
+	// unreachable means that only a member which does not answer may have a good copy. A repair
+	// does not wait for it, because a second proven copy does no harm.
 	unreachable
 )
 
@@ -49,7 +49,8 @@ func (s stored) read(ctx context.Context, from, to uint64) ([][]byte, error) {
 	return s.blocks.Read(objstore.ReadOnce(ctx), s.source, s.id, from, to-from, make([]byte, coldobject.Space(from, to-from)))
 }
 
-// eachReadable visits the parts of the payload's bytes [from, to) that pass their checksums, in order.
+// eachReadable visits the parts of the payload's bytes [from, to) that pass their checksums, in
+// order.
 func (s stored) eachReadable(ctx context.Context, from, to uint64, visit func(at uint64, data []byte)) error {
 	if to-from <= readStep {
 		parts, err := s.read(ctx, from, to)
@@ -90,8 +91,8 @@ func (n *Node) check(ctx context.Context, key string) (condition, error) {
 	return intact, err
 }
 
-// probe checks only whether an object exists, on any member and in any store. A read would not do: a file that was
-// removed stays readable while it is open.
+// probe checks only whether an object exists, on any member and in any store. A read would not do:
+// a file that was removed stays readable while it is open.
 func (n *Node) probe(ctx context.Context, key string) (condition, error) {
 	objstore.Forget(n.options.Objects, key)
 	object, err := n.options.Objects.Stat(ctx, key)

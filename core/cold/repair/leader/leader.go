@@ -1,10 +1,11 @@
 // Package leader carries out a repair's requests for the groups that one node leads.
 //
-// Invariants: an object is put back only if something references it, it verifies, and the stored one does not; stream
-// bytes change their place only through the log; a failure of the store is never taken for damage; no root or heartbeat
-// is copied, and an identity never replaces another.
+// Invariants: an object is put back only if something references it, it verifies, and the stored
+// one does not; stream bytes change their place only through the log; a failure of the store is
+// never taken for damage; no root or heartbeat is copied, and an identity never replaces another.
 //
-// The package does not look for copies, or prove that they are the same. It does not know which node leads a group.
+// The package does not look for copies, or prove that they are the same. It does not know which
+// node leads a group.
 package leader
 
 import (
@@ -30,16 +31,17 @@ type Options struct {
 	Documents objstore.Conditional // nil without a manifest
 	// Damage returns the part of the list of damage that is in this node's replicas.
 	Damage func() []cold.DamageNote
-	// Origin returns the origin of a group's state, with those of the groups that it was split from. If it is nil, only
-	// the group's own lineage counts.
+	// Origin returns the origin of a group's state, with those of the groups that it was split
+	// from. If it is nil, only the group's own lineage counts.
 	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
-	// Heartbeats is true if the leader of group 0 writes heartbeats. It is false only in tests without a node.
+	// Heartbeats is true if the leader of group 0 writes heartbeats. It is false only in tests
+	// without a node.
 	Heartbeats bool
 	Log        *slog.Logger
 }
 
-// Node implements repair.Cluster for the groups that a node leads. For other groups it returns cold.ErrNotLeader. It
-// knows no repair.Copy.
+// Node implements repair.Cluster for the groups that a node leads. For other groups it returns
+// cold.ErrNotLeader. It knows no repair.Copy.
 type Node struct {
 	options Options
 
@@ -86,7 +88,8 @@ func (n *Node) Describe(ctx context.Context) (d repair.Description, err error) {
 	return d, err
 }
 
-// checkOwner refuses a store whose identity is that of another cluster, or of a later restore of this one.
+// checkOwner refuses a store whose identity is that of another cluster, or of a later restore of
+// this one.
 func (n *Node) checkOwner(ctx context.Context) (unclaimed bool, _ error) {
 	if n.options.Documents == nil {
 		return false, nil

@@ -11,7 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// pageSize is the number of objects on a page. A page of ranges ends with the stream that reaches it.
+// pageSize is the number of objects on a page. A page of ranges ends with the stream that reaches
+// it.
 const pageSize = 1000
 
 // Objects implements repair.Cluster.
@@ -51,7 +52,8 @@ func (n *Node) origin(ctx context.Context, g cold.Group) (*search.Origin, error)
 	return n.options.Origin(ctx, id, g.ID())
 }
 
-// Ranges implements repair.Cluster. A lost object has no index to tell its streams, so the pages together scan the group once.
+// Ranges implements repair.Cluster. A lost object has no index to tell its streams, so the pages
+// together scan the group once.
 func (n *Node) Ranges(ctx context.Context, q repair.Query) (repair.RangePage, error) {
 	g, s, err := n.surveyFor(ctx, q)
 	if err != nil {

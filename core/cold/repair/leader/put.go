@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Put implements repair.Cluster. If the object becomes garbage and is deleted meanwhile, the copy is an orphan.
+// Put implements repair.Cluster. If the object becomes garbage and is deleted meanwhile, the copy
+// is an orphan.
 func (n *Node) Put(ctx context.Context, group uint32, key string, content []byte) (repair.Outcome, error) {
 	if len(content) > repair.MaxObject {
 		return "", refuse("an object has at most %d bytes", repair.MaxObject)
@@ -82,8 +83,8 @@ func (c content) ReadAt(_ context.Context, dst []byte, offset int64) (int, error
 	return bytes.NewReader(c).ReadAt(dst, offset)
 }
 
-// checkFit refuses a copy unless it has the size, and each of the ranges, that a group's state knows of the object.
-// It also refuses one that a stream's digest refutes.
+// checkFit refuses a copy unless it has the size, and each of the ranges, that a group's state
+// knows of the object. It also refuses one that a stream's digest refutes.
 func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied content) error {
 	state, object := g.Freeze(), id.In(g.ID())
 	defer state.Release()
@@ -111,8 +112,9 @@ func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied conten
 	return checkDigests(ctx, id, object, copied, index, streams)
 }
 
-// checkDigests compares a copy with each digest that covers only bytes in it. Up to release 0.6, another history may
-// have used the same key for an object that differs only in its bytes. Other digests would need reads from the store.
+// checkDigests compares a copy with each digest that covers only bytes in it. Up to release 0.6,
+// another history may have used the same key for an object that differs only in its bytes. Other
+// digests would need reads from the store.
 func checkDigests(ctx context.Context, id coldobject.ID, object uint64, copied content, index *coldobject.Index, streams []*stream.Stored) error {
 	var size uint64
 	for _, e := range index.Entries() {
@@ -146,7 +148,8 @@ func checkDigests(ctx context.Context, id coldobject.ID, object uint64, copied c
 	return nil
 }
 
-// isDigestedIn reports whether a stream has a digest, and all bytes that it covers are in one object.
+// isDigestedIn reports whether a stream has a digest, and all bytes that it covers are in one
+// object.
 func isDigestedIn(st *stream.Stored, object uint64) bool {
 	d, ranges := st.Info.Digest, st.Ranges
 	return d != nil && len(ranges) > 0 && ranges[0].From.Position <= d.From && ranges[len(ranges)-1].To.Position == st.Info.Tail &&

@@ -78,7 +78,8 @@ func (n *Node) ReadStream(ctx context.Context, s *search.Stream, from, to uint64
 	return data, nil
 }
 
-// listingSize is the number of keys on a page of a listing. Each page lists the store from its beginning.
+// listingSize is the number of keys on a page of a listing. Each page lists the store from its
+// beginning.
 const listingSize = 50_000
 
 // List implements repair.Cluster.

@@ -21,9 +21,9 @@ const (
 
 // Reclaim implements repair.Cluster, on the leader of group 0.
 //
-// A store without an identity may have been another cluster's, or that of a restore of this one. If such a cluster
-// still runs, it writes its heartbeat and roots again, and this one cannot replace them. So Reclaim waits until the store
-// has this cluster's heartbeat, and then checks all roots.
+// A store without an identity may have been another cluster's, or that of a restore of this one. If
+// such a cluster still runs, it writes its heartbeat and roots again, and this one cannot replace
+// them. So Reclaim waits until the store has this cluster's heartbeat, and then checks all roots.
 func (n *Node) Reclaim(ctx context.Context) error {
 	store := n.options.Documents
 	if store == nil {
@@ -83,7 +83,8 @@ func checkWriter(own manifest.StoreIdentity, what, store string, epoch uint64) e
 	return nil
 }
 
-// awaitHeartbeat returns once the store has a heartbeat of this cluster that lists the given number of groups.
+// awaitHeartbeat returns once the store has a heartbeat of this cluster that lists the given number
+// of groups.
 func (n *Node) awaitHeartbeat(ctx context.Context, own manifest.StoreIdentity, groups int) error {
 	for began := time.Now(); ; {
 		h, _, err := manifest.ReadHeartbeat(ctx, n.options.Documents)
@@ -110,7 +111,8 @@ func listsAll(h *manifest.Heartbeat, groups int) bool {
 
 // Finish implements repair.Cluster for a node that leads all groups.
 func (n *Node) Finish(ctx context.Context) error {
-	// A split's parent has a hold until the root of its child, which has a higher number, lacks nothing.
+	// A split's parent has a hold until the root of its child, which has a higher number, lacks
+	// nothing.
 	for group := n.options.Groups() - 1; group >= 0; group-- {
 		if err := n.Renew(ctx, uint32(group)); err != nil {
 			return err
@@ -119,7 +121,8 @@ func (n *Node) Finish(ctx context.Context) error {
 	return nil
 }
 
-// Renew is one group's part of Finish. That of group 0 comes last, and also waits for the heartbeat.
+// Renew is one group's part of Finish. That of group 0 comes last, and also waits for the
+// heartbeat.
 func (n *Node) Renew(ctx context.Context, group uint32) error {
 	if _, err := n.lead(ctx, group); err != nil {
 		return err
@@ -161,8 +164,8 @@ func (n *Node) rootIsIntact(ctx context.Context, group uint32) (bool, error) {
 	return true, nil
 }
 
-// lacksPart reports whether a group has written a part of a backup, if the store has none. A group that was split off
-// after the backup has the bound of an ancestor's part, or 1 from a restore.
+// lacksPart reports whether a group has written a part of a backup, if the store has none. A group
+// that was split off after the backup has the bound of an ancestor's part, or 1 from a restore.
 func (n *Node) lacksPart(ctx context.Context, group uint32, id manifest.BackupID, bound uint64) (bool, error) {
 	own, err := n.options.Identity(ctx)
 	if err != nil || bound == 1 {

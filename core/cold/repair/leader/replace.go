@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// maxMoves limits the objects that one call writes. It needs another if a trim changes a range during an upload.
+	// maxMoves limits the objects that one call writes. It needs another if a trim changes a range
+	// during an upload.
 	maxMoves = 3
 	// maxPieces limits the ranges of one object, and so the size of its command.
 	maxPieces = 4096
@@ -87,8 +88,8 @@ func (n *Node) newMover(g cold.Group) *mover {
 
 func (m *mover) key(object uint64) string { return coldobject.Of(m.group.ID(), object).Key() }
 
-// conditionOf trusts the last survey if an object is as present as it says. Otherwise each call of Replace would read
-// the whole object again.
+// conditionOf trusts the last survey if an object is as present as it says. Otherwise each call of
+// Replace would read the whole object again.
 func (m *mover) conditionOf(ctx context.Context, object uint64) (c condition, err error) {
 	c, known := m.conditions[object]
 	if known {
@@ -185,7 +186,8 @@ func (m *mover) plan(ctx context.Context, with []repair.Replacement) (*plan, err
 		outcomes: make([]repair.Outcome, len(with)), exists: make([]bool, len(with)),
 		records: make(map[point]uint64), sources: make(map[uint64]bool),
 	}
-	// A replacement can get its record numbers from the one before it, or else from the one after it.
+	// A replacement can get its record numbers from the one before it, or else from the one after
+	// it.
 	order := inOrder(with)
 	backward := slices.Clone(order)
 	slices.Reverse(backward)
@@ -311,8 +313,8 @@ func (m *mover) agrees(ctx context.Context, each *piece) (bool, error) {
 	return same && err == nil, err
 }
 
-// recordsAt returns the number of records before a position in a flushed range, if the state, the plan or the index of
-// the range's object has it.
+// recordsAt returns the number of records before a position in a flushed range, if the state, the
+// plan or the index of the range's object has it.
 func (m *mover) recordsAt(ctx context.Context, p *plan, st *stream.Stored, in stream.StoredRange, position uint64) (_ uint64, known bool, _ error) {
 	records, known := p.records[point{st.Info.Name, position}]
 	switch {

@@ -12,8 +12,8 @@ import (
 
 // Salvage implements repair.Cluster. It holds the object's readable bytes in memory.
 //
-// Without the object's index, the ends of appends are unknown. Only the bytes of JSON streams move then, whose messages
-// show their own ends. The others stay readable where they are.
+// Without the object's index, the ends of appends are unknown. Only the bytes of JSON streams move
+// then, whose messages show their own ends. The others stay readable where they are.
 func (n *Node) Salvage(ctx context.Context, group uint32, key string) (moved int64, err error) {
 	id, ok := coldobject.ParseKey(key)
 	if !ok {

@@ -26,8 +26,8 @@ const (
 	parallelChecks = 4
 )
 
-// survey has what a group lacked at one time, in about 200 bytes for each such object. It is immutable. What it lists
-// may have come back since, or may no longer be needed.
+// survey has what a group lacked at one time, in about 200 bytes for each such object. It is
+// immutable. What it lists may have come back since, or may no longer be needed.
 type survey struct {
 	term     uint64
 	keys     []string // sorted
@@ -91,8 +91,9 @@ type surveyor struct {
 	suspects map[string]bool
 }
 
-// survey compares what a group needs with a listing of the store and the list of damage. Those only name candidates, each
-// of which it then reads: a listing omits the copies of peers, and damage may have been repaired.
+// survey compares what a group needs with a listing of the store and the list of damage. Those only
+// name candidates, each of which it then reads: a listing omits the copies of peers, and damage may
+// have been repaired.
 func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*survey, error) {
 	v := surveyor{
 		Node: n, group: g, found: &survey{term: g.Term(), lacking: make(map[string]repair.Object)},
@@ -185,7 +186,8 @@ func (v *surveyor) addLostPart(ctx context.Context, note cold.BackupNote, exists
 	return nil
 }
 
-// addPart adds what a backup's part needs. If a table is lost, the objects that the tables name are unknown.
+// addPart adds what a backup's part needs. If a table is lost, the objects that the tables name are
+// unknown.
 func (v *surveyor) addPart(ctx context.Context, backup string, root *manifest.Root) error {
 	keys := root.Keys()
 	objects, err := deletion.StreamObjects(ctx, v.options.Objects, root)

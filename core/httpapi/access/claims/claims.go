@@ -43,9 +43,10 @@ func (s *Set) UnmarshalJSON(payload []byte) (err error) {
 	return err
 }
 
-// find returns the value of a claim. A dot in the name may be part of a key, or may separate the keys of nested
-// objects. So "a.b" matches both {"a.b": 1} and {"a": {"b": 1}}. find first tries the whole name as a key. Then it
-// tries splitting the name at each dot, from left to right, and returns the first value that it finds.
+// find returns the value of a claim. A dot in the name may be part of a key, or may separate the
+// keys of nested objects. So "a.b" matches both {"a.b": 1} and {"a": {"b": 1}}. find first tries
+// the whole name as a key. Then it tries splitting the name at each dot, from left to right, and
+// returns the first value that it finds.
 func find(object map[string]any, name string) (any, bool) {
 	if value, found := object[name]; found {
 		return value, true
@@ -63,8 +64,8 @@ func find(object map[string]any, name string) (any, bool) {
 	return nil, false
 }
 
-// Texts returns the value of a claim, or the values of a list, as text. It omits values other than strings, numbers and
-// booleans. Dots in the name may separate the keys of nested objects.
+// Texts returns the value of a claim, or the values of a list, as text. It omits values other than
+// strings, numbers and booleans. Dots in the name may separate the keys of nested objects.
 func (s Set) Texts(name string) []string {
 	value, _ := find(s, name)
 	list, isList := value.([]any)
@@ -88,16 +89,17 @@ func (s Set) Text(name string) (string, bool) {
 	return "", false
 }
 
-// isScope reports whether the named claim holds OAuth scopes, which may be written as one string with spaces between
-// them. These claims are "scope" (RFC 8693) and "scp" (Microsoft Entra).
+// isScope reports whether the named claim holds OAuth scopes, which may be written as one string
+// with spaces between them. These claims are "scope" (RFC 8693) and "scp" (Microsoft Entra).
 func isScope(name string) bool { return name == "scope" || name == "scp" }
 
 func words(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ' ' })
 }
 
-// Members returns a claim's values as text, like Texts. In a scope claim (see isScope), it also splits each value at
-// spaces and adds the parts. For example, "read write" yields "read write", "read" and "write".
+// Members returns a claim's values as text, like Texts. In a scope claim (see isScope), it also
+// splits each value at spaces and adds the parts. For example, "read write" yields "read write",
+// "read" and "write".
 func (s Set) Members(name string) []string {
 	members := s.Texts(name)
 	if isScope(name) {
@@ -110,8 +112,9 @@ func (s Set) Members(name string) []string {
 	return members
 }
 
-// Has reports whether a claim equals the given value, or is a list that contains it. If the claim holds OAuth scopes
-// (see isScope), the value may list several scopes, separated by spaces. The claim must then have all of them.
+// Has reports whether a claim equals the given value, or is a list that contains it. If the claim
+// holds OAuth scopes (see isScope), the value may list several scopes, separated by spaces. The
+// claim must then have all of them.
 func (s Set) Has(name, value string) bool {
 	members, wanted := s.Members(name), []string{value}
 	if scopes := words(value); isScope(name) && len(scopes) > 0 {
@@ -132,12 +135,14 @@ func text(value any) (string, bool) {
 	return "", false
 }
 
-// maxExponent limits the numbers that the function decimal converts: both the exponent and the length of the text must
-// be at most this value. Without the limit, a short number such as 1e999999999 would expand to a huge string.
+// maxExponent limits the numbers that the function decimal converts: both the exponent and the
+// length of the text must be at most this value. Without the limit, a short number such as
+// 1e999999999 would expand to a huge string.
 const maxExponent = 400
 
-// decimal returns the canonical text of a JSON number: its exact value, without an exponent and without trailing zeros
-// in the fraction. So a claim identifies the same user whether it is written as 42, 42.0 or 4.2e1.
+// decimal returns the canonical text of a JSON number: its exact value, without an exponent and
+// without trailing zeros in the fraction. So a claim identifies the same user whether it is written
+// as 42, 42.0 or 4.2e1.
 func decimal(number string) string {
 	if !strings.ContainsAny(number, ".eE") || len(number) > maxExponent {
 		return number
@@ -155,16 +160,17 @@ func decimal(number string) string {
 	return exact.FloatString(digits)
 }
 
-// millisecondsFrom detects a time claim that was wrongly written in milliseconds instead of seconds. A claim with this
-// value or a higher one is rejected. The value separates the two units safely:
+// millisecondsFrom detects a time claim that was wrongly written in milliseconds instead of
+// seconds. A claim with this value or a higher one is rejected. The value separates the two units
+// safely:
 //   - As milliseconds it is in the year 2001, so every current time in milliseconds is above it.
 //   - As seconds it is in the year 33658, so even an expiry in the year 9999 is below it.
 const millisecondsFrom = 1e12
 
 var errNoExpiry = errors.New("lacks the claim exp")
 
-// time parses the named claim as a JWT NumericDate (seconds since 1970), and drops any fraction of a second. found is
-// false if the claim is missing or null.
+// time parses the named claim as a JWT NumericDate (seconds since 1970), and drops any fraction of
+// a second. found is false if the claim is missing or null.
 func (s Set) time(name string) (t time.Time, found bool, err error) {
 	if s[name] == nil {
 		return t, false, nil
@@ -180,9 +186,9 @@ func (s Set) time(name string) (t time.Time, found bool, err error) {
 	return time.Unix(int64(seconds), 0), true, nil
 }
 
-// Until returns when a token expires: its claim exp plus leeway for clock skew. It fails if that time has passed, or if
-// the token is not valid yet according to one of the given start claims, such as nbf. The error text completes a
-// sentence that begins with "the token".
+// Until returns when a token expires: its claim exp plus leeway for clock skew. It fails if that
+// time has passed, or if the token is not valid yet according to one of the given start claims,
+// such as nbf. The error text completes a sentence that begins with "the token".
 func (s Set) Until(now time.Time, leeway time.Duration, starts ...string) (time.Time, error) {
 	expiry, found, err := s.time("exp")
 	switch {
@@ -205,14 +211,14 @@ func (s Set) Until(now time.Time, leeway time.Duration, starts ...string) (time.
 	return expiry.Add(leeway), nil
 }
 
-// Times returns text for an error message that compares a time in a credential, t, with the server's time. The name
-// says which of the credential's times t is, such as "exp".
+// Times returns text for an error message that compares a time in a credential, t, with the
+// server's time. The name says which of the credential's times t is, such as "exp".
 func Times(name string, t, now time.Time) string {
 	return fmt.Sprintf("%s is %s, and the server's time is %s", name, t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 }
 
-// Form describes what kind of JWT a token is, for an error message, or returns "" if it does not look like one. The
-// result contains nothing of the token but its algorithm.
+// Form describes what kind of JWT a token is, for an error message, or returns "" if it does not
+// look like one. The result contains nothing of the token but its algorithm.
 func Form(token string) string {
 	if !strings.HasPrefix(token, "eyJ") { // {" in base64
 		return ""
@@ -243,8 +249,8 @@ const (
 	maxQuotedValues = 4
 )
 
-// Quote formats untrusted values for a message. The result is short and printable ASCII. Without values it is
-// "missing".
+// Quote formats untrusted values for a message. The result is short and printable ASCII. Without
+// values it is "missing".
 func Quote(values ...string) string {
 	if len(values) == 0 {
 		return "missing"

@@ -19,21 +19,24 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// account is the key under which usage is counted against a [[limit]] rule of the policy file. It consists of the rule,
-// the client and the bucket. The usage itself is in the account's budget.
+// account is the key under which usage is counted against a [[limit]] rule of the policy file. It
+// consists of the rule, the client and the bucket. The usage itself is in the account's budget.
 //
-// A client is identified by its subject and not by its token, so all tokens of one subject share an account.
+// A client is identified by its subject and not by its token, so all tokens of one subject share an
+// account.
 type account struct {
 	rule   *limitRule
 	holder policy.PrincipalKey // zero for a shared limit
 	bucket string              // "" for all buckets together
 
-	// ungranted selects a separate budget of a bucket's shared limit, for clients without any permission in the bucket.
-	// They can still request its jwks.json or public streams, or try to follow a list.
+	// ungranted selects a separate budget of a bucket's shared limit, for clients without any
+	// permission in the bucket. They can still request its jwks.json or public streams, or try to
+	// follow a list.
 	ungranted bool
 }
 
-// budget tracks how much of a limit one account is using. The mutex of its budgetShard protects its fields.
+// budget tracks how much of a limit one account is using. The mutex of its budgetShard protects its
+// fields.
 type budget struct {
 	shard    *budgetShard
 	limit    *policy.Limit // the limit that is being enforced; setLimit configures b.rate from it
@@ -60,7 +63,8 @@ func (b *budget) setLimit(l *policy.Limit, now time.Time) {
 	}
 }
 
-// spent returns how much of the rate limiter's burst the account has used up, from 0 (none) to 1 (all).
+// spent returns how much of the rate limiter's burst the account has used up, from 0 (none) to 1
+// (all).
 func (b *budget) spent(now time.Time) float64 {
 	if b.rate == nil {
 		return 0
@@ -68,9 +72,9 @@ func (b *budget) spent(now time.Time) float64 {
 	return 1 - b.rate.TokensAt(now)/float64(b.rate.Burst())
 }
 
-// charge records what one request uses of one budget. When the request ends, release subtracts it from the
-// budget's open requests and followed streams. If the request is refused, charges.refund also gives back its rate
-// limiter token.
+// charge records what one request uses of one budget. When the request ends, release subtracts it
+// from the budget's open requests and followed streams. If the request is refused, charges.refund
+// also gives back its rate limiter token.
 type charge struct {
 	budget   *budget
 	reserved *rate.Reservation // nil without a rate
@@ -88,8 +92,9 @@ func (e charge) release() {
 	e.budget.followed -= e.followed
 }
 
-// follow sets the number of streams that the request follows, and returns 0. The budget limits the total for all of its
-// requests. If the new number would take that total over the limit, follow changes nothing and returns the limit.
+// follow sets the number of streams that the request follows, and returns 0. The budget limits the
+// total for all of its requests. If the new number would take that total over the limit, follow
+// changes nothing and returns the limit.
 func (e *charge) follow(streams int) (exceeded int) {
 	b := e.budget
 	b.shard.Lock()
@@ -126,19 +131,20 @@ func (all charges) follow(streams int) error {
 }
 
 const (
-	// maxBudgets bounds the number of idle budgets: those without a request in progress. Budgets in use are never
-	// evicted; the server's limits on connections and live reads bound their number.
+	// maxBudgets bounds the number of idle budgets: those without a request in progress. Budgets in
+	// use are never evicted; the server's limits on connections and live reads bound their number.
 	maxBudgets = 100_000
 
-	// evictionSample is the maximum number of idle budgets that budgetShard.evict examines to choose one to delete.
+	// evictionSample is the maximum number of idle budgets that budgetShard.evict examines to
+	// choose one to delete.
 	evictionSample = 16
 
 	// retryConcurrent is the Retry-After for a request that exceeded a concurrency limit.
 	retryConcurrent = time.Second
 )
 
-// budgets records how much of its limits each client is using, in one budget per account. It survives Guard.Reset, so
-// reloading the rules does not erase that usage.
+// budgets records how much of its limits each client is using, in one budget per account. It
+// survives Guard.Reset, so reloading the rules does not erase that usage.
 type budgets struct {
 	seed   maphash.Seed
 	shards [shards]budgetShard
@@ -157,11 +163,12 @@ func newBudgets() *budgets {
 	return all
 }
 
-// acquire charges a request to each of the client's accounts. name is the requested resource, and begins with its
-// bucket. Accounts whose limit applies to a different bucket are skipped. With rateOnly, so are concurrency limits.
+// acquire charges a request to each of the client's accounts. name is the requested resource, and
+// begins with its bucket. Accounts whose limit applies to a different bucket are skipped. With
+// rateOnly, so are concurrency limits.
 //
-// If any of the limits is reached, acquire charges nothing and returns an *access.Throttled. Otherwise it returns the
-// charges, which the caller must release when the request has ended.
+// If any of the limits is reached, acquire charges nothing and returns an *access.Throttled.
+// Otherwise it returns the charges, which the caller must release when the request has ended.
 func (all *budgets) acquire(who *client, name string, rateOnly bool, clock func() time.Time) (charges, error) {
 	if len(who.accounts) == 0 {
 		return nil, nil
@@ -232,11 +239,11 @@ func (s *budgetShard) acquire(a account, rateOnly bool, now time.Time) (charge, 
 	return e, nil
 }
 
-// evict deletes one budget to make room for a new one, and reports whether it did. It chooses from a sample of the
-// budgets that have no request in progress.
+// evict deletes one budget to make room for a new one, and reports whether it did. It chooses from
+// a sample of the budgets that have no request in progress.
 //
-// A client whose budget is deleted starts again with a full burst of requests. To keep that gain small, evict chooses
-// the budget that has used the least of its burst.
+// A client whose budget is deleted starts again with a full burst of requests. To keep that gain
+// small, evict chooses the budget that has used the least of its burst.
 func (s *budgetShard) evict(now time.Time) bool {
 	var victim account
 	least, seen := math.Inf(1), 0
@@ -256,8 +263,8 @@ func (s *budgetShard) evict(now time.Time) bool {
 	return victim.rule != nil
 }
 
-// retain brings the budgets in line with the rules of a reloaded policy file. If a budget's rule is still in the file,
-// the budget gets that rule's new limits. Otherwise the budget is deleted.
+// retain brings the budgets in line with the rules of a reloaded policy file. If a budget's rule is
+// still in the file, the budget gets that rule's new limits. Otherwise the budget is deleted.
 func (all *budgets) retain(rules limitRules, now time.Time) {
 	for i := range all.shards {
 		s := &all.shards[i]
@@ -273,29 +280,30 @@ func (all *budgets) retain(rules limitRules, now time.Time) {
 	}
 }
 
-// limitRule gives a [[limit]] rule an identity that survives reloads of the policy file, so that clients' usage under
-// the rule is not reset. Rules have no names. So a rule in the new file counts as the same rule if it applies to the
-// same clients and bucket, which the selector field encodes.
+// limitRule gives a [[limit]] rule an identity that survives reloads of the policy file, so that
+// clients' usage under the rule is not reset. Rules have no names. So a rule in the new file counts
+// as the same rule if it applies to the same clients and bucket, which the selector field encodes.
 type limitRule struct {
 	selector string
 	position int                          // index in the newest policy file; only Reset uses it
 	limit    atomic.Pointer[policy.Limit] // the rule's values in the newest policy file
 }
 
-// limitRules maps each [[limit]] rule of the current policy file to the limitRule under which its usage is recorded. A
-// reload parses the file again, and so creates a new *policy.Limit for every rule. If the rule was also in the old
-// file, that new pointer maps to the old limitRule, which preserves the recorded usage.
+// limitRules maps each [[limit]] rule of the current policy file to the limitRule under which its
+// usage is recorded. A reload parses the file again, and so creates a new *policy.Limit for every
+// rule. If the rule was also in the old file, that new pointer maps to the old limitRule, which
+// preserves the recorded usage.
 type limitRules map[*policy.Limit]*limitRule
 
 func selectorOf(l *policy.Limit) string {
 	return fmt.Sprintf("%#v %t %t %q", l.Who, l.Public, l.Shared, l.Bucket)
 }
 
-// inherit builds the limitRules for a reloaded policy file. Clients' usage is recorded per limitRule, so inherit reuses
-// old limitRules to preserve that usage.
+// inherit builds the limitRules for a reloaded policy file. Clients' usage is recorded per
+// limitRule, so inherit reuses old limitRules to preserve that usage.
 //
-// A rule in the new file gets the limitRule of an old rule that applies to the same clients and bucket. If there are
-// several such old rules, inherit chooses in this order:
+// A rule in the new file gets the limitRule of an old rule that applies to the same clients and
+// bucket. If there are several such old rules, inherit chooses in this order:
 //  1. One with the same values (sameNumbers).
 //  2. One that limits the same quantities, such as rate or concurrency (sameKind).
 //  3. Any of them.
@@ -331,13 +339,14 @@ func sameNumbers(a, b *policy.Limit) bool {
 	return a.Rate == b.Rate && a.Burst == b.Burst && a.Concurrent == b.Concurrent && a.Followed == b.Followed
 }
 
-// sameKind reports whether two rules limit the same quantities: rate, concurrency and followed streams.
+// sameKind reports whether two rules limit the same quantities: rate, concurrency and followed
+// streams.
 func sameKind(a, b *policy.Limit) bool {
 	return (a.Rate > 0) == (b.Rate > 0) && (a.Concurrent > 0) == (b.Concurrent > 0) && (a.Followed > 0) == (b.Followed > 0)
 }
 
-// accounts returns one account for each [[limit]] rule that applies to a principal. Pass nil for a client without a
-// credential.
+// accounts returns one account for each [[limit]] rule that applies to a principal. Pass nil for a
+// client without a credential.
 func (s *state) accounts(p *policy.Principal) (accounts []account) {
 	for _, l := range s.rules.Limits(p) {
 		a := account{rule: s.limits[l], bucket: l.BucketOf(p)}
@@ -370,8 +379,8 @@ func newRefusals(log *slog.Logger) refusals {
 // maxLoggedName limits the bytes of a client-chosen name in a log line.
 const maxLoggedName = 200
 
-// record counts a refused request and returns err unchanged. It also logs the refusal, unless too many have been logged
-// recently (see logsPerSecond).
+// record counts a refused request and returns err unchanged. It also logs the refusal, unless too
+// many have been logged recently (see logsPerSecond).
 func (r *refusals) record(subject string, op access.Operation, name string, err error) error {
 	r.total.Add(1)
 	if !r.allowed.Allow() {

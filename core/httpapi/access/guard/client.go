@@ -13,8 +13,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// client describes the holder of a credential: who it is, what it may do, and which limits apply to it (see account).
-// It is cached, so that the credential need not be verified for each request.
+// client describes the holder of a credential: who it is, what it may do, and which limits apply to
+// it (see account). It is cached, so that the credential need not be verified for each request.
 type client struct {
 	subject  string
 	name     string    // the value for access.Grant.Client
@@ -30,8 +30,8 @@ func (c *client) grant() access.Grant {
 	return access.Grant{Client: c.name, Until: c.until, Private: true, Signed: c.grants.Signed()}
 }
 
-// client builds the client value for a principal: it looks up which permissions and which limits the current rules give
-// to the principal. Pass nil for a client without a credential.
+// client builds the client value for a principal: it looks up which permissions and which limits
+// the current rules give to the principal. Pass nil for a client without a credential.
 func (s *state) client(p *policy.Principal) *client {
 	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
 	if p != nil {
@@ -45,9 +45,9 @@ func (s *state) client(p *policy.Principal) *client {
 // maxCredential is the size of the longest credential that is accepted.
 const maxCredential = 16 << 10
 
-// identify authenticates a request, and returns the client that sent it. If the credential is missing or invalid, the
-// error is an *access.Unauthenticated. If it cannot be checked now, the error wraps either an *access.Throttled or
-// access.ErrUnverifiable.
+// identify authenticates a request, and returns the client that sent it. If the credential is
+// missing or invalid, the error is an *access.Unauthenticated. If it cannot be checked now, the
+// error wraps either an *access.Throttled or access.ErrUnverifiable.
 func (g *Guard) identify(s *state, r *http.Request) (*client, error) {
 	credential := access.Credential(r)
 	if credential == "" {
@@ -56,8 +56,8 @@ func (g *Guard) identify(s *state, r *http.Request) (*client, error) {
 	return g.clientOf(s, credential, g.options.Now())
 }
 
-// clientOf returns the client that holds a credential, if the credential is valid at the given time. It returns the
-// same errors as Guard.identify.
+// clientOf returns the client that holds a credential, if the credential is valid at the given
+// time. It returns the same errors as Guard.identify.
 func (g *Guard) clientOf(s *state, credential string, now time.Time) (*client, error) {
 	if len(credential) > maxCredential {
 		return nil, invalidCredential(fmt.Errorf("the token is too long: it has %d bytes, and the limit is %d", len(credential), maxCredential))
@@ -103,13 +103,15 @@ func (g *Guard) authenticate(credential string, now time.Time) (*policy.Principa
 	return nil, invalidCredential(errors.New("the token is not known"))
 }
 
-// The cache of authenticated clients is split into shards with separate locks, to reduce contention.
+// The cache of authenticated clients is split into shards with separate locks, to reduce
+// contention.
 const (
 	shards   = 64
 	perShard = 256
 )
 
-// clients is the cache of authenticated clients. It maps the hash of a credential to the client that holds it.
+// clients is the cache of authenticated clients. It maps the hash of a credential to the client
+// that holds it.
 type clients [shards]struct {
 	sync.RWMutex
 	of map[[sha256.Size]byte]*client
@@ -130,7 +132,8 @@ func (k *clients) find(hash *[sha256.Size]byte) *client {
 	return shard.of[*hash]
 }
 
-// add caches a client. If the shard is full it evicts an arbitrary one, whose next request authenticates again.
+// add caches a client. If the shard is full it evicts an arbitrary one, whose next request
+// authenticates again.
 func (k *clients) add(hash *[sha256.Size]byte, c *client) {
 	shard := &k[hash[0]%shards]
 	shard.Lock()

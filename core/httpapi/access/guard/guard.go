@@ -1,11 +1,12 @@
-// Package guard is the access.Policy of a server with authentication. It authenticates a request, applies the rules of
-// package policy, and enforces each client's limits.
+// Package guard is the access.Policy of a server with authentication. It authenticates a request,
+// applies the rules of package policy, and enforces each client's limits.
 //
-// An authenticated client is cached until its credential expires or Reset is called. So a request with a known
-// credential costs only a hash and two look-ups.
+// An authenticated client is cached until its credential expires or Reset is called. So a request
+// with a known credential costs only a hash and two look-ups.
 //
-// Reset must be called after each change to the rules, or to the credentials that the authenticators accept. Reset
-// authorizes the reads in progress again. It keeps each client's recorded usage of its limits.
+// Reset must be called after each change to the rules, or to the credentials that the
+// authenticators accept. Reset authorizes the reads in progress again. It keeps each client's
+// recorded usage of its limits.
 package guard
 
 import (
@@ -25,15 +26,16 @@ import (
 // An Authenticator verifies one kind of credential, and may be called concurrently. It returns:
 //   - the principal, if the credential is valid at the given time;
 //   - nil and no error, if the credential is of another kind;
-//   - an error otherwise. The client sees its text, which must not contain the credential. The response is 401, unless
-//     the error wraps an *access.Throttled or access.ErrUnverifiable.
+//   - an error otherwise. The client sees its text, which must not contain the credential. The
+//     response is 401, unless the error wraps an *access.Throttled or access.ErrUnverifiable.
 type Authenticator func(credential string, now time.Time) (*policy.Principal, error)
 
 // Options configure a Guard. All but IsPublic are required.
 type Options struct {
 	Authenticators []Authenticator // asked in this order
 	Rules          func() *policy.Rules
-	// AdminSecret returns the secret that grants access to the admin port, whatever the rules say; "" means no secret.
+	// AdminSecret returns the secret that grants access to the admin port, whatever the rules say;
+	// "" means no secret.
 	AdminSecret func() string
 	// IsPublic reports whether reading the bucket's streams takes no credential; it must not wait.
 	IsPublic func(bucket string) bool
@@ -52,8 +54,8 @@ type Guard struct {
 	reset sync.Mutex
 }
 
-// state holds everything that depends on the current access rules: the rules themselves, and the cache of authenticated
-// clients with their permissions. Guard.Reset replaces it as a whole.
+// state holds everything that depends on the current access rules: the rules themselves, and the
+// cache of authenticated clients with their permissions. Guard.Reset replaces it as a whole.
 type state struct {
 	generation uint64 // counts the calls of Reset
 	rules      *policy.Rules
@@ -71,8 +73,9 @@ func New(o Options) *Guard {
 	return g
 }
 
-// Reset applies changed rules or credentials. It empties the cache of authenticated clients, and authorizes the reads
-// in progress again. Clients keep their recorded usage of the limits that still exist.
+// Reset applies changed rules or credentials. It empties the cache of authenticated clients, and
+// authorizes the reads in progress again. Clients keep their recorded usage of the limits that
+// still exist.
 func (g *Guard) Reset() {
 	g.reset.Lock()
 	defer g.reset.Unlock()
@@ -149,8 +152,9 @@ func (g *Guard) refuse(r *http.Request, subject string, op access.Operation, nam
 	return g.refusals.record(subject, op, name, err)
 }
 
-// TryAllow is the non-blocking form of Allow (see access.NonBlocking). It grants only POST appends by clients whose
-// credential is cached, and not the appends within a transaction. A false result is not a refusal: Allow must decide.
+// TryAllow is the non-blocking form of Allow (see access.NonBlocking). It grants only POST appends
+// by clients whose credential is cached, and not the appends within a transaction. A false result
+// is not a refusal: Allow must decide.
 func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string, pipelined bool) (access.Grant, bool) {
 	if op != access.Append || r.Method != http.MethodPost || isTransactionPart(r, name) {
 		return access.Grant{}, false
@@ -171,8 +175,9 @@ func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string, pipe
 	return grant, true
 }
 
-// grantFollowing completes the grant for a request that follows many streams on one SSE connection. The request selects
-// the streams either by a list or by a prefix. grantFollowing sets these fields:
+// grantFollowing completes the grant for a request that follows many streams on one SSE connection.
+// The request selects the streams either by a list or by a prefix. grantFollowing sets these
+// fields:
 //   - Grant.Watch, if the request has a credential;
 //   - Grant.Notify, if the request has a list;
 //   - Grant.Follow, always.
@@ -191,8 +196,9 @@ func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p per
 	}
 }
 
-// followsAnonymously reports whether a request to follow a list has no credential and needs none. A compressed list is
-// cheap to send and costly to inflate, so it needs one unless the bucket has public streams.
+// followsAnonymously reports whether a request to follow a list has no credential and needs none. A
+// compressed list is cheap to send and costly to inflate, so it needs one unless the bucket has
+// public streams.
 func (g *Guard) followsAnonymously(s *state, r *http.Request, name string) bool {
 	if r.Header.Get("Authorization") != "" || access.Credential(r) != "" {
 		return false
@@ -202,9 +208,9 @@ func (g *Guard) followsAnonymously(s *state, r *http.Request, name string) bool 
 	return !compressed || s.rules.Publishes(bucket) || g.inPublicBucket(name)
 }
 
-// publicReader decides whose limits apply to a read of a public stream or a key set. If the request has a valid credential,
-// it returns that credential's client. Otherwise it returns the anonymous client, because a public read is allowed even
-// with a missing or invalid credential.
+// publicReader decides whose limits apply to a read of a public stream or a key set. If the request
+// has a valid credential, it returns that credential's client. Otherwise it returns the anonymous
+// client, because a public read is allowed even with a missing or invalid credential.
 func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
 	if credential := access.Credential(r); credential != "" {
 		if who, err := g.clientOf(s, credential, now); err == nil {
@@ -214,7 +220,8 @@ func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
 	return s.public
 }
 
-// isPublic reports whether everyone may read a stream, because of a rule or the settings of its bucket.
+// isPublic reports whether everyone may read a stream, because of a rule or the settings of its
+// bucket.
 func (g *Guard) isPublic(s *state, op access.Operation, name string) bool {
 	if op != access.Read {
 		return false
@@ -227,16 +234,19 @@ func (g *Guard) inPublicBucket(name string) bool {
 	return g.options.IsPublic != nil && g.options.IsPublic(bucket)
 }
 
-// isVisibleToAll reports whether the named stream's existence is no secret, because even a client without a credential
-// has some access to it. A client with no access to a stream normally gets 404, which hides the stream. For a stream
-// that is visible to all, it gets 403 instead.
+// isVisibleToAll reports whether the named stream's existence is no secret, because even a client
+// without a credential has some access to it. A client with no access to a stream normally gets
+// 404, which hides the stream. For a stream that is visible to all, it gets 403 instead.
 func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool {
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
 
-// isExempt reports whether the guard lets a request pass without authenticating its client. That applies to:
-//   - admin requests, if they have the admin secret, or if the admin port is open because no rule grants access to it;
-//   - subscription requests that carry the token of a wake (a notification of new data), which their handler checks.
+// isExempt reports whether the guard lets a request pass without authenticating its client. That
+// applies to:
+//   - admin requests, if they have the admin secret, or if the admin port is open because no rule
+//     grants access to it;
+//   - subscription requests that carry the token of a wake (a notification of new data), which
+//     their handler checks.
 func (g *Guard) isExempt(s *state, r *http.Request, op access.Operation, name string) bool {
 	switch op {
 	case access.Administer:
@@ -252,31 +262,34 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
 }
 
-// isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. Both are PUT requests. A
-// snapshot is authorized as access.Append, and a trim as access.Delete.
+// isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. Both
+// are PUT requests. A snapshot is authorized as access.Append, and a trim as access.Delete.
 func isSnapshotOrTrim(r *http.Request, op access.Operation) bool {
 	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete)
 }
 
 const transaction = "/$transaction"
 
-// isTransactionPart reports whether an Allow call is for one of a transaction's streams, and not for the transaction
-// itself. Such calls do not count against the client's limits, because the whole transaction counts as one request.
+// isTransactionPart reports whether an Allow call is for one of a transaction's streams, and not
+// for the transaction itself. Such calls do not count against the client's limits, because the
+// whole transaction counts as one request.
 func isTransactionPart(r *http.Request, name string) bool {
 	return strings.HasSuffix(r.URL.Path, transaction) && !strings.HasSuffix(name, transaction)
 }
 
-// isKeySet reports whether the request reads jwks.json, the public keys with which receivers verify webhook signatures.
+// isKeySet reports whether the request reads jwks.json, the public keys with which receivers verify
+// webhook signatures.
 func isKeySet(r *http.Request, name string) bool {
 	return strings.HasSuffix(name, "/__ds/jwks.json") && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// isFirstCheck reports whether this is the first Allow call for an HTTP request. Only the first call counts against the
-// client's limits. Later calls authorize other names in the same request, such as a fork's source or a subscription's
-// streams.
+// isFirstCheck reports whether this is the first Allow call for an HTTP request. Only the first
+// call counts against the client's limits. Later calls authorize other names in the same request,
+// such as a fork's source or a subscription's streams.
 //
-// The guard does not remember earlier calls. It infers the answer from op and the HTTP method. For example, a PUT that
-// creates a fork is checked for Create and then for Read of the source, so only Create counts as first.
+// The guard does not remember earlier calls. It infers the answer from op and the HTTP method. For
+// example, a PUT that creates a fork is checked for Create and then for Read of the source, so only
+// Create counts as first.
 func isFirstCheck(r *http.Request, op access.Operation) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
@@ -291,11 +304,12 @@ func isFirstCheck(r *http.Request, op access.Operation) bool {
 
 const realm = `Bearer realm="ursula"`
 
-// maxDescription bounds the reason in WWW-Authenticate. Proxies refuse responses with large headers.
+// maxDescription bounds the reason in WWW-Authenticate. Proxies refuse responses with large
+// headers.
 const maxDescription = 800
 
-// missingCredential returns the error for a request without a credential. The error does not quote the Authorization
-// header, which may hold a secret token that only lacks the "Bearer" prefix.
+// missingCredential returns the error for a request without a credential. The error does not quote
+// the Authorization header, which may hold a secret token that only lacks the "Bearer" prefix.
 func missingCredential(r *http.Request) error {
 	reason := "send a token as the header 'Authorization: Bearer TOKEN', or as the query parameter 'token'"
 	if r.Header.Get("Authorization") != "" {
@@ -304,14 +318,16 @@ func missingCredential(r *http.Request) error {
 	return &access.Unauthenticated{Challenge: realm, Reason: reason}
 }
 
-// invalidCredential returns the error for an invalid credential, with the challenge that RFC 6750 specifies.
+// invalidCredential returns the error for an invalid credential, with the challenge that RFC 6750
+// specifies.
 func invalidCredential(reason error) error {
 	text := reason.Error()
 	return &access.Unauthenticated{Challenge: realm + `, error="invalid_token", error_description="` + description(text) + `"`, Reason: text}
 }
 
-// description makes the reason for a refusal safe to put in a WWW-Authenticate header. It shortens the text, and
-// replaces the characters that RFC 6750 forbids there: double quotes, backslashes and all but printable ASCII.
+// description makes the reason for a refusal safe to put in a WWW-Authenticate header. It shortens
+// the text, and replaces the characters that RFC 6750 forbids there: double quotes, backslashes and
+// all but printable ASCII.
 func description(reason string) string {
 	text := strings.Map(func(r rune) rune {
 		switch {

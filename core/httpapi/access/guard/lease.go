@@ -14,16 +14,18 @@ const (
 	// sweepPeriod is the time between two checks of all reads in progress.
 	sweepPeriod = time.Second
 
-	// maxUnverified limits how long a read may continue after a Guard.Reset until its credential is verified again. It
-	// is a number of sweeps, one per sweepPeriod. After that the read is ended, and the client's next request is
-	// authorized from scratch. Without this limit, a slow identity provider would delay every revocation.
+	// maxUnverified limits how long a read may continue after a Guard.Reset until its credential is
+	// verified again. It is a number of sweeps, one per sweepPeriod. After that the read is ended,
+	// and the client's next request is authorized from scratch. Without this limit, a slow identity
+	// provider would delay every revocation.
 	maxUnverified = 4
 )
 
-// permit holds the inputs of the decision that allowed a read. The guard uses them to authorize the read again after
-// the rules or credentials have changed.
+// permit holds the inputs of the decision that allowed a read. The guard uses them to authorize the
+// read again after the rules or credentials have changed.
 type permit struct {
-	// op is the operation, such as Read for one stream, Follow for a list of streams, ReadAll for a prefix.
+	// op is the operation, such as Read for one stream, Follow for a list of streams, ReadAll for a
+	// prefix.
 	op         access.Operation
 	name       string
 	credential string    // "" if the stream is public
@@ -38,7 +40,8 @@ type lease struct {
 	verdict    atomic.Pointer[verdict] // latest verification of the credential
 	unverified atomic.Int32            // sweeps since a Guard.Reset made the verdict outdated
 	ended      atomic.Bool
-	// seen is the last revision observed; nil unless leases.notify created the lease. Only sweep uses it.
+	// seen is the last revision observed; nil unless leases.notify created the lease. Only sweep
+	// uses it.
 	seen *revision
 
 	mu      sync.Mutex
@@ -46,8 +49,8 @@ type lease struct {
 	called  time.Time // when revoke last ran the callback
 }
 
-// verdict is the result of checking whether a credential permits a read. Its generation field is the version of the
-// rules and credentials that the check used (see state.generation).
+// verdict is the result of checking whether a credential permits a read. Its generation field is
+// the version of the rules and credentials that the check used (see state.generation).
 type verdict struct {
 	generation uint64
 	valid      bool // the credential is still accepted
@@ -55,9 +58,10 @@ type verdict struct {
 	until      time.Time
 }
 
-// leases tracks the reads in progress, and ends those that are no longer permitted. One timer checks all reads
-// periodically (a sweep), and runs only while there are reads. A sweep is cheap, because it only compares a few fields
-// of each read. Credentials are verified again only after Guard.Reset.
+// leases tracks the reads in progress, and ends those that are no longer permitted. One timer
+// checks all reads periodically (a sweep), and runs only while there are reads. A sweep is cheap,
+// because it only compares a few fields of each read. Credentials are verified again only after
+// Guard.Reset.
 type leases struct {
 	guard     *Guard
 	verifying atomic.Bool
@@ -67,8 +71,9 @@ type leases struct {
 	armed bool // a sweep is due or running
 }
 
-// watch returns the function for access.Grant.Watch, given the permit of a read. When the handler calls that function,
-// ls starts to track the read. s is the guard's state at the time when the read was allowed.
+// watch returns the function for access.Grant.Watch, given the permit of a read. When the handler
+// calls that function, ls starts to track the read. s is the guard's state at the time when the
+// read was allowed.
 func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (stop func()) {
 	generation := s.generation
 	return func(live bool, revoked func()) func() {
@@ -78,9 +83,10 @@ func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (sto
 	}
 }
 
-// revision is a value that changes whenever a client's permission to read the streams of a bucket may have changed. As
-// long as the credential is valid, that permission depends on only two things, which are the two fields: the version of
-// the rules (state.generation), and whether the bucket is public.
+// revision is a value that changes whenever a client's permission to read the streams of a bucket
+// may have changed. As long as the credential is valid, that permission depends on only two things,
+// which are the two fields: the version of the rules (state.generation), and whether the bucket is
+// public.
 type revision struct {
 	generation uint64
 	public     bool
@@ -90,8 +96,8 @@ func (ls *leases) revision(s *state, name string) revision {
 	return revision{s.generation, ls.guard.inPublicBucket(name)}
 }
 
-// notify returns the function for access.Grant.Notify, which is used by a request that follows a list of streams. s is
-// the guard's state at the time when the request was allowed.
+// notify returns the function for access.Grant.Notify, which is used by a request that follows a
+// list of streams. s is the guard's state at the time when the request was allowed.
 func (ls *leases) notify(s *state, name string) func(changed func()) (stop func()) {
 	seen := ls.revision(s, name)
 	return func(changed func()) func() {
@@ -110,9 +116,9 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe runs the lease's callback if the given revision differs from l.seen, because the client's permissions may
-// then have changed. The callback makes a request that follows a list of streams check its permissions again. Call
-// observe only on leases that leases.notify created.
+// observe runs the lease's callback if the given revision differs from l.seen, because the client's
+// permissions may then have changed. The callback makes a request that follows a list of streams
+// check its permissions again. Call observe only on leases that leases.notify created.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return
@@ -134,8 +140,9 @@ func (ls *leases) remove(l *lease) {
 	l.mu.Unlock()
 }
 
-// revoke ends a read by running its callback. The first run of the callback asks the read to finish cleanly, and the
-// second aborts the read. To give the read time to finish, revoke runs the callback at most once per sweepPeriod.
+// revoke ends a read by running its callback. The first run of the callback asks the read to finish
+// cleanly, and the second aborts the read. To give the read time to finish, revoke runs the
+// callback at most once per sweepPeriod.
 func (l *lease) revoke() {
 	l.ended.Store(true)
 	l.mu.Lock()
@@ -146,8 +153,9 @@ func (l *lease) revoke() {
 	}
 }
 
-// sweep is the periodic check of all reads in progress. It ends those that are no longer permitted. Credentials that
-// must be verified again are handed to a background goroutine, so a slow authenticator does not delay the sweep.
+// sweep is the periodic check of all reads in progress. It ends those that are no longer permitted.
+// Credentials that must be verified again are handed to a background goroutine, so a slow
+// authenticator does not delay the sweep.
 func (ls *leases) sweep() {
 	ls.mu.Lock()
 	all := slices.AppendSeq(make([]*lease, 0, len(ls.all)), maps.Keys(ls.all))
@@ -172,8 +180,9 @@ func (ls *leases) sweep() {
 	time.AfterFunc(sweepPeriod, ls.sweep)
 }
 
-// reverifyAll checks in the background whether the reads in progress are still authorized. It skips reads that have no
-// credential or are already revoked. Guard.Reset calls it, so that the check does not wait for the next sweep.
+// reverifyAll checks in the background whether the reads in progress are still authorized. It skips
+// reads that have no credential or are already revoked. Guard.Reset calls it, so that the check
+// does not wait for the next sweep.
 func (ls *leases) reverifyAll() {
 	ls.mu.Lock()
 	all := slices.Collect(maps.Keys(ls.all))
@@ -181,31 +190,32 @@ func (ls *leases) reverifyAll() {
 	ls.startVerifying(slices.DeleteFunc(all, func(l *lease) bool { return l.credential == "" || l.ended.Load() }))
 }
 
-// startVerifying authorizes the given reads again in the background. It does nothing if a verification is already
-// running; the next sweep then tries again.
+// startVerifying authorizes the given reads again in the background. It does nothing if a
+// verification is already running; the next sweep then tries again.
 func (ls *leases) startVerifying(outdated []*lease) {
 	if len(outdated) > 0 && ls.verifying.CompareAndSwap(false, true) {
 		go ls.verify(outdated)
 	}
 }
 
-// mayContinue reports whether a read in progress is still permitted. It is called once per sweep, the periodic check of
-// all reads.
+// mayContinue reports whether a read in progress is still permitted. It is called once per sweep,
+// the periodic check of all reads.
 //
-// After a Guard.Reset, each read must be authorized again in the background. mayContinue counts the sweeps that pass
-// until then in l.unverified, and returns false after maxUnverified of them.
+// After a Guard.Reset, each read must be authorized again in the background. mayContinue counts the
+// sweeps that pass until then in l.unverified, and returns false after maxUnverified of them.
 func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	if l.credential == "" {
 		return ls.guard.isPublic(s, access.Read, l.name)
 	}
 	v := l.verdict.Load()
-	// Decide whether the credential's expiry ends this read. l.until is the expiry as known when the read began, and
-	// v.until is the expiry according to the latest verification.
+	// Decide whether the credential's expiry ends this read. l.until is the expiry as known when
+	// the read began, and v.until is the expiry according to the latest verification.
 	//   - A live read always ends when its credential expires.
-	//   - Any other read may continue past the expiry, because its content was determined while the credential was
-	//     valid. Otherwise a slow client with short-lived tokens could never complete a download.
-	//   - But if the expiry was changed after the read began, for example in the token file, every kind of read ends at
-	//     the new expiry.
+	//   - Any other read may continue past the expiry, because its content was determined while the
+	//     credential was valid. Otherwise a slow client with short-lived tokens could never
+	//     complete a download.
+	//   - But if the expiry was changed after the read began, for example in the token file, every
+	//     kind of read ends at the new expiry.
 	expires := !v.until.IsZero() && (l.live || !v.until.Equal(l.until))
 	if !ls.permits(s, l, v) || expires && !now.Before(v.until) {
 		return false
@@ -213,16 +223,18 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	return v.generation >= s.generation || l.unverified.Add(1) <= maxUnverified
 }
 
-// permits reports whether a verdict lets a read continue. Whether the stream is public is no part of the verdict, because
-// the settings of a bucket change without a Guard.Reset.
+// permits reports whether a verdict lets a read continue. Whether the stream is public is no part
+// of the verdict, because the settings of a bucket change without a Guard.Reset.
 func (ls *leases) permits(s *state, l *lease, v *verdict) bool {
 	return v.granted || v.valid && ls.guard.isPublic(s, l.op, l.name)
 }
 
-// verify authorizes the given reads again with the current rules and keys, and revokes those that are refused.
+// verify authorizes the given reads again with the current rules and keys, and revokes those that
+// are refused.
 //
-// It validates each credential against the time at which the read began (l.at), and not against the current time. So it
-// does not refuse a token that has merely expired since then. mayContinue handles expiry.
+// It validates each credential against the time at which the read began (l.at), and not against the
+// current time. So it does not refuse a token that has merely expired since then. mayContinue
+// handles expiry.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
 	// refusedBy caches refused credentials, because the guard caches only valid ones.

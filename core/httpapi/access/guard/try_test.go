@@ -14,8 +14,8 @@ func describeGrant(g access.Grant, err error) string {
 	return fmt.Sprint(g.Client, g.Until, g.Private, g.Signed, g.Done != nil, err)
 }
 
-// Two guards get the same random requests, reloads and times. One is asked as an event loop does, and the other only
-// through Allow. Their decisions must be equal.
+// Two guards get the same random requests, reloads and times. One is asked as an event loop does,
+// and the other only through Allow. Their decisions must be equal.
 func TestTryAllowAgreesWithAllow(t *testing.T) {
 	const appends = "[[allow]]\nsubject = '%s'\nmay = ['append']\nstreams = ['%s']\n"
 	all := fmt.Sprintf(appends, "*", "**")

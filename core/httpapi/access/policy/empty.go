@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// emptyValues returns an error for each empty value in the TOML tables of one kind, such as "allow". It needs the file decoded as
-// a map, because a struct cannot distinguish an empty value from an omitted key, which means "no restriction".
+// emptyValues returns an error for each empty value in the TOML tables of one kind, such as
+// "allow". It needs the file decoded as a map, because a struct cannot distinguish an empty value
+// from an omitted key, which means "no restriction".
 func emptyValues(file map[string]any, kind string) (problems []error) {
 	for _, name := range slices.Sorted(maps.Keys(file)) {
 		if !strings.EqualFold(name, kind) { // the decoder ignores case
@@ -30,7 +31,8 @@ func emptyValues(file map[string]any, kind string) (problems []error) {
 	return problems
 }
 
-// hasEmpty reports whether a TOML value is, or contains, an empty string or table. An empty array is allowed, because it grants nothing.
+// hasEmpty reports whether a TOML value is, or contains, an empty string or table. An empty array
+// is allowed, because it grants nothing.
 func hasEmpty(value any) bool {
 	switch v := value.(type) {
 	case []any:

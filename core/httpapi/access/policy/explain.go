@@ -8,8 +8,9 @@ import (
 	"ursula/core/httpapi/access"
 )
 
-// Explain adds a reason to err, which Decide has returned for op and name, if the principal has a signed URL. The reason
-// is made of the token's claims and the request alone, so it does not reveal whether a stream exists.
+// Explain adds a reason to err, which Decide has returned for op and name, if the principal has a
+// signed URL. The reason is made of the token's claims and the request alone, so it does not reveal
+// whether a stream exists.
 func (g *Grants) Explain(err error, op access.Operation, name string) error {
 	if err == nil || g.scope == nil {
 		return err

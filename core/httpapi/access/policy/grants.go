@@ -27,7 +27,8 @@ func (o operations) withPin(pin *bool) operations {
 	return o
 }
 
-// operation returns the set that contains only op. The set is empty if op does not apply to a stream or bucket.
+// operation returns the set that contains only op. The set is empty if op does not apply to a
+// stream or bucket.
 func operation(op access.Operation) operations {
 	switch op {
 	case access.Read, access.ReadAll:
@@ -53,7 +54,8 @@ type grant struct {
 type Grants struct {
 	streams []grant
 	public  int // number of leading elements of streams that come from [[public]] rules
-	// prefix is set only by a signed URL for a prefix; the prefix may end in the middle of a path segment.
+	// prefix is set only by a signed URL for a prefix; the prefix may end in the middle of a path
+	// segment.
 	prefix        grant
 	subscriptions []subscriptionGrant
 	administer    bool
@@ -62,12 +64,13 @@ type Grants struct {
 	versions []*Grants // the principal's grants under each element of Rules.versions
 }
 
-// Decide returns nil if the principal may perform op on the named resource. The arguments are those of
-// access.Policy.Allow.
+// Decide returns nil if the principal may perform op on the named resource. The arguments are those
+// of access.Policy.Allow.
 //
-// The error depends on whether the principal may know that the stream exists. A principal with some other permission on
-// the stream may know that, and gets access.ErrDenied. Otherwise the error is access.ErrHidden. A refused Create,
-// ReadAll or Manage always gets ErrDenied, because that refusal reveals nothing about any stream.
+// The error depends on whether the principal may know that the stream exists. A principal with some
+// other permission on the stream may know that, and gets access.ErrDenied. Otherwise the error is
+// access.ErrHidden. A refused Create, ReadAll or Manage always gets ErrDenied, because that refusal
+// reveals nothing about any stream.
 func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {
 	case access.Administer:
@@ -105,7 +108,8 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	return access.ErrHidden
 }
 
-// InBucket reports whether the principal has any permission in a bucket, apart from what [[public]] rules give to everyone.
+// InBucket reports whether the principal has any permission in a bucket, apart from what [[public]]
+// rules give to everyone.
 func (g *Grants) InBucket(bucket string) bool {
 	return anyInBucket(bucket, g.prefix) || anyInBucket(bucket, g.streams[g.public:]...) || len(g.Subscriptions(bucket)) > 0
 }
@@ -117,8 +121,9 @@ func anyInBucket(bucket string, grants ...grant) bool {
 	})
 }
 
-// MayPin reports whether a principal that may read a stream may also pin it with a fork. It returns false if at least one rule allows the
-// read, and all such rules have pin = false. public holds the [[public]] grants, which g does not include for a signed URL.
+// MayPin reports whether a principal that may read a stream may also pin it with a fork. It returns
+// false if at least one rule allows the read, and all such rules have pin = false. public holds the
+// [[public]] grants, which g does not include for a signed URL.
 func (g *Grants) MayPin(name string, public *Grants) bool {
 	// In a public bucket, dropping a rule would lift its restriction.
 	for i, version := range g.versions {
@@ -142,9 +147,10 @@ func (g *Grants) MayPin(name string, public *Grants) bool {
 	return !restricted
 }
 
-// seesTransaction reports whether the principal may know that a transaction endpoint exists. If so, a refused request
-// gets 403 instead of 404. Both of these must hold:
-//   - The name has the form "bucket/key/$transaction", where key is the first path segment of the streams it writes.
+// seesTransaction reports whether the principal may know that a transaction endpoint exists. If so,
+// a refused request gets 403 instead of 404. Both of these must hold:
+//   - The name has the form "bucket/key/$transaction", where key is the first path segment of the
+//     streams it writes.
 //   - The principal has a permission on some stream below "bucket/key/".
 func (g *Grants) seesTransaction(name string) bool {
 	key, found := strings.CutSuffix(name, "/$transaction")
@@ -158,13 +164,15 @@ func (g *Grants) seesTransaction(name string) bool {
 	return isBelow(g.prefix) || slices.ContainsFunc(g.streams, isBelow)
 }
 
-// mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket. These settings can
-// make all streams in that bucket public, or trim them. The principal needs one of these:
+// mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket.
+// These settings can make all streams in that bucket public, or trim them. The principal needs one
+// of these:
 //   - the permission to manage the built-in bucket, from a rule that names that bucket;
-//   - the permission to manage all buckets, and also to read and delete the built-in bucket's streams.
+//   - the permission to manage all buckets, and also to read and delete the built-in bucket's
+//     streams.
 //
-// Managing all buckets is not enough by itself. In release 0.2 that permission gave no access to the built-in bucket's
-// streams, and an upgrade must not widen it.
+// Managing all buckets is not enough by itself. In release 0.2 that permission gave no access to
+// the built-in bucket's streams, and an upgrade must not widen it.
 func (g *Grants) mayConfigureBuiltIn() bool {
 	var may operations
 	for _, granted := range g.streams {

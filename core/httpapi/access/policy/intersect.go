@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Intersect returns the grants that both r and other make to the same clients for the same names. The result has the
-// limits of r, and restricts the admin port if either does.
+// Intersect returns the grants that both r and other make to the same clients for the same names.
+// The result has the limits of r, and restricts the admin port if either does.
 func (r *Rules) Intersect(other *Rules) *Rules {
 	key := func(rule allowRule) string { return fmt.Sprintf("%#v", rule.who) }
 	granted := make(map[string]allowRule)

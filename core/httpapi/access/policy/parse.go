@@ -20,7 +20,8 @@ type file struct {
 	Limit  []Limit  `toml:"limit"`
 }
 
-// Parse parses a policy file. If several rules are invalid, the returned error describes all of them.
+// Parse parses a policy file. If several rules are invalid, the returned error describes all of
+// them.
 func Parse(text []byte) (*Rules, error) {
 	f, numbers, err := DecodeLists[file](text, Lists{
 		Items:        []string{"may", "streams", "subscriptions", "bucket-subscriptions"},
@@ -70,8 +71,8 @@ func Parse(text []byte) (*Rules, error) {
 	return r, errors.Join(problems...)
 }
 
-// Decode reads TOML in any text encoding that package textfile supports, and refuses unknown keys. Errors include the
-// line number.
+// Decode reads TOML in any text encoding that package textfile supports, and refuses unknown keys.
+// Errors include the line number.
 func Decode(raw []byte, into any) error {
 	text, err := textfile.Decode(raw)
 	if err != nil {
@@ -158,8 +159,8 @@ func (l *Limit) check() error {
 	return nil
 }
 
-// Warnings lists the rules that probably do not do what their author meant. They are not errors, because earlier
-// releases accept them.
+// Warnings lists the rules that probably do not do what their author meant. They are not errors,
+// because earlier releases accept them.
 func (r *Rules) Warnings() []string { return r.warnings }
 
 func (f *file) warnings(numbers Numbers) (all []string) {

@@ -1,12 +1,13 @@
-// Package policy decides who may do what. It uses only the rules of a policy file and the principal (the authenticated
-// client), and needs no clock, request or network.
+// Package policy decides who may do what. It uses only the rules of a policy file and the principal
+// (the authenticated client), and needs no clock, request or network.
 //
-// Parse reads the rules. Rules.Grants selects those that apply to a principal, once for each credential. Grants.Decide
-// then answers for each request.
+// Parse reads the rules. Rules.Grants selects those that apply to a principal, once for each
+// credential. Grants.Decide then answers for each request.
 //
-// This package takes resource names in the same form as access.Policy does: already percent-decoded. It compares them
-// byte by byte. Stream names have no empty, "." or ".." segments, so each stream has only one spelling. A client
-// therefore cannot bypass a rule for a path prefix by spelling a name differently.
+// This package takes resource names in the same form as access.Policy does: already
+// percent-decoded. It compares them byte by byte. Stream names have no empty, "." or ".." segments,
+// so each stream has only one spelling. A client therefore cannot bypass a rule for a path prefix
+// by spelling a name differently.
 package policy
 
 import (
@@ -36,15 +37,15 @@ type allowRule struct {
 	administer    bool
 }
 
-// Default returns the rules for a server without a policy file. They allow every authenticated client to do everything
-// with streams, buckets and subscriptions.
+// Default returns the rules for a server without a policy file. They allow every authenticated
+// client to do everything with streams, buckets and subscriptions.
 func Default() *Rules {
 	all := []grant{{streamSet{anyBucket, true}, read | appends | create | remove | manage}}
 	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []subscriptionGrant{{anyBucket, "*"}}}}}
 }
 
-// Administered reports whether at least one rule grants access to the admin port. If none does, the port is open to
-// anyone who can reach it.
+// Administered reports whether at least one rule grants access to the admin port. If none does, the
+// port is open to anyone who can reach it.
 func (r *Rules) Administered() bool { return r.administered }
 
 // Publishes reports whether a [[public]] rule applies to a bucket.
@@ -91,7 +92,8 @@ func (g *Grants) add(rule *allowRule, who *Principal) {
 	g.administer = g.administer || rule.administer
 }
 
-// Limits returns the limits that apply to a principal. A nil principal is a client without a credential.
+// Limits returns the limits that apply to a principal. A nil principal is a client without a
+// credential.
 func (r *Rules) Limits(who *Principal) (limits []*Limit) {
 	for i := range r.limits {
 		l := &r.limits[i]
@@ -124,8 +126,8 @@ type Allow struct {
 	Pin *bool `toml:"pin"`
 }
 
-// Limit is a [[limit]] rule of the policy file. It limits the request rate, the concurrent requests and the followed
-// streams of the clients that it selects.
+// Limit is a [[limit]] rule of the policy file. It limits the request rate, the concurrent requests
+// and the followed streams of the clients that it selects.
 type Limit struct {
 	Who
 	// Public selects the requests without a credential, which share a budget.
@@ -139,25 +141,29 @@ type Limit struct {
 	Burst int `toml:"burst"`
 	// Concurrent limits the requests in progress, including live reads. Zero means unlimited.
 	Concurrent int `toml:"concurrent"`
-	// Followed limits the streams followed at a time by list or prefix (a prefix counts as one). Zero means unlimited.
+	// Followed limits the streams followed at a time by list or prefix (a prefix counts as one).
+	// Zero means unlimited.
 	Followed int `toml:"followed-streams"`
 }
 
-// SignedScope holds the permissions of a signed URL. The URL's holder may do only what these fields allow.
+// SignedScope holds the permissions of a signed URL. The URL's holder may do only what these fields
+// allow.
 type SignedScope struct {
 	Bucket string // "" is the default bucket
-	// Stream is the path in the bucket, with the affinity key (the first of two segments) if there is one.
+	// Stream is the path in the bucket, with the affinity key (the first of two segments) if there
+	// is one.
 	Stream string
 	Prefix bool // Stream is a path prefix, without a trailing "*"
 	May    []string
 }
 
-// grants converts the permissions of a signed URL into the form that Grants holds. The first item of the result is for
-// the URL's stream or prefix.
+// grants converts the permissions of a signed URL into the form that Grants holds. The first item
+// of the result is for the URL's stream or prefix.
 //
-// There is a second item if the URL allows appends and its path has an affinity key. That item allows a POST to the
-// key's transaction endpoint, "bucket/key/$transaction". This gives no access to other streams, because each operation
-// in a transaction is authorized separately for its own stream.
+// There is a second item if the URL allows appends and its path has an affinity key. That item
+// allows a POST to the key's transaction endpoint, "bucket/key/$transaction". This gives no access
+// to other streams, because each operation in a transaction is authorized separately for its own
+// stream.
 func (o *SignedScope) grants() []grant {
 	var may operations
 	for _, word := range o.May {
@@ -177,14 +183,14 @@ func (g *Grants) Signed() bool { return g.scope != nil }
 // EachBucket is the value of Limit.Bucket for a limit that has a separate budget for each bucket.
 const EachBucket = anyBucket
 
-// BucketOf returns the bucket whose requests count against the limit for the given principal, which may be nil. The
-// result is one of:
+// BucketOf returns the bucket whose requests count against the limit for the given principal, which
+// may be nil. The result is one of:
 //   - a bucket name;
 //   - EachBucket, if every bucket has its own budget;
 //   - "", if all buckets share one budget.
 //
-// l.Bucket may be a variable such as {claims.tenant}. If the principal has no value for it, BucketOf returns the
-// variable unexpanded, which matches no bucket.
+// l.Bucket may be a variable such as {claims.tenant}. If the principal has no value for it,
+// BucketOf returns the variable unexpanded, which matches no bucket.
 func (l *Limit) BucketOf(who *Principal) string {
 	if who == nil {
 		return l.Bucket

@@ -21,16 +21,16 @@ const (
 	SignedURL Kind = "url"
 )
 
-// PrincipalKey is the unique key of a principal. It includes the kind of
-// credential, because a subject name is unique only within one kind. For example, a JWT for "backend" and a token-file
+// PrincipalKey is the unique key of a principal. It includes the kind of credential, because a
+// subject name is unique only within one kind. For example, a JWT for "backend" and a token-file
 // entry for "backend" are different principals.
 type PrincipalKey struct {
 	Kind    Kind
 	Subject string
 }
 
-// Key returns the unique key of p. If p is nil, which stands for a client without a credential, it returns the
-// zero value.
+// Key returns the unique key of p. If p is nil, which stands for a client without a credential, it
+// returns the zero value.
 func (p *Principal) Key() PrincipalKey {
 	if p == nil {
 		return PrincipalKey{}
@@ -71,8 +71,8 @@ func (w *Who) matches(p *Principal) bool {
 	return true
 }
 
-// check validates w. It also converts the values in w.Claims to strings, the form in which they are compared with a
-// token's claims.
+// check validates w. It also converts the values in w.Claims to strings, the form in which they are
+// compared with a token's claims.
 func (w *Who) check() error {
 	switch {
 	case !slices.Contains([]Kind{"", JWT, FileToken, SignedURL}, w.Credential):
@@ -88,8 +88,8 @@ func (w *Who) check() error {
 	return err
 }
 
-// flatten converts each value in a TOML table to a string, and stores it in texts under prefix plus the value's key. A
-// value in a nested table gets a key with dots, such as "a.b".
+// flatten converts each value in a TOML table to a string, and stores it in texts under prefix plus
+// the value's key. A value in a nested table gets a key with dots, such as "a.b".
 func flatten(texts map[string]any, prefix string, table map[string]any) error {
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		name := prefix + key
@@ -125,7 +125,7 @@ type Principal struct {
 	Claims  claims.Set // the claims of an identity provider's JWT
 	Until   time.Time  // the credential expires then; zero: never
 
-	// Scope is nil unless the credential is a signed URL. For a signed URL, this field holds all permissions of the
-	// principal: the policy file's rules grant no others.
+	// Scope is nil unless the credential is a signed URL. For a signed URL, this field holds all
+	// permissions of the principal: the policy file's rules grant no others.
 	Scope *SignedScope
 }

@@ -28,12 +28,13 @@ func (k Keys) Intersect(other Keys) Keys {
 	})
 }
 
-// ParseKeys parses a key file in any supported text encoding, with one secret on each line. The line's text is used as
-// the secret, without hex or base64 decoding.
+// ParseKeys parses a key file in any supported text encoding, with one secret on each line. The
+// line's text is used as the secret, without hex or base64 decoding.
 //
-// A byte order mark (BOM) before a secret is not part of the secret. But earlier releases signed with the BOM included,
-// and an application's backend that reads the same file may do so too. To accept such tokens, ParseKeys also returns
-// the secret with its BOM as an extra key. That key is never used to sign.
+// A byte order mark (BOM) before a secret is not part of the secret. But earlier releases signed
+// with the BOM included, and an application's backend that reads the same file may do so too. To
+// accept such tokens, ParseKeys also returns the secret with its BOM as an extra key. That key is
+// never used to sign.
 func ParseKeys(raw []byte) (Keys, error) {
 	text, err := textfile.DecodeSecrets(raw)
 	if err != nil {
@@ -62,8 +63,9 @@ func ParseKeys(raw []byte) (Keys, error) {
 	return append(keys, marked...), nil
 }
 
-// isComment reports whether a line begins with "#", ignoring white space and invisible characters such as the
-// zero-width space. Such a line looks like a comment in an editor, so it must not become a secret.
+// isComment reports whether a line begins with "#", ignoring white space and invisible characters
+// such as the zero-width space. Such a line looks like a comment in an editor, so it must not
+// become a secret.
 func isComment(line []byte) bool {
 	invisible := func(c rune) bool { return unicode.Is(unicode.Cf, c) || unicode.IsSpace(c) }
 	return bytes.HasPrefix(bytes.TrimLeftFunc(line, invisible), []byte("#"))

@@ -1,14 +1,16 @@
-// Package signedurl creates and verifies the tokens of signed URLs: JWTs, signed by HMAC with a secret that the
-// servers share with an application's backend. A token permits some operations on one stream, or on all with a prefix,
-// until it expires, whatever the policy file says.
+// Package signedurl creates and verifies the tokens of signed URLs: JWTs, signed by HMAC with a
+// secret that the servers share with an application's backend. A token permits some operations on
+// one stream, or on all with a prefix, until it expires, whatever the policy file says.
 //
-// The claims are "may" (the operations), "exp", "sub" (used for logs and limits), and the name of the stream. That name
-// is in "stream" for the built-in bucket, and in "bucket" and "path" for any other. A token for a prefix has "prefix"
-// instead of "stream" or "path". Any JWT library can create such tokens.
+// The claims are "may" (the operations), "exp", "sub" (used for logs and limits), and the name of
+// the stream. That name is in "stream" for the built-in bucket, and in "bucket" and "path" for any
+// other. A token for a prefix has "prefix" instead of "stream" or "path". Any JWT library can
+// create such tokens.
 //
-// It is deliberate that a token for another bucket uses "path" and not "stream". Older servers ignore the claim
-// "bucket", which they do not know. If the token had "stream", they would grant access to the wrong stream: the one
-// with that path in the built-in bucket. Without "stream" they refuse the token.
+// It is deliberate that a token for another bucket uses "path" and not "stream". Older servers
+// ignore the claim "bucket", which they do not know. If the token had "stream", they would grant
+// access to the wrong stream: the one with that path in the built-in bucket. Without "stream" they
+// refuse the token.
 package signedurl
 
 import (
@@ -69,15 +71,15 @@ func (p *Permission) check() error {
 	case p.Stream != "" && p.Bucket != "" && p.Bucket != policy.DefaultBucket:
 		return errAmbiguous
 	case p.Stream == "" && (p.Bucket == policy.DefaultBucket || strings.ContainsAny(p.Bucket, "/*")):
-		// Backends put a tenant's name into the claim "bucket". A name such as "v1", or one with "/" or "*", must not
-		// give that tenant access to streams of other buckets.
+		// Backends put a tenant's name into the claim "bucket". A name such as "v1", or one with
+		// "/" or "*", must not give that tenant access to streams of other buckets.
 		return errBucket
 	}
 	return nil
 }
 
-// principal returns the principal for a client that presents a token with this permission. Call it only after p.check
-// has succeeded.
+// principal returns the principal for a client that presents a token with this permission. Call it
+// only after p.check has succeeded.
 func (p *Permission) principal() *policy.Principal {
 	scope, name := &policy.SignedScope{Stream: p.Stream, May: p.May}, p.Stream
 	switch {
@@ -103,9 +105,9 @@ func (k Keys) Sign(p Permission, expiry time.Time) (string, error) {
 	return jwt.Signed(signer).Claims(p).Serialize()
 }
 
-// Verify checks the token of a signed URL at the given time, and returns the token's principal. It returns nil and no
-// error if the token is not a JWT signed with HS256, because that is another kind of credential. The text of an error
-// is meant for the client.
+// Verify checks the token of a signed URL at the given time, and returns the token's principal. It
+// returns nil and no error if the token is not a JWT signed with HS256, because that is another
+// kind of credential. The text of an error is meant for the client.
 func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
 	parsed, err := jwt.ParseSigned(token, []jose.SignatureAlgorithm{jose.HS256})
 	if err != nil {
@@ -126,9 +128,9 @@ func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
 	return p.principal(), nil
 }
 
-// permission converts the claims of a token into a Permission. It fails if a required claim is missing, or if the token
-// is not valid at the given time. A claim that holds a name may also be a JSON number, because application backends
-// often have numeric ids.
+// permission converts the claims of a token into a Permission. It fails if a required claim is
+// missing, or if the token is not valid at the given time. A claim that holds a name may also be a
+// JSON number, because application backends often have numeric ids.
 func permission(all claims.Set, now time.Time) (*Permission, error) {
 	var p Permission
 	for _, claim := range []struct {
@@ -136,7 +138,8 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 		into *string
 	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"prefix", &p.Prefix}, {"sub", &p.Subject}} {
 		if claim.name == "prefix" && (p.Stream != "" || p.Path != "") {
-			// A token that names a stream grants only that stream, as in releases that did not know "prefix".
+			// A token that names a stream grants only that stream, as in releases that did not know
+			// "prefix".
 			continue
 		}
 		text, ok := all.Text(claim.name)
@@ -171,9 +174,9 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 	return &p, p.check()
 }
 
-// signatureError returns the error for a token that none of the secrets has signed. Some identity providers also sign
-// with HS256. A token that seems to come from one gets a different message, because an error about signed URLs would
-// confuse its user.
+// signatureError returns the error for a token that none of the secrets has signed. Some identity
+// providers also sign with HS256. A token that seems to come from one gets a different message,
+// because an error about signed URLs would confuse its user.
 func signatureError(token *jwt.JSONWebToken) error {
 	var unverified claims.Set
 	if token.UnsafeClaimsWithoutVerification(&unverified) == nil && unverified["iss"] != nil && unverified["may"] == nil {

@@ -19,9 +19,9 @@ func (t *Tokens) Entries() (all []Entry) {
 
 var errLayout = errors.New("the file does not have one [[token]] table for each entry: delete the entry with an editor")
 
-// Without returns the text of a token file without the [[token]] entries for which remove returns true. The text must
-// already be UTF-8 (see textfile.Decode). The other entries are kept as they are written. Lines that hold only a
-// comment are kept too, even inside a removed entry.
+// Without returns the text of a token file without the [[token]] entries for which remove returns
+// true. The text must already be UTF-8 (see textfile.Decode). The other entries are kept as they
+// are written. Lines that hold only a comment are kept too, even inside a removed entry.
 func Without(text []byte, remove func(Entry) bool) ([]byte, error) {
 	before, err := Parse(text)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// Intersect returns the tokens that t and other both have for the same subject. Each gets the common groups and the earlier expiry.
+// Intersect returns the tokens that t and other both have for the same subject. Each gets the
+// common groups and the earlier expiry.
 func (t *Tokens) Intersect(other *Tokens) *Tokens {
 	both, holders := new(Tokens), other.holders()
 	for hash, who := range t.holders() {

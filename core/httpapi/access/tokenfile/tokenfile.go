@@ -1,5 +1,5 @@
-// Package tokenfile authenticates clients by random tokens. The token file stores only their hashes, so reading the
-// file does not reveal the tokens.
+// Package tokenfile authenticates clients by random tokens. The token file stores only their
+// hashes, so reading the file does not reveal the tokens.
 package tokenfile
 
 import (
@@ -17,8 +17,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// maxTokens is the most tokens that a token file may have. It bounds the time of Tokens.Find, which compares a token
-// with every entry.
+// maxTokens is the most tokens that a token file may have. It bounds the time of Tokens.Find, which
+// compares a token with every entry.
 const maxTokens = 10_000
 
 // Entry is one [[token]] table of a token file. It has the token's hash, and not the token itself.
@@ -33,7 +33,8 @@ type file struct {
 	Token []Entry `toml:"token"`
 }
 
-// TOML returns the entry as text to append to a token file. It returns an error if the entry is invalid.
+// TOML returns the entry as text to append to a token file. It returns an error if the entry is
+// invalid.
 func (e Entry) TOML() ([]byte, error) {
 	if _, err := e.token(); err != nil {
 		return nil, err
@@ -94,8 +95,8 @@ func Parse(text []byte) (*Tokens, error) {
 	return t, nil
 }
 
-// Warnings returns a message for each token file entry that is ignored because a later entry has the same hash. Such
-// duplicates are not errors, because earlier releases accept them.
+// Warnings returns a message for each token file entry that is ignored because a later entry has
+// the same hash. Such duplicates are not errors, because earlier releases accept them.
 func (t *Tokens) Warnings() (all []string) {
 	numbers := map[[sha256.Size]byte]int{}
 	for i, known := range t.known {
@@ -120,7 +121,8 @@ func (e *Entry) token() (t token, err error) {
 	return t, nil
 }
 
-// Find returns the principal that holds the given token, or nil. Its running time reveals nothing about the tokens.
+// Find returns the principal that holds the given token, or nil. Its running time reveals nothing
+// about the tokens.
 func (t *Tokens) Find(text string) *policy.Principal {
 	hash := sha256.Sum256([]byte(text))
 	var found *policy.Principal

@@ -1,6 +1,7 @@
 // Package forwardtest delivers the calls between the nodes of a test in memory.
 //
-// It maps node ids to servers. The Links that the caller provides decide the delay and loss of each message.
+// It maps node ids to servers. The Links that the caller provides decide the delay and loss of each
+// message.
 package forwardtest
 
 import (
@@ -14,13 +15,14 @@ import (
 	"ursula/core/replication/forward"
 )
 
-// Links simulates the network between nodes. Carry is called for each message, and may delay it, or return an error to
-// drop it.
+// Links simulates the network between nodes. Carry is called for each message, and may delay it, or
+// return an error to drop it.
 type Links interface {
 	Carry(ctx context.Context, from, to string) error
 }
 
-// Calls is an in-memory transport for the calls between nodes. All methods may be called concurrently.
+// Calls is an in-memory transport for the calls between nodes. All methods may be called
+// concurrently.
 type Calls struct {
 	links Links
 
@@ -67,11 +69,11 @@ func (c caller) Call(ctx context.Context, peer string, m rpc.Method, payload ...
 	return answer, c.calls.links.Carry(ctx, peer, c.node)
 }
 
-// CallUntil implements rpc.Caller. It is like Call, but abandons the call when the channel u.Cancel is closed, provided
-// that u.Retryable marks the request as safe to repeat.
+// CallUntil implements rpc.Caller. It is like Call, but abandons the call when the channel u.Cancel
+// is closed, provided that u.Retryable marks the request as safe to repeat.
 //
-// The real transport also abandons a request that it has not sent yet. This fake does not need that case, because it
-// sends every request at once.
+// The real transport also abandons a request that it has not sent yet. This fake does not need that
+// case, because it sends every request at once.
 func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	if u.Retryable {
 		var leave context.CancelFunc
@@ -88,8 +90,9 @@ func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.M
 	return c.Call(ctx, peer, m, payload...)
 }
 
-// dispatch passes a call to the server s, and returns the response. Like the real transport, it first offers an
-// rpc.Propose call to the asynchronous Server.Begin. Other calls, and those that Begin declines, go to Server.Answer.
+// dispatch passes a call to the server s, and returns the response. Like the real transport, it
+// first offers an rpc.Propose call to the asynchronous Server.Begin. Other calls, and those that
+// Begin declines, go to Server.Answer.
 func dispatch(ctx context.Context, s *forward.Server, m rpc.Method, from string, payload []byte) ([]byte, error) {
 	r := reply{answer: make(chan []byte, 1), sent: make(chan struct{})}
 	if m != rpc.Propose || !s.Begin(payload, r) {
@@ -128,8 +131,8 @@ func (c *Calls) server(node string) *forward.Server {
 	return c.servers[node]
 }
 
-// withoutValues imitates the context that a handler on another node gets: it keeps the caller's cancellation, and drops all
-// values.
+// withoutValues imitates the context that a handler on another node gets: it keeps the caller's
+// cancellation, and drops all values.
 type withoutValues struct{ context.Context }
 
 // Value implements context.Context.

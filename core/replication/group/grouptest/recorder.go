@@ -27,7 +27,8 @@ func (r *Recorder) Restored(memory int64) { r.Applied(nil, memory) }
 // Led implements group.Observer.
 func (r *Recorder) Led(bool) {}
 
-// Seen returns the events recorded so far, and the net change in the replica's memory use, in bytes.
+// Seen returns the events recorded so far, and the net change in the replica's memory use, in
+// bytes.
 func (r *Recorder) Seen() ([]stream.Event, int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package grouptest is the acceptance suite for implementations of group.Engine. It tests the behaviour that callers
-// may rely on with any engine.
+// Package grouptest is the acceptance suite for implementations of group.Engine. It tests the
+// behaviour that callers may rely on with any engine.
 package grouptest
 
 import (
@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Run runs the suite. For each test it calls the given function, which must return a new, empty engine that reports to
-// observer. The suite closes the engine.
+// Run runs the suite. For each test it calls the given function, which must return a new, empty
+// engine that reports to observer. The suite closes the engine.
 func Run(t *testing.T, open func(t *testing.T, observer group.Observer) group.Engine) {
 	for name, test := range map[string]func(*testing.T, group.Engine, *Recorder){
 		"append and read":            appendAndRead,

@@ -14,7 +14,8 @@ func library(e *raftgroup.Engine) *raft.Raft {
 	return (*raft.Raft)(reflect.ValueOf(e.Node).Elem().FieldByName("raft").UnsafePointer())
 }
 
-// AddVoter makes a member a voter in one entry, without the agreement that Promote asks for. View.Settled ignores the change.
+// AddVoter makes a member a voter in one entry, without the agreement that Promote asks for.
+// View.Settled ignores the change.
 func AddVoter(ctx context.Context, e *raftgroup.Engine, id string) error {
 	done := make(chan error, 1)
 	go func() { done <- library(e).AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0).Error() }()

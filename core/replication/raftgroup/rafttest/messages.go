@@ -20,18 +20,18 @@ func (t *Transport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []by
 // DecodePeer implements raft.Transport.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler implements raft.Transport. It ignores the handler: Raft receives heartbeats from the Consumer
-// channel, like all other requests.
+// SetHeartbeatHandler implements raft.Transport. It ignores the handler: Raft receives heartbeats
+// from the Consumer channel, like all other requests.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline implements raft.Transport. It reports that pipelining is not supported, so Raft sends one
-// message at a time.
+// AppendEntriesPipeline implements raft.Transport. It reports that pipelining is not supported, so
+// Raft sends one message at a time.
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// AppendEntries implements raft.Transport. It limits the commit index to the request's last entry, as
-// raftgroup.Transport requires.
+// AppendEntries implements raft.Transport. It limits the commit index to the request's last entry,
+// as raftgroup.Transport requires.
 func (t *Transport) AppendEntries(
 	_ raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {

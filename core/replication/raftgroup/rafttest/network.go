@@ -1,8 +1,9 @@
 // Package rafttest is an in-memory network for tests of replicated groups.
 //
-// It simulates the links between nodes: message delays, partitions in one or both directions, and stopped nodes.
-// Raft messages and other calls share the links, so a partition affects both. All delays use timers, so they take
-// virtual time under testing/synctest. The package does not depend on engines or nodes.
+// It simulates the links between nodes: message delays, partitions in one or both directions, and
+// stopped nodes. Raft messages and other calls share the links, so a partition affects both. All
+// delays use timers, so they take virtual time under testing/synctest. The package does not depend
+// on engines or nodes.
 package rafttest
 
 import (
@@ -27,7 +28,8 @@ var (
 // timeout is how long a sender waits before a lost message fails.
 const timeout = 500 * time.Millisecond
 
-// Network simulates the links between the nodes of one test. All methods may be called concurrently.
+// Network simulates the links between the nodes of one test. All methods may be called
+// concurrently.
 type Network struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -43,7 +45,8 @@ type end struct {
 	group uint32
 }
 
-// New returns a network without delays or faults. seed makes the random delays of Delay reproducible.
+// New returns a network without delays or faults. seed makes the random delays of Delay
+// reproducible.
 func New(seed uint64) *Network {
 	return &Network{rng: rand.New(rand.NewPCG(seed, 0)), ends: make(map[end]*Transport)}
 }
@@ -55,17 +58,17 @@ func (n *Network) Delay(slowest time.Duration) {
 	n.slowest = slowest
 }
 
-// Cut drops all messages on the links for which isCut returns true, and restores all other links. isCut is called under
-// a lock, separately for each direction.
+// Cut drops all messages on the links for which isCut returns true, and restores all other links.
+// isCut is called under a lock, separately for each direction.
 func (n *Network) Cut(isCut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lost = isCut
 }
 
-// Bulk lets a test interfere with the transfer of snapshots. For each snapshot, the network passes the content to the
-// given function. The receiving node then reads the snapshot from the reader that the function returns. Bulk(nil)
-// restores normal transfers.
+// Bulk lets a test interfere with the transfer of snapshots. For each snapshot, the network passes
+// the content to the given function. The receiving node then reads the snapshot from the reader
+// that the function returns. Bulk(nil) restores normal transfers.
 func (n *Network) Bulk(change func(from, to string, content io.Reader) io.Reader) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -94,8 +97,9 @@ func (n *Network) Isolate(nodes ...string) {
 // Heal makes all links work.
 func (n *Network) Heal() { n.Cut(nil) }
 
-// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it blocks until the
-// message times out (see timeout), and returns ErrLost. If ctx ends first, it returns ctx's cause.
+// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it
+// blocks until the message times out (see timeout), and returns ErrLost. If ctx ends first, it
+// returns ctx's cause.
 func (n *Network) Carry(ctx context.Context, from, to string) error {
 	takes, lost := n.draw(from, to)
 	if lost {

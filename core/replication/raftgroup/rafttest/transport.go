@@ -42,8 +42,8 @@ func (n *Network) Transport(node string, group uint32) *Transport {
 	return t
 }
 
-// Inject queues an RPC for the local Raft as if it had arrived over the network. It never blocks, and returns false
-// if the inbox is full.
+// Inject queues an RPC for the local Raft as if it had arrived over the network. It never blocks,
+// and returns false if the inbox is full.
 func (t *Transport) Inject(rpc raft.RPC) bool {
 	select {
 	case t.inbox <- rpc:
@@ -53,8 +53,8 @@ func (t *Transport) Inject(rpc raft.RPC) bool {
 	}
 }
 
-// CheckResponses makes the transport call the given function before it sends each response. If the function returns an
-// error, the transport returns that error instead of the response.
+// CheckResponses makes the transport call the given function before it sends each response. If the
+// function returns an error, the transport returns that error instead of the response.
 func (t *Transport) CheckResponses(check func() error) { t.check.Store(&check) }
 
 // ReviseRequests lets the given function rewrite incoming requests before Raft gets them.

@@ -6,8 +6,9 @@
 // handles one group at a time, because the snapshots of all groups at once would slow down
 // appends on the same disk.
 //
-// A group that cannot take a snapshot is stalled. It holds up no other group: its whole log is copied instead, and its owner
-// limits how far that may grow. A group whose records cannot be copied is stalled too, and keeps all later files.
+// A group that cannot take a snapshot is stalled. It holds up no other group: its whole log is
+// copied instead, and its owner limits how far that may grow. A group whose records cannot be
+// copied is stalled too, and keeps all later files.
 //
 // The package knows neither streams nor Raft: it sees groups and files.
 package shard
@@ -32,8 +33,8 @@ type Group interface {
 	ID() uint32
 	// Compact takes a snapshot and discards the log before it.
 	Compact(ctx context.Context) error
-	// Grace returns by how many bytes the journal may exceed its limit at the moment before the group has to discard its log. It
-	// does not apply to a full disk.
+	// Grace returns by how many bytes the journal may exceed its limit at the moment before the
+	// group has to discard its log. It does not apply to a full disk.
 	Grace() int64
 	// LiveBefore returns the group's live bytes in segments with a lower number.
 	LiveBefore(segment uint64) int64
@@ -50,15 +51,17 @@ type Files interface {
 	Segments() []journal.SegmentInfo
 	// Short reports whether the disk is too full for another segment.
 	Short() bool
-	// Written returns how many bytes the groups of all shards have appended, and how many MoveForward has copied.
+	// Written returns how many bytes the groups of all shards have appended, and how many
+	// MoveForward has copied.
 	Written() (appended, copied int64)
 }
 
 // Compactor bounds the journal bytes of one shard. Run does the work; the other methods may
 // be called concurrently with it.
 type Compactor struct {
-	// Pacer and Phase may be set before Run. With a Pacer, each group has a limit of its own, which also depends on Phase
-	// (see pacer.Offset). So neither the groups of a node nor the replicas of a group take their snapshots together.
+	// Pacer and Phase may be set before Run. With a Pacer, each group has a limit of its own, which
+	// also depends on Phase (see pacer.Offset). So neither the groups of a node nor the replicas of
+	// a group take their snapshots together.
 	Pacer *pacer.Pacer
 	Phase float64
 
@@ -87,25 +90,31 @@ type Stall struct {
 }
 
 const (
-	// retryAfter is the pause after a failed snapshot. No event signals that a full or broken disk has recovered.
+	// retryAfter is the pause after a failed snapshot. No event signals that a full or broken disk
+	// has recovered.
 	retryAfter = 5 * time.Second
-	// While the disk is full, each round of shrinking is followed by a pause of shrinkPauseFactor times its duration, at least minPause.
+	// While the disk is full, each round of shrinking is followed by a pause of shrinkPauseFactor
+	// times its duration, at least minPause.
 	shrinkPauseFactor = 3
 	minPause          = 100 * time.Millisecond
 	// maxStagger is the largest share of the limit by which a group takes its snapshot early.
 	maxStagger = 3.0 / 8
-	// maxLive is the largest share of old segments that may be live when the log of a stalled group is moved out of them.
+	// maxLive is the largest share of old segments that may be live when the log of a stalled group
+	// is moved out of them.
 	maxLive = 3.0 / 4
-	// maxCopyCost is how many live bytes of a segment are worth copying to free one byte of a full disk.
+	// maxCopyCost is how many live bytes of a segment are worth copying to free one byte of a full
+	// disk.
 	maxCopyCost = 16
 )
 
-// NewCompactor returns a compactor without groups. It keeps the segments in use to about limit bytes.
+// NewCompactor returns a compactor without groups. It keeps the segments in use to about limit
+// bytes.
 func NewCompactor(limit int64, log *slog.Logger) *Compactor {
 	return &Compactor{limit: limit, log: log, wake: make(chan struct{}, 1)}
 }
 
-// Add adds a group, replacing any with the same ID. It does not wait for calls in progress on the replaced group.
+// Add adds a group, replacing any with the same ID. It does not wait for calls in progress on the
+// replaced group.
 func (c *Compactor) Add(g Group) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,7 +123,8 @@ func (c *Compactor) Add(g Group) {
 	c.stalls.Delete(g.ID())
 }
 
-// Stalled reports whether the last attempt to free a group's records failed. It is repeated with each new segment, and at least every 5 seconds.
+// Stalled reports whether the last attempt to free a group's records failed. It is repeated with
+// each new segment, and at least every 5 seconds.
 func (c *Compactor) Stalled(id uint32) (Stall, bool) {
 	stall, found := c.stalls.Load(id)
 	if !found {
@@ -123,7 +133,8 @@ func (c *Compactor) Stalled(id uint32) (Stall, bool) {
 	return stall.(Stall), true
 }
 
-// Grace returns the largest Group.Grace that keeps records beyond the limit. While there is one, the groups are asked every 5 seconds.
+// Grace returns the largest Group.Grace that keeps records beyond the limit. While there is one,
+// the groups are asked every 5 seconds.
 func (c *Compactor) Grace() int64 { return c.grace.Load() }
 
 func (c *Compactor) all() []Group {
@@ -132,7 +143,8 @@ func (c *Compactor) all() []Group {
 	return c.groups
 }
 
-// Kick wakes the compactor without blocking. Call it when a segment was started, or the disk had no space for one.
+// Kick wakes the compactor without blocking. Call it when a segment was started, or the disk had no
+// space for one.
 func (c *Compactor) Kick() {
 	select {
 	case c.wake <- struct{}{}:
@@ -176,7 +188,8 @@ func (c *Compactor) compact(ctx context.Context, files Files) error {
 	}
 }
 
-// pass compacts, once each, the groups that are over their limit or stalled. It reports whether there were any.
+// pass compacts, once each, the groups that are over their limit or stalled. It reports whether
+// there were any.
 func (c *Compactor) pass(ctx context.Context, files Files) (busy bool, err error) {
 	done := make(map[uint32]bool)
 	for ctx.Err() == nil && c.mayMove(files) {
@@ -198,11 +211,12 @@ func (c *Compactor) pass(ctx context.Context, files Files) (busy bool, err error
 	return len(done) > 0, errors.Join(err, c.moveStalled(ctx, files, horizonAt(files.Segments(), c.limit)))
 }
 
-// mayMove limits the write amplification of MoveForward. Copies take the same space at the head and start new segments, which wakes the
-// compactors of all shards again. If the live records alone are close to the limit, this would loop forever. So once the shards have
-// copied limit bytes, they may copy only two more for each byte that the groups append. The budget is reset after appends of half the
-// limit. Waiting only for that reset would let the journal grow by as much even when snapshots are effective again, as they are once a
-// restarted member has applied its log.
+// mayMove limits the write amplification of MoveForward. Copies take the same space at the head and
+// start new segments, which wakes the compactors of all shards again. If the live records alone are
+// close to the limit, this would loop forever. So once the shards have copied limit bytes, they may
+// copy only two more for each byte that the groups append. The budget is reset after appends of
+// half the limit. Waiting only for that reset would let the journal grow by as much even when
+// snapshots are effective again, as they are once a restarted member has applied its log.
 func (c *Compactor) mayMove(files Files) bool {
 	appended, copied := files.Written()
 	if appended-c.appended >= c.limit/2 {
@@ -211,8 +225,8 @@ func (c *Compactor) mayMove(files Files) bool {
 	return copied-c.copied <= c.limit+2*(appended-c.appended)
 }
 
-// shrink asks every group to free what it can, because the disk is too full for another segment. It continues after a failure: one
-// group's snapshot may fit where another's does not.
+// shrink asks every group to free what it can, because the disk is too full for another segment. It
+// continues after a failure: one group's snapshot may fit where another's does not.
 func (c *Compactor) shrink(ctx context.Context, files Files) error {
 	begin, errs := time.Now(), []error(nil)
 	var shrunk []Group
@@ -232,8 +246,9 @@ func (c *Compactor) shrink(ctx context.Context, files Files) error {
 	return errors.Join(errs...)
 }
 
-// garbageHorizon returns the number after the last closed segment with enough garbage to justify copying its live records, or 0.
-// Segments that hold only copies have no garbage, so copying terminates even if the disk stays full.
+// garbageHorizon returns the number after the last closed segment with enough garbage to justify
+// copying its live records, or 0. Segments that hold only copies have no garbage, so copying
+// terminates even if the disk stays full.
 func garbageHorizon(segments []journal.SegmentInfo) uint64 {
 	for _, s := range slices.Backward(segments) {
 		if s.Closed && s.Released*maxCopyCost > s.Live {
@@ -243,7 +258,8 @@ func garbageHorizon(segments []journal.SegmentInfo) uint64 {
 	return 0
 }
 
-// horizonAt returns the number of the first segment that may stay, or 0 if all may. Earlier segments exceed the limit.
+// horizonAt returns the number of the first segment that may stay, or 0 if all may. Earlier
+// segments exceed the limit.
 func horizonAt(segments []journal.SegmentInfo, limit int64) uint64 {
 	var held int64
 	for i := len(segments) - 1; i >= 0; i-- {
@@ -255,15 +271,15 @@ func horizonAt(segments []journal.SegmentInfo, limit int64) uint64 {
 	return 0
 }
 
-// staggers reports whether groups take their snapshots early now. They do not while snapshots leave much to copy, because that
-// would be copied more often.
+// staggers reports whether groups take their snapshots early now. They do not while snapshots leave
+// much to copy, because that would be copied more often.
 func (c *Compactor) staggers(files Files) bool {
 	_, copied := files.Written()
 	return c.Pacer.Active() && copied-c.copied < c.limit/32
 }
 
-// pickGroup returns the group with the most live bytes beyond its limit, or nil, and the horizon of that limit. It skips those that
-// are done.
+// pickGroup returns the group with the most live bytes beyond its limit, or nil, and the horizon of
+// that limit. It skips those that are done.
 func (c *Compactor) pickGroup(segments []journal.SegmentInfo, stagger bool, done map[uint32]bool) (most Group, horizon uint64) {
 	var bytes, all, largestGrace int64
 	for _, g := range c.all() {
@@ -296,7 +312,8 @@ func graceOf(g Group, beyond int64) int64 {
 	return g.Grace()
 }
 
-// free makes a group release its records before horizon. It copies those that a snapshot does not free.
+// free makes a group release its records before horizon. It copies those that a snapshot does not
+// free.
 func (c *Compactor) free(ctx context.Context, g Group, horizon uint64) error {
 	job := c.Pacer.Begin(pacer.Snapshot, 0, nil)
 	defer job.End()
@@ -311,8 +328,8 @@ func (c *Compactor) free(ctx context.Context, g Group, horizon uint64) error {
 	return c.move(g, horizon)
 }
 
-// move copies the records before horizon that a group's snapshot has left, and records whether the group is stalled. A full disk is
-// no fault of the group.
+// move copies the records before horizon that a group's snapshot has left, and records whether the
+// group is stalled. A full disk is no fault of the group.
 func (c *Compactor) move(g Group, horizon uint64) error {
 	moved, err := g.MoveForward(horizon)
 	c.log.Debug("moved log records forward", "group", g.ID(), "bytes", moved)
@@ -345,8 +362,8 @@ func (c *Compactor) stalled() []Group {
 	})
 }
 
-// moveStalled copies the records that stalled groups have before horizon. These logs may be long, so it comes after the
-// other groups have had their turn, and copies only where that frees space.
+// moveStalled copies the records that stalled groups have before horizon. These logs may be long,
+// so it comes after the other groups have had their turn, and copies only where that frees space.
 func (c *Compactor) moveStalled(ctx context.Context, files Files, horizon uint64) (err error) {
 	for _, g := range c.stalled() {
 		if ctx.Err() == nil && pinsGarbage(g, files.Segments(), horizon) && g.CanMove(g.LiveBefore(horizon)) {
@@ -357,8 +374,9 @@ func (c *Compactor) moveStalled(ctx context.Context, files Files, horizon uint64
 	return err
 }
 
-// pinsGarbage reports whether a group has records in a segment that is next to be removed, and the segments blocked by it hold enough
-// garbage to justify copying their live records. Only segments before horizon count.
+// pinsGarbage reports whether a group has records in a segment that is next to be removed, and the
+// segments blocked by it hold enough garbage to justify copying their live records. Only segments
+// before horizon count.
 func pinsGarbage(g Group, segments []journal.SegmentInfo, horizon uint64) bool {
 	segments = slices.DeleteFunc(slices.Clone(segments), func(s journal.SegmentInfo) bool { return !s.Closed || s.Number >= horizon })
 	seen := make(map[int]bool) // shards

@@ -219,7 +219,8 @@ func TestAFullDiskMakesEveryGroupShrink(t *testing.T) {
 	})
 }
 
-// kicking is a group on a full disk: each attempt fails to begin a segment, which kicks the compactor.
+// kicking is a group on a full disk: each attempt fails to begin a segment, which kicks the
+// compactor.
 type kicking struct {
 	groupModel
 	compactor *Compactor

@@ -9,7 +9,8 @@ import (
 	"ursula/core/storage/journal"
 )
 
-// trailing is a group of which no snapshot frees anything. Moving its records writes them once more.
+// trailing is a group of which no snapshot frees anything. Moving its records writes them once
+// more.
 type trailing struct {
 	id    uint32
 	files *journalModel
@@ -57,7 +58,8 @@ func (j *journalModel) remove(segment uint64) {
 	j.segments = slices.DeleteFunc(j.segments, func(s journal.SegmentInfo) bool { return s.Number == segment })
 }
 
-// The live records of two shards fill the journal. Each move begins a segment, which wakes both compactors.
+// The live records of two shards fill the journal. Each move begins a segment, which wakes both
+// compactors.
 func TestMovingEndsWhereItDoesNotHelp(t *testing.T) {
 	files := newJournal(5)
 	compactors := []*Compactor{
@@ -105,7 +107,8 @@ func (g *restarted) Compact(context.Context) error {
 	return nil
 }
 
-// A member that starts with a full journal uses up the budget for copies before it has applied anything.
+// A member that starts with a full journal uses up the budget for copies before it has applied
+// anything.
 func TestCompactionResumesSoonAfterCopiesThatDidNotHelp(t *testing.T) {
 	const segments = 16
 	files := newJournal(segments + 2)

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// KillClone returns the file system as a killed process leaves it: all writes are visible, and no file is open or locked. Unsynced data
-// can still be lost in a later power cut. The clone has no rules, no observer and no space limit.
+// KillClone returns the file system as a killed process leaves it: all writes are visible, and no
+// file is open or locked. Unsynced data can still be lost in a later power cut. The clone has no
+// rules, no observer and no space limit.
 func (m *FS) KillClone() *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -15,7 +16,8 @@ func (m *FS) KillClone() *FS {
 	return newFS(copies.of(m.root), copies.of(m.working))
 }
 
-// clones has the copy of each node. A node can have several names: present, durable and pending ones.
+// clones has the copy of each node. A node can have several names: present, durable and pending
+// ones.
 type clones map[*node]*node
 
 func (copies clones) of(n *node) *node {
@@ -64,8 +66,9 @@ func (n *node) crash(rng *rand.Rand) *node {
 	return &node{dir: &directory{entries: entries, durable: maps.Clone(entries)}, changed: n.changed}
 }
 
-// crash returns the surviving entries. Each unsynced change survives with probability 1/2, together with all earlier changes to the same
-// names. Otherwise a file could end up with two names, or with none.
+// crash returns the surviving entries. Each unsynced change survives with probability 1/2, together
+// with all earlier changes to the same names. Otherwise a file could end up with two names, or with
+// none.
 func (d *directory) crash(rng *rand.Rand) map[string]*node {
 	var kept []entryChange
 	needed := make(map[string]bool)
@@ -86,7 +89,8 @@ func (d *directory) crash(rng *rand.Rand) map[string]*node {
 func (n *node) crashContent(rng *rand.Rand) content {
 	data := n.synced.clone()
 	end := n.shortest // end of the bytes that may have been overwritten
-	// What is written after a truncation goes to other blocks, so it does not show if the truncation is undone.
+	// What is written after a truncation goes to other blocks, so it does not show if the
+	// truncation is undone.
 	if undone := n.shortest < data.size && rng.IntN(2) == 0; !undone {
 		end = grown(rng, n.shortest, n.data.size)
 		data.resize(n.shortest)
@@ -106,7 +110,8 @@ func (n *node) crashContent(rng *rand.Rand) content {
 	return data
 }
 
-// grown picks the size of a file that was growing: the old one, the new one, or that of some whole pages between them.
+// grown picks the size of a file that was growing: the old one, the new one, or that of some whole
+// pages between them.
 func grown(rng *rand.Rand, from, to int64) int64 {
 	if from == to {
 		return to

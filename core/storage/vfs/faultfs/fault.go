@@ -11,7 +11,8 @@ type Rule struct {
 	Op    Op
 	Match string // substring of the name, empty for every file
 	Nth   int    // fail only this match, counted from 1 after Inject
-	// Short is the number of bytes that OpWrite or OpSync writes before the error. A sync counts whole dirty pages.
+	// Short is the number of bytes that OpWrite or OpSync writes before the error. A sync counts
+	// whole dirty pages.
 	Short int
 	Err   error
 
@@ -32,8 +33,8 @@ func (m *FS) ClearRules() {
 	m.rules = nil
 }
 
-// SetFree sets the disk's free space; a negative value removes the limit. Space is counted in whole pages, and a removed file frees its
-// pages when it is closed.
+// SetFree sets the disk's free space; a negative value removes the limit. Space is counted in whole
+// pages, and a removed file frees its pages when it is closed.
 func (m *FS) SetFree(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,7 +69,8 @@ func (m *FS) account(n *node, do func()) {
 	m.used += n.space() - before
 }
 
-// Evict drops all clean pages from the cache, as the kernel may at any time. That shows only after a failed Sync.
+// Evict drops all clean pages from the cache, as the kernel may at any time. That shows only after
+// a failed Sync.
 func (m *FS) Evict() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

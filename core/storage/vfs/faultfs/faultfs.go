@@ -1,29 +1,34 @@
 // Package faultfs is a file system in memory that fails on demand and that can lose power.
 //
-// CrashClone returns what a disk may hold after a power cut, and KillClone what the end of a process leaves. Rules make
-// chosen operations fail, a byte budget makes the disk full, FlipBit damages what is stored, and an observer is called
-// after every operation that changes something, so that a test can crash after each step of a workload.
+// CrashClone returns what a disk may hold after a power cut, and KillClone what the end of a
+// process leaves. Rules make chosen operations fail, a byte budget makes the disk full, FlipBit
+// damages what is stored, and an observer is called after every operation that changes something,
+// so that a test can crash after each step of a workload.
 //
 // # The model
 //
-// Without faults it behaves as vfs.OS does on Linux. With faults it keeps only what fsync(2) promises.
+// Without faults it behaves as vfs.OS does on Linux. With faults it keeps only what fsync(2)
+// promises.
 //
-//   - Content. A crash keeps what was synced. Of each page written since, it keeps all, nothing, the beginning or the
-//     end, of the last version or the one before. A truncation may be undone, and a file may have grown in part.
-//   - Names. Creating, renaming or removing a file or a directory is durable after a SyncDir of its parent, and no other
-//     sync helps. A crash keeps any of the other changes, each whole, and in order only where they share a name.
-//     A directory that loses its name takes everything below it along. One that gets it back has its old entries again,
-//     except for removals that were kept.
-//   - Create empties an existing file in place. Other open files see that, and a crash may leave the file empty.
-//   - A failed Sync leaves the pages readable, also for the next process, but clean: no later Sync writes them unless
-//     they are written again, and Evict replaces them with what the disk has. Each file that was open at the time
-//     reports the failure once. A failed SyncDir may be repeated, as package vfs explains.
-//   - Space. A page takes space once it is written or allocated, until it is truncated, or until its file has no name and
-//     is closed. A new name takes none, but needs a free page: without one, Create, Lock, MkdirAll and Rename fail
-//     with ENOSPC unless the name exists.
+//   - Content. A crash keeps what was synced. Of each page written since, it keeps all, nothing,
+//     the beginning or the end, of the last version or the one before. A truncation may be undone,
+//     and a file may have grown in part.
+//   - Names. Creating, renaming or removing a file or a directory is durable after a SyncDir of its
+//     parent, and no other sync helps. A crash keeps any of the other changes, each whole, and in
+//     order only where they share a name. A directory that loses its name takes everything below it
+//     along. One that gets it back has its old entries again, except for removals that were kept.
+//   - Create empties an existing file in place. Other open files see that, and a crash may leave
+//     the file empty.
+//   - A failed Sync leaves the pages readable, also for the next process, but clean: no later Sync
+//     writes them unless they are written again, and Evict replaces them with what the disk has.
+//     Each file that was open at the time reports the failure once. A failed SyncDir may be
+//     repeated, as package vfs explains.
+//   - Space. A page takes space once it is written or allocated, until it is truncated, or until
+//     its file has no name and is closed. A new name takes none, but needs a free page: without
+//     one, Create, Lock, MkdirAll and Rename fail with ENOSPC unless the name exists.
 //
-// It has no links, permissions or renames between directories. Overwriting and syncing need no space, which is untrue of
-// copy-on-write and network file systems; a Rule can stand in for those.
+// It has no links, permissions or renames between directories. Overwriting and syncing need no
+// space, which is untrue of copy-on-write and network file systems; a Rule can stand in for those.
 package faultfs
 
 import (
@@ -93,7 +98,8 @@ func (m *FS) Count(op Op) int {
 	return m.counts[op]
 }
 
-// Faults returns how often a rule or the space limit has failed an operation or affected the result of Free.
+// Faults returns how often a rule or the space limit has failed an operation or affected the result
+// of Free.
 func (m *FS) Faults() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -183,7 +183,8 @@ func TestEachOpenFileReportsAFailedSyncOnce(t *testing.T) {
 	must(t, errors.Join(f.Sync(), earlier.Sync(), later.Sync()))
 }
 
-// Each case begins with the durable files d/a and d/e/f, and lists all that a crash can leave below d.
+// Each case begins with the durable files d/a and d/e/f, and lists all that a crash can leave below
+// d.
 func TestWhatACrashLeaves(t *testing.T) {
 	for name, test := range map[string]struct {
 		do   func(*testing.T, *faultfs.FS)

@@ -65,7 +65,8 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	return int(n), err
 }
 
-// WriteUncached implements vfs.File. The device has a cache too, so it is no more durable than WriteAt.
+// WriteUncached implements vfs.File. The device has a cache too, so it is no more durable than
+// WriteAt.
 func (f *File) WriteUncached(p []byte, off int64) (int, error) { return f.WriteAt(p, off) }
 
 // Allocate implements vfs.File. It counts as an OpWrite, and like one it may succeed in part.
@@ -74,7 +75,8 @@ func (f *File) Allocate(size int64) error {
 	return err
 }
 
-// fill calls do with the number of bytes of a range that the rules and the free space allow, and returns that number.
+// fill calls do with the number of bytes of a range that the rules and the free space allow, and
+// returns that number.
 func (f *File) fill(off, length int64, do func(n int64)) (n int64, err error) {
 	upTo := func(limit int64) error {
 		if err := f.usable(OpWrite, off); err != nil {
@@ -118,8 +120,8 @@ func (f *File) Sync() error {
 	return err
 }
 
-// FailSync has the effect of a Sync that fails after it has written so many bytes of the dirty pages. It is for a wrapper
-// that injects errors of its own.
+// FailSync has the effect of a Sync that fails after it has written so many bytes of the dirty
+// pages. It is for a wrapper that injects errors of its own.
 func (f *File) FailSync(written int) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()

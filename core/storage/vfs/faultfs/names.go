@@ -67,7 +67,8 @@ func (m *FS) open(name string, writable bool) (vfs.File, error) {
 	return f, nil
 }
 
-// Lock implements vfs.FS. The lock belongs to the file, not to its name. A crash releases all locks.
+// Lock implements vfs.FS. The lock belongs to the file, not to its name. A crash releases all
+// locks.
 func (m *FS) Lock(name string) (io.Closer, error) {
 	var f *File
 	take := func() (err error) {

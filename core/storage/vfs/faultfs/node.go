@@ -13,8 +13,8 @@ type node struct {
 
 	data, synced content
 	shortest     int64 // the least size since the last successful sync
-	// dirty has the pages written since the last sync, successful or not. The value is the version before the last,
-	// if the page was written twice.
+	// dirty has the pages written since the last sync, successful or not. The value is the version
+	// before the last, if the page was written twice.
 	dirty       map[int64]*page
 	holes       map[int64]bool // pages within the size that take no space
 	failedSyncs int
@@ -98,7 +98,8 @@ func (n *node) truncate(size int64) {
 	n.shortest, n.changed = min(n.shortest, size), time.Now()
 }
 
-// writeBack applies the size and the dirty pages to disk. Skipping clean pages keeps long workloads linear.
+// writeBack applies the size and the dirty pages to disk. Skipping clean pages keeps long workloads
+// linear.
 func (n *node) writeBack(disk *content) {
 	disk.resize(n.shortest)
 	disk.resize(n.data.size)

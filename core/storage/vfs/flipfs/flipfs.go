@@ -1,4 +1,5 @@
-// Package flipfs reads files as if their flipped bits were intact. The packages that know the formats find the bits.
+// Package flipfs reads files as if their flipped bits were intact. The packages that know the
+// formats find the bits.
 package flipfs
 
 import (
@@ -9,7 +10,8 @@ import (
 // Flips are the flipped bits of files, by name.
 type Flips map[string][]bitflip.Bit
 
-// Correct returns a file system whose Open reads files with the flips undone. It changes nothing on disk.
+// Correct returns a file system whose Open reads files with the flips undone. It changes nothing on
+// disk.
 func (f Flips) Correct(files vfs.FS) vfs.FS { return correctedFS{files, f} }
 
 type correctedFS struct {
@@ -46,8 +48,8 @@ func (c correctedFile) ReadAt(p []byte, offset int64) (int, error) {
 // maxSearched bounds the files in which Search tries every bit.
 const maxSearched = 4 << 10
 
-// Search adds the bit of a small file whose correction makes valid true, and reports whether there is one. valid must check a
-// checksum.
+// Search adds the bit of a small file whose correction makes valid true, and reports whether there
+// is one. valid must check a checksum.
 func (f Flips) Search(files vfs.FS, name string, valid func(corrected vfs.FS) bool) (found bool) {
 	size, err := files.Stat(name)
 	if err != nil || size > maxSearched {

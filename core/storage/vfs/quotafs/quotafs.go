@@ -1,7 +1,8 @@
-// Package quotafs makes a directory look like a volume of its own, smaller than the one that holds it.
+// Package quotafs makes a directory look like a volume of its own, smaller than the one that holds
+// it.
 //
-// It counts only the files below that directory. A file that is open can grow past the quota, so a writer of large files
-// asks for the free space first.
+// It counts only the files below that directory. A file that is open can grow past the quota, so a
+// writer of large files asks for the free space first.
 package quotafs
 
 import (
@@ -18,13 +19,15 @@ import (
 const (
 	// pageSize is the unit in which files take space.
 	pageSize = 4 << 10
-	// Between scans of the directory, every change of the volume's free space is attributed to it. It is scanned again when the free space
-	// has changed by 1/driftShare of the quota, and after countEvery.
+	// Between scans of the directory, every change of the volume's free space is attributed to it.
+	// It is scanned again when the free space has changed by 1/driftShare of the quota, and after
+	// countEvery.
 	driftShare = 64
 	countEvery = time.Minute
 )
 
-// Disk is a file system that knows the size of its volumes. A size of 0 means that a volume has no limit.
+// Disk is a file system that knows the size of its volumes. A size of 0 means that a volume has no
+// limit.
 type Disk interface {
 	vfs.FS
 	Volume(dir string) (bytes int64, err error)

@@ -41,7 +41,8 @@ func TestOnlyTheDirectoryCountsTowardsItsQuota(t *testing.T) {
 	expect("on a full volume", 8*kib, nil)
 }
 
-// sizeless is like a ramfs, or a tmpfs without a size: it reports no free space, and takes every file.
+// sizeless is like a ramfs, or a tmpfs without a size: it reports no free space, and takes every
+// file.
 type sizeless struct{ vfs.FS }
 
 func (sizeless) Free(string) (int64, error)   { return 0, nil }

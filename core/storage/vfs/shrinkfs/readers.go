@@ -7,7 +7,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// file is a file that is open, or being opened. It is registered first, so that a removal cannot miss a reader.
+// file is a file that is open, or being opened. It is registered first, so that a removal cannot
+// miss a reader.
 type file struct {
 	vfs.File
 	fs    *FS

@@ -1,13 +1,17 @@
 // Package shrinkfs frees large removed files gradually.
 //
-// Removing a file frees all its blocks and cached pages at once, and a file system mounted with "discard" trims them at once too.
-// Appends wait meanwhile. So FS.Remove unlinks the file but keeps it open, and a paced job truncates it piece by piece.
+// Removing a file frees all its blocks and cached pages at once, and a file system mounted with
+// "discard" trims them at once too. Appends wait meanwhile. So FS.Remove unlinks the file but keeps
+// it open, and a paced job truncates it piece by piece.
 //
 // Invariants:
-//   - A file shrinks only after its removal is durable, so a crash never leaves a short file under its name.
-//   - A file shrinks only while no other file of this FS is open under its name, and only if it has no other hard link.
+//   - A file shrinks only after its removal is durable, so a crash never leaves a short file under
+//     its name.
+//   - A file shrinks only while no other file of this FS is open under its name, and only if it has
+//     no other hard link.
 //   - A file that another process may have open, such as one that copies a store, never shrinks.
-//   - The space of removed files counts as free, and is freed at once when the disk has little else.
+//   - The space of removed files counts as free, and is freed at once when the disk has little
+//     else.
 package shrinkfs
 
 import (
@@ -25,9 +29,11 @@ import (
 const (
 	// maxRemoved bounds the descriptors of removed files. Further files are freed at once.
 	maxRemoved = 32
-	// stepPieces is how many of the pacer's pieces one truncation frees. It costs about as much as writing one.
+	// stepPieces is how many of the pacer's pieces one truncation frees. It costs about as much as
+	// writing one.
 	stepPieces = 4
-	// marginPieces is the free space below which no removed file is kept, beyond the size of those files.
+	// marginPieces is the free space below which no removed file is kept, beyond the size of those
+	// files.
 	marginPieces = 1024
 	// readerPoll is the pause while every removed file has a reader.
 	readerPoll = 100 * time.Millisecond
@@ -112,7 +118,8 @@ func (s *FS) Free(dir string) (int64, error) {
 	return s.FS.Free(dir)
 }
 
-// FreeRemoved frees all removed files now. One that is still being read is freed when its last reader closes it.
+// FreeRemoved frees all removed files now. One that is still being read is freed when its last
+// reader closes it.
 func (s *FS) FreeRemoved() {
 	s.stepping.Lock()
 	defer s.stepping.Unlock()
@@ -180,8 +187,9 @@ func (s *FS) fullness() float64 {
 	return 2 * float64(len(s.removed)-1) / maxRemoved
 }
 
-// step frees the end of a file, and reports whether something is left. After an error, or if the file is open
-// elsewhere, it closes the file, which frees the rest at once when the last reader is done.
+// step frees the end of a file, and reports whether something is left. After an error, or if the
+// file is open elsewhere, it closes the file, which frees the rest at once when the last reader is
+// done.
 func (s *FS) step(r *removed) (more bool) {
 	s.stepping.Lock()
 	defer s.stepping.Unlock()

@@ -37,7 +37,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// loaded runs a test under appends, with a file "a". held returns the bytes that count as free but are not.
+// loaded runs a test under appends, with a file "a". held returns the bytes that count as free but
+// are not.
 func loaded(t *testing.T, test func(t *testing.T, disk *faultfs.FS, s *shrinkfs.FS, p *pacer.Pacer, held func() int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, p := faultfs.New(), pacer.New(segmentBytes)

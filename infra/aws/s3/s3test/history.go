@@ -16,8 +16,9 @@ type Version struct {
 	Marker  bool
 }
 
-// History is a versioned bucket of any name, addressed in path style, that lists its past as AWS does: by key,
-// newest first, with markers among the versions, and in whole seconds. It refuses everything but reads of versions.
+// History is a versioned bucket of any name, addressed in path style, that lists its past as AWS
+// does: by key, newest first, with markers among the versions, and in whole seconds. It refuses
+// everything but reads of versions.
 type History struct {
 	Status   string    // versioning status: "Enabled", "Suspended" or ""
 	Versions []Version // all versions, in write order

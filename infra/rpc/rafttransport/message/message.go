@@ -4,7 +4,8 @@
 // which is a Raft server's id and its address. Raft's deprecated fields (Leader, Candidate,
 // Peers) are left out, and so is an entry's AppendedAt, which is the leader's clock.
 //
-// docs/internals/formats/transport.md specifies the format, and testdata has golden files. The decoder invariants of package wire apply.
+// docs/internals/formats/transport.md specifies the format, and testdata has golden files. The
+// decoder invariants of package wire apply.
 package message
 
 import (
@@ -214,7 +215,8 @@ func (f *fields) groupTerm(g *GroupTerm) {
 	g.Group = uint32(group)
 }
 
-// IsHeartbeat reports whether r carries only the leader and its term. Raft has no explicit flag for heartbeats.
+// IsHeartbeat reports whether r carries only the leader and its term. Raft has no explicit flag for
+// heartbeats.
 func IsHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.Term != 0 && len(r.Addr) > 0 && len(r.Entries) == 0 &&
 		r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && r.LeaderCommitIndex == 0

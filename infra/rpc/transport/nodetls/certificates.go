@@ -1,8 +1,9 @@
 // Package nodetls secures the connections between nodes by mutual TLS. Any node whose
 // certificate the cluster's CA has signed may be a peer.
 //
-// It reloads the certificate, key and CA files when they change. New files are used only together, and only if they are
-// complete and the CA accepts the certificate. Otherwise it keeps the old ones and logs the reason.
+// It reloads the certificate, key and CA files when they change. New files are used only together,
+// and only if they are complete and the CA accepts the certificate. Otherwise it keeps the old ones
+// and logs the reason.
 package nodetls
 
 import (
@@ -33,7 +34,8 @@ type Files struct {
 // they began with.
 type Certificates struct{ files *reload.Files[*bundle] }
 
-// Load reads the files. It accepts even a certificate that peers will refuse, because this node may have no peers.
+// Load reads the files. It accepts even a certificate that peers will refuse, because this node may
+// have no peers.
 func Load(files Files, logger *slog.Logger) (*Certificates, error) {
 	read, err := reload.Open(reload.Options[*bundle]{
 		Kind: "TLS files", Paths: []string{files.Cert, files.Key, files.CA}, Load: files.load,
@@ -153,7 +155,8 @@ func (b *bundle) verify(chain []*x509.Certificate) error {
 	return nil
 }
 
-// reason rewrites a verification error to name the file and omit the current time, which would defeat the deduplication of log messages.
+// reason rewrites a verification error to name the file and omit the current time, which would
+// defeat the deduplication of log messages.
 func (b *bundle) reason(err error, chain []*x509.Certificate) error {
 	var invalid x509.CertificateInvalidError
 	var unsigned x509.UnknownAuthorityError

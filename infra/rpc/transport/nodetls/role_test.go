@@ -15,8 +15,8 @@ import (
 	"ursula/infra/rpc/transport/transporttest"
 )
 
-// TestServicesForEdgesNeedTheirCertificate opens a service for edges with an edge's id, and the certificate
-// of an edge or of a node.
+// TestServicesForEdgesNeedTheirCertificate opens a service for edges with an edge's id, and the
+// certificate of an edge or of a node.
 func TestServicesForEdgesNeedTheirCertificate(t *testing.T) {
 	ca := newAuthority(t)
 	node := transporttest.OnTCP(t, "1", secured(ca.issue(t, t.TempDir(), 2)), func(o *transport.Options) {

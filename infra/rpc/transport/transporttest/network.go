@@ -25,7 +25,8 @@ func NewNetwork() *Network {
 	return n
 }
 
-// Node starts a node whose address is its id. It refuses ClassBulk, because yamux pools timers globally, and timers must not cross bubbles.
+// Node starts a node whose address is its id. It refuses ClassBulk, because yamux pools timers
+// globally, and timers must not cross bubbles.
 func (n *Network) Node(t testing.TB, id string, changes ...Option) *Node {
 	t.Helper()
 	piped := Start(t, id, n.Listen(id), append(changes, func(o *transport.Options) {

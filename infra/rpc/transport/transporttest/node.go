@@ -1,4 +1,5 @@
-// Package transporttest starts transports for tests: on TCP, on an in-memory network for synctest, and against a scripted peer.
+// Package transporttest starts transports for tests: on TCP, on an in-memory network for synctest,
+// and against a scripted peer.
 package transporttest
 
 import (

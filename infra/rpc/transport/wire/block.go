@@ -8,7 +8,8 @@ import (
 	"io"
 )
 
-// A block begins with a varint: twice the length of the rest, plus one if it is packed (compressed) rather than stored (verbatim).
+// A block begins with a varint: twice the length of the rest, plus one if it is packed (compressed)
+// rather than stored (verbatim).
 const (
 	maxBlockHeader = 3
 	maxStored      = 1<<(7*maxBlockHeader-1) - 1
@@ -17,16 +18,17 @@ const (
 	maxPackedBlock = MaxPacked + 256
 )
 
-// A BlockWriter checks its compression ratio every trialBytes. Unless they have shrunk to half, plus allowance bytes per
-// block, it sends the next bypassBytes uncompressed.
+// A BlockWriter checks its compression ratio every trialBytes. Unless they have shrunk to half,
+// plus allowance bytes per block, it sends the next bypassBytes uncompressed.
 const (
 	trialBytes  = 64 << 10
 	bypassBytes = 32 * trialBytes
 	allowance   = 8
 )
 
-// BlockWriter sends each write at once, as a block. Small ones are packed: they refer to earlier packed blocks for what
-// they repeat. After an error all writes fail, because the receiver lacks a part of the history.
+// BlockWriter sends each write at once, as a block. Small ones are packed: they refer to earlier
+// packed blocks for what they repeat. After an error all writes fail, because the receiver lacks a
+// part of the history.
 type BlockWriter struct {
 	to     io.Writer
 	paused func() bool
@@ -38,7 +40,8 @@ type BlockWriter struct {
 	bypass        int // bytes to store before the next trial
 }
 
-// NewBlockWriter returns a writer of blocks to w. It packs nothing while paused returns true. paused may be nil.
+// NewBlockWriter returns a writer of blocks to w. It packs nothing while paused returns true.
+// paused may be nil.
 func NewBlockWriter(w io.Writer, paused func() bool) *BlockWriter {
 	return &BlockWriter{to: w, paused: paused}
 }
@@ -101,8 +104,8 @@ func (w *BlockWriter) send(b []byte) {
 	}
 }
 
-// BlockReader reads the content of blocks. It can go on after an error of its source, such as a timeout, but not after a
-// malformed block.
+// BlockReader reads the content of blocks. It can go on after an error of its source, such as a
+// timeout, but not after a malformed block.
 type BlockReader struct {
 	from     *bufio.Reader
 	history  *history // nil until it is needed
@@ -166,7 +169,8 @@ func (r *BlockReader) next() error {
 	return r.err
 }
 
-// unpack verifies the content too. The checksum of a frame is not enough: a damaged copy can yield an intact earlier frame.
+// unpack verifies the content too. The checksum of a frame is not enough: a damaged copy can yield
+// an intact earlier frame.
 func (r *BlockReader) unpack(block []byte) ([]byte, error) {
 	if r.history == nil {
 		r.history = new(history)

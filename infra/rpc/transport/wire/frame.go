@@ -7,7 +7,8 @@
 //   - One function for each message both encodes and decodes it, so the two cannot drift
 //     apart.
 //
-// The package uses no connection and no clock. docs/internals/formats/transport.md specifies the format, and testdata has golden files.
+// The package uses no connection and no clock. docs/internals/formats/transport.md specifies the
+// format, and testdata has golden files.
 package wire
 
 import (
@@ -76,7 +77,8 @@ func (h Header) Answer(flags Flags) Header {
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
-// Begin appends h to b, with placeholders for the fields that Finish sets. The caller appends the body next.
+// Begin appends h to b, with placeholders for the fields that Finish sets. The caller appends the
+// body next.
 func Begin(b []byte, h Header) []byte {
 	le := binary.LittleEndian
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0, byte(h.Kind), byte(h.Flags))
@@ -183,7 +185,8 @@ func (f *Fields) Text(v *string) {
 	}
 }
 
-// Bits packs up to eight booleans into a byte. Encoding does not write to them, so several goroutines may encode one message.
+// Bits packs up to eight booleans into a byte. Encoding does not write to them, so several
+// goroutines may encode one message.
 func (f *Fields) Bits(conditions ...*bool) {
 	var v byte
 	for i, c := range conditions {

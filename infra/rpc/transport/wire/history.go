@@ -21,8 +21,9 @@ const (
 	longCopy      = 15
 )
 
-// history is the LZ77 dictionary: the content of recent packed blocks, at the same positions at both ends. Each block
-// follows the previous one, or starts at 0 if that has reached the end of the window, so nothing is ever moved.
+// history is the LZ77 dictionary: the content of recent packed blocks, at the same positions at
+// both ends. Each block follows the previous one, or starts at 0 if that has reached the end of the
+// window, so nothing is ever moved.
 type history struct {
 	bytes [window + MaxPacked]byte
 	next  int
@@ -160,7 +161,8 @@ func (h *history) unpack(in []byte) ([]byte, error) {
 	return b[start:at], nil
 }
 
-// length decodes a length: n, plus a varint from in if n is saturated. An invalid varint yields more than MaxPacked.
+// length decodes a length: n, plus a varint from in if n is saturated. An invalid varint yields
+// more than MaxPacked.
 func length(n, greatest int, in []byte) (int, []byte) {
 	if n < greatest {
 		return n, in

@@ -1,5 +1,5 @@
-// Command gotest is `go test -tags invariants` with exact replay. If the toolchain does not allow that, it says so and
-// runs the tests without.
+// Command gotest is `go test -tags invariants` with exact replay. If the toolchain does not allow
+// that, it says so and runs the tests without.
 //
 //	go run ./integration/sim/exact/gotest ./integration/sim -run TestSeeds -sim.seed 7 -sim.seeds 1
 package main

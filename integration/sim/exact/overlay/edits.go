@@ -18,7 +18,8 @@ var mapsSource string
 //go:embed testdeps.go.txt
 var testdepsSource string
 
-// An edit replaces a pattern, which must occur so many times in the files. Otherwise the toolchain does not fit.
+// An edit replaces a pattern, which must occur so many times in the files. Otherwise the toolchain
+// does not fit.
 type edit struct {
 	files, pattern, replacement string
 	times                       int
@@ -57,7 +58,8 @@ func edits() []edit {
 		{"crypto/internal/sysrand/rand.go", `import \(`, `$0 "runtime";`, 1},
 		begin("crypto/internal/sysrand/rand.go", "Read", "if runtime.SimRead(b) { return }"),
 
-		// The order of a map does not depend on addresses. The new field takes padding, so the compiler's layout holds.
+		// The order of a map does not depend on addresses. The new field takes padding, so the
+		// compiler's layout holds.
 		{maps + "map.go", `tombstonePossible bool`, "$0; simFlat bool", 1},
 		{maps + "map.go", `// Full size map\.`, "m.simChoose(mt) $0", 1},
 		begin(maps+"map.go", "(m *Map) growToTable", "m.simChoose(typ)"),

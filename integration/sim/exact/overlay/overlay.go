@@ -1,7 +1,9 @@
-// Package overlay builds tests with the runtime that package exact needs. It reads the installed toolchain's source,
-// and writes edited copies for `go test -overlay`. The edits call the code in the *.go.txt files.
+// Package overlay builds tests with the runtime that package exact needs. It reads the installed
+// toolchain's source, and writes edited copies for `go test -overlay`. The edits call the code in
+// the *.go.txt files.
 //
-// The overlay can make hash keys and crypto/rand predictable, so a program that is not a test fails to link with it.
+// The overlay can make hash keys and crypto/rand predictable, so a program that is not a test fails
+// to link with it.
 package overlay
 
 import (
@@ -23,8 +25,8 @@ type Build struct {
 	file string
 }
 
-// Prepare writes the overlay to dir, with further sources by their absolute paths. If the toolchain does not
-// fit, it says so on warnings, and the Build has only those sources.
+// Prepare writes the overlay to dir, with further sources by their absolute paths. If the toolchain
+// does not fit, it says so on warnings, and the Build has only those sources.
 func Prepare(dir string, further map[string]string, warnings io.Writer) (Build, error) {
 	goroot, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
@@ -51,7 +53,8 @@ func prepare(goroot, dir string, further map[string]string, warnings io.Writer) 
 	return b, b.write(further)
 }
 
-// probe compiles the edited packages. That also fails for a toolchain in the module cache, whose files go refuses to replace.
+// probe compiles the edited packages. That also fails for a toolchain in the module cache, whose
+// files go refuses to replace.
 func (b Build) probe() error {
 	output, err := b.Command("build", "testing/internal/testdeps", "crypto/rand").CombinedOutput()
 	if err != nil {
@@ -72,7 +75,8 @@ func (b Build) write(sources map[string]string) error {
 	return os.WriteFile(b.file, text, 0o600)
 }
 
-// Command prepares a run of the go command. It has the Makefile's build flags, so that it gives the same binary in any shell.
+// Command prepares a run of the go command. It has the Makefile's build flags, so that it gives the
+// same binary in any shell.
 func (b Build) Command(verb string, args ...string) *exec.Cmd {
 	tags := "-tags=invariants"
 	if b.Exact {
