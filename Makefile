@@ -341,11 +341,19 @@ chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories 
 docs: ## regenerate the manual's tables of flags and metrics, and its prices
 	go test -vet=off -count=1 ./cmd/ursula/config ./infra/otel ./infra/bench/cost -run '^TestDocumentLists' -rewrite
 
+GO_FILES := git ls-files -co --exclude-standard '*.go'
+
+.PHONY: format
+format: ## run gofmt, and rewrap the Go comments to 100 columns
+	$(GO_FILES) | xargs gofmt -w
+	$(GO_FILES) | xargs go run ./integration/rewrap -w
+
 .PHONY: lint
 lint: export GOGC := 400
-lint: ## check formatting, go vet and staticcheck
-	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
+lint: ## check formatting, the width of comments, go vet and staticcheck
+	@unformatted=$$($(GO_FILES) | xargs gofmt -l); \
 	    if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
+	$(GO_FILES) | xargs go run ./integration/rewrap
 	go vet -tags invariants ./...
 	go vet ./core/base/buggify ./core/base/invariants
 	go -C infra/release vet ./...
