@@ -34,9 +34,10 @@ END
 }
 
 # tonbo_balanced reports whether all groups have leaders, and each node has its share of them.
+# The metadata group, which has no raft_group_id, does not count.
 tonbo_balanced() {
-    curl -sf "http://$(address 1)/__ursula/metrics" | grep -o '"current_leader": *[1-3]' |
-        awk -v groups="$groups" '++led[$0] <= int((groups + 2) / 3) { n++ } END { exit n != groups }'
+    curl -sf "http://$(address 1)/__ursula/metrics" | grep -o '"raft_group_id"[^{}]*"current_leader":[1-3]' |
+        awk -F : -v groups="$groups" '++led[$NF] <= int((groups + 2) / 3) { n++ } END { exit n != groups }'
 }
 
 # tonbo_cluster VARIANT starts nodes that inherit no proxy, telemetry endpoint or AWS profile.
@@ -56,6 +57,7 @@ tonbo_cluster() {
 tonbo_turn() {
     local figure warmup duration flags=(-round "$2")
     # The S3 server's files are in memory. It keeps its priority, or a full load would stop flushes.
+    local -x VGW_KEEP_ALIVE=true # as S3 does
     mkdir "$tmpfs/0"
     ln -s "$tmpfs/0" "$work/0"
     if [[ $1 == ursula ]]; then
