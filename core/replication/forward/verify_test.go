@@ -42,7 +42,7 @@ func TestVerifyDoesNotWaitForAll(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(began); took > 50*time.Millisecond { // only the first call waits for b
+		if took := time.Since(began); took > 50*time.Millisecond { // only one call waits for b
 			t.Errorf("took %v", took)
 		}
 		time.Sleep(time.Minute)
