@@ -67,7 +67,7 @@ func run(ctx context.Context, args []string) error {
 		}
 		return writeRatios(os.Stdout, runs, strings.Split(args[2], ","), args[3:])
 	}
-	return errors.New("usage: tokens measure FLAGS FIGURE... | peak FLAGS | traffic FLAGS | summary DIRECTORY | compare DIRECTORY RUN BASE | ratios DIRECTORY TARGET,... RUN...")
+	return errors.New("usage: tokens measure FLAGS FIGURE... | peak FLAGS | traffic FLAGS | summary DIRECTORY | ratios DIRECTORY TARGET,... RUN... | compare DIRECTORY RUN BASE")
 }
 
 // settings are the flags of the commands that measure.
