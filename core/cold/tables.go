@@ -112,10 +112,16 @@ func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 		}
 	}
 	err := r.jobs.call(func() error {
-		for _, err := range manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), samples) {
-			return err // the first row needs the block of each table
+		var reads errgroup.Group // a root has at most maxDeltas + 1 tables
+		for sample := range slices.Chunk(samples, 1) {
+			reads.Go(func() error {
+				for _, err := range manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), sample) {
+					return err // the first row needs the whole block
+				}
+				return nil
+			})
 		}
-		return nil
+		return reads.Wait()
 	})
 	cp.options.Reader.report(err)
 	return coldobject.IsCorrupt(err)

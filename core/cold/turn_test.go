@@ -193,3 +193,24 @@ func newOtherGroup(budget *cold.Budget) *machineGroup {
 	g.id, g.machine = 1, stream.NewMachine(1)
 	return g
 }
+
+// Each checkpoint adds a table, and reads a block of every table before it.
+func TestCheckpointsSampleTheirTablesConcurrently(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.pause.Store(int64(time.Second))
+		var delays []time.Duration // from a multiple of the interval to the checkpoint's end
+		began := time.Now()
+		for i := range 8 {
+			w.create(stream.Name(fmt.Sprint("v1/s", i)), "x")
+			for seen := w.flusher.Stats().Checkpoints; seen == w.flusher.Stats().Checkpoints; {
+				pass(100 * time.Millisecond)
+			}
+			delays = append(delays, time.Since(began)-time.Duration(i)*testInterval)
+		}
+		if tables := len(w.rootOf(t).Tables); tables < 6 || delays[7] > delays[2]+2*time.Second {
+			t.Errorf("the checkpoints of %d tables end after %v, want no growth", tables, delays)
+		}
+	})
+}
