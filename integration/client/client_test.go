@@ -188,8 +188,11 @@ func controlOf(server *deployment.Deployment, proxy *flaky.Proxy, c *credentials
 // TestExamples runs those of docs/examples.
 func TestExamples(t *testing.T) {
 	harness.Parallel(t)
+	// run.sh ignores settings in its environment. By default, an SSE response would last about as
+	// long as the inbox's URL, and so might not be able to reconnect.
+	server := harness.WriteProgram(t, "ursula", []byte("#!/bin/sh\nURSULA_SSE_ROTATE=2s exec \"$PROGRAM\" \"$@\"\n"))
 	report := vitest.Run(t, ".", []string{"examples.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t),
-		"URSULA="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0", "URSULA_SSE_ROTATE=2s")
+		"URSULA="+server, "PROGRAM="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0")
 	if err := report.Verdict(testCounts["examples"]); err != nil {
 		t.Fatal(err)
 	}
