@@ -22,7 +22,7 @@ async function run(title) {
 
 const sign = async (_, response) => response.end(await signUrl(server, secret, { prefix, seconds: 60 }));
 const backend = { name: "backend", configureServer: ({ middlewares }) => void middlewares.use("/inbox-url", sign) };
-const pages = await createServer({ root: import.meta.dirname, logLevel: "warn", plugins: [backend] });
+const pages = await createServer({ root: import.meta.dirname, cacheDir: "../node_modules/.vite-inbox", logLevel: "warn", plugins: [backend] });
 await pages.listen();
 console.log(`Watch the inbox: ${pages.resolvedUrls.local[0]}`);
 await Promise.all(titles.map((title, n) => pause(600 * n).then(() => run(title))));
