@@ -41,6 +41,7 @@ func TestCompactionHealsItsSources(t *testing.T) {
 					}
 				}
 				w := newWorld(t)
+				synctest.Wait() // or the first checkpoint may part the two streams
 				w.create("v1/kept", "bytes that compaction moves")
 				w.create("v1/gone", marker)
 				pass(time.Minute)
