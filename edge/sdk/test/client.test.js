@@ -99,7 +99,7 @@ test("a signed URL is renewed, and grants nothing else", async (t) => {
   const prefix = `${fresh()}/`;
   const stream = await create(`${prefix}a`, json, "1");
   let renewals = 0;
-  const renew = () => (renewals++, signUrl(server, secret, { prefix, seconds: 2 }));
+  const renew = () => signUrl(server, secret, { prefix, seconds: renewals++ === 0 ? 2 : 3600 });
   const user = new Bucket(server, { renew, backoff });
   const changes = collect(t, (cancel) => user.watch(prefix, cancel));
   await until(() => renewals >= 2);

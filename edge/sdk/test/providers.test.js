@@ -76,6 +76,23 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.deepEqual([[...(await readAnew(t, kind, stream))].sort().join(""), writer.errors.filter((error) => !/wait for others/.test(error)).length], ["axy", 1]);
   });
 
+  test(`${name}: an expired credential is reported only if the renewed one has expired too, and the edit arrives once`, async (t) => {
+    const [stream, doc, errors] = [bucket.stream(fresh()), kind.create(), []];
+    let expiries = 0;
+    const send = async (url, init) => (init.method === "POST" && expiries-- > 0 ? new Response(null, { status: 401 }) : fetch(url, init));
+    const options = { onError: (error) => errors.push(error.status), snapshotEvery: Infinity };
+    const provider = kind.connect(doc, new Stream(stream.url, { renew: () => token, backoff, fetch: send }), options);
+    t.after(() => provider.destroy());
+    await provider.loaded;
+    for (const [count, reported] of [[1, []], [2, [401]]]) {
+      expiries = count;
+      kind.type(doc, "a");
+      await provider.flush();
+      await until(() => !provider.status.error); // the live read can confirm an edit before its response does
+      assert.deepEqual([errors, (await stream.bootstrap()).messages.length], [reported, count]);
+    }
+  });
+
   test(`${name}: reading resumes after a refused credential, and stops at a deletion`, async (t) => {
     const [stream, network] = [bucket.stream(fresh()), { up: true, cut: new AbortController() }];
     await assert.rejects(open(t, stream, { create: false }).provider.loaded, { status: 404 });
