@@ -269,3 +269,44 @@ func TestTwoDeletionsDoNotCountOnEachOthersCopy(t *testing.T) {
 		}
 	})
 }
+
+// throttledStore refuses the reads of one object at once, and delays all others.
+type throttledStore struct {
+	objstore.Store
+	refused atomic.Value // the object's key
+}
+
+func (s *throttledStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if s.refused.Load() == key {
+		return 0, objstore.ErrUnavailable
+	}
+	time.Sleep(time.Millisecond)
+	return s.Store.Get(ctx, key, dst, offset)
+}
+
+func TestAFailedReadOfOneTableHidesNoDamageOfAnother(t *testing.T) {
+	inWorlds(t, []string{"older is rotten", "newer is rotten"}, func(t *testing.T, w *world, which string) {
+		store := &throttledStore{Store: w.store}
+		w.restartOn(t, store)
+		w.create("v1/a", "a")
+		pass(time.Minute)
+		var keys []string
+		for _, name := range []stream.Name{"v1/b", "v1/c"} {
+			w.create(name, "") // so that the object has only a table
+			pass(time.Minute)
+			tables := w.rootOf(t).Tables
+			keys = append(keys, coldobject.ID{Object: tables[len(tables)-1].Blocks[0].Object}.Key())
+		}
+		if which == "newer is rotten" {
+			slices.Reverse(keys)
+		}
+		w.rot(t, keys[0])
+		store.refused.Store(keys[1])
+		w.create("v1/d", "d")
+		pass(time.Minute)
+		if slices.Contains(w.rootOf(t).Keys(), keys[0]) {
+			t.Fatalf("the root still has the rotten table in %s", keys[0])
+		}
+		w.checkPublished(t)
+	})
+}

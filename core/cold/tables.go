@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -111,20 +112,24 @@ func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 			samples = append(samples, manifest.Table{Blocks: t.Blocks[p.begun%n:][:1]})
 		}
 	}
-	err := r.jobs.call(func() error {
-		var reads errgroup.Group // a root has at most maxDeltas + 1 tables
-		for sample := range slices.Chunk(samples, 1) {
-			reads.Go(func() error {
-				for _, err := range manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), sample) {
-					return err // the first row needs the whole block
+	// Every result counts: a read that fails at once must not hide the damage that another finds.
+	errs := make([]error, len(samples))
+	r.jobs.unlocked(func() {
+		var reads sync.WaitGroup // a root has at most maxDeltas + 1 tables
+		for i := range samples {
+			reads.Go(func() {
+				for _, err := range manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), samples[i:i+1]) {
+					errs[i] = err
+					return // the first row needs the whole block
 				}
-				return nil
 			})
 		}
-		return reads.Wait()
+		reads.Wait()
 	})
-	cp.options.Reader.report(err)
-	return coldobject.IsCorrupt(err)
+	for _, err := range errs {
+		cp.options.Reader.report(err)
+	}
+	return slices.ContainsFunc(errs, coldobject.IsCorrupt)
 }
 
 // tableBuilder uploads a cut (an immutable view of the group's state): first its unflushed bytes,
