@@ -137,7 +137,7 @@ func (s *objectStore) useManifest(o *Options, roots objstore.Conditional, fenced
 	s.roots, s.guard = roots, fence.NewGuard(fenced)
 	s.Admission, s.Heartbeat.Store, s.Heartbeat.Fence = s.guard.Admission(), roots, s.guard
 	s.Obstacles = s.guard.Obstacles
-	s.Backups = &backup.Manager{Groups: s, Store: roots, Kick: func() { s.flusher.Kick() }}
+	s.Backups = &backup.Manager{Groups: s, Store: roots, Kick: func() { s.flusher.Kick() }, Origin: s.origin}
 	if o.Cluster != nil {
 		s.Heartbeat.Peers, s.Heartbeat.Ask = o.Cluster.Peers, o.Cluster.Statuses
 	}

@@ -131,3 +131,46 @@ func TestAHalfDeletedBackupIsNoOtherCopy(t *testing.T) {
 		}
 	})
 }
+
+// Unlike a restore, a rollback reuses offsets. One that copies the old files over the store leaves
+// the later backups there.
+func TestABackupFromBeforeARollbackIsNoOtherCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t), faultfs.New()
+		closeNode(t, beforeRewrite(t, s, disk))
+		oldFiles, oldDisk := contentsOf(t, s), disk.KillClone()
+		extend := func(disk *faultfs.FS, history string) *node.Node {
+			n := open(t, s.options(t, disk))
+			for i := range 45 {
+				add(t, n, i, history)
+			}
+			backUp(t, n, history)
+			return n
+		}
+		closeNode(t, extend(disk, "abandoned"))
+		for key, content := range oldFiles {
+			if err := s.Put(t.Context(), key, []byte(content)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n := extend(oldDisk, "continued")
+		defer closeNode(t, n)
+		loseRewritten(t, s, n)
+		wantDeletionCheck(t, n, "continued", audit.ErrLastCopy)
+		wantDeletionCheck(t, n, "abandoned", nil)
+	})
+}
+
+func TestABackupFromBeforeARestoreIsAnotherCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := beforeRewrite(t, s, faultfs.New())
+		backUp(t, n, "before")
+		closeNode(t, n)
+		n = restored(t, s, restore.Options{Backup: "before"})
+		defer closeNode(t, n)
+		backUp(t, n, "after")
+		loseRewritten(t, s, n)
+		wantDeletionCheck(t, n, "after", nil)
+	})
+}

@@ -25,6 +25,7 @@ import (
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -77,6 +78,9 @@ type Manager struct {
 	// note of.
 	Store objstore.Conditional
 	Kick  func() // makes this node's flusher act on the notes now
+	// Origin returns the origin of a group's state. If it is nil, CheckDeletion assumes that no
+	// backup is from a history that a rollback has abandoned.
+	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
 
 	links rpc.Caller
 	peers func() []string // nil on a standalone node

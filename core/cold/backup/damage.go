@@ -88,16 +88,34 @@ func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 	if wanted, err = c.copies(ctx, own, wanted, c.eachReadable, c.exists); err != nil || len(wanted) == 0 {
 		return err
 	}
+	if c.origins, err = m.origins(ctx, groups); err != nil {
+		return err
+	}
 	elsewhere, err := c.copies(ctx, others, wanted, c.eachKept, c.intact)
 	if err != nil {
 		return err
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(wanted), func(a, b incarnation) int { return cmp.Compare(a.name, b.name) }) {
 		if slices.ContainsFunc(wanted[s], func(r span) bool { return !r.coveredBy(elsewhere[s]) }) {
-			return audit.LastCopy("backup %s has bytes of stream %s that the cluster cannot read, and no other backup has them", name, s.name)
+			return audit.LastCopy("backup %s has bytes of stream %s that the cluster cannot read, and no other backup is known to have them", name, s.name)
 		}
 	}
 	return nil
+}
+
+// origins returns the origins of the groups, or nil without Manager.Origin.
+func (m *Manager) origins(ctx context.Context, groups map[uint32]bool) (all []*search.Origin, _ error) {
+	if m.Origin == nil {
+		return nil, nil
+	}
+	for group := range groups {
+		origin, err := m.Origin(ctx, manifest.StoreIdentity{}, group) // only its logs matter
+		if err != nil {
+			return nil, fmt.Errorf("read the lineage of group %d: %w", group, err)
+		}
+		all = append(all, origin)
+	}
+	return all, nil
 }
 
 // incarnation identifies a stream.
@@ -127,6 +145,7 @@ type copySearch struct {
 	present map[string]bool // caches the results of exists and intact
 
 	streams map[incarnation]*stream.Info // the endangered ones
+	origins []*search.Origin             // the histories of their groups; nil if unknown
 }
 
 // visitor gets a flushed range of a stream, with the key of its object.
@@ -196,6 +215,14 @@ func (c *copySearch) eachKept(ctx context.Context, id manifest.BackupID, visit v
 		return unlessLost(err)
 	}
 	for _, part := range parts { // a split may have moved the streams since
+		if c.origins != nil {
+			// A history that a rollback has abandoned has other bytes under the same offsets.
+			if ours, err := search.SharesLog(ctx, c.store, part.Root, c.origins); err != nil {
+				return err
+			} else if !ours {
+				continue
+			}
+		}
 		if err := unlessLost(c.eachRange(ctx, &part.Root, visit)); err != nil {
 			return err
 		}

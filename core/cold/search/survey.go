@@ -117,6 +117,16 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 	return root, err
 }
 
+// SharesLog reports whether the root of a backup's part is known to be a state of a log of one of
+// the origins, as the proof ByLineage requires.
+func SharesLog(ctx context.Context, store objstore.Store, root manifest.Root, origins []*Origin) (bool, error) {
+	s := survey{Place: Place{Store: store}}
+	if err := s.recallLineage(ctx, &root); err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(origins, func(o *Origin) bool { return o.sharesLog(root.AsCheckpointed()) }), nil
+}
+
 // recallLineage gives a backup's root the lineage from its metadata entries if it has none, as up
 // to release 0.7.
 func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
