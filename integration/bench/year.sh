@@ -70,6 +70,28 @@ verify() { for kind; do year verify <"$work/$name.$kind"; done; }
 # turn RUN ROUND FLAGS... is a short load.
 turn() { year load -duration "${BENCH_DURATION:-$duration}" -json "$results/$1.$name$2.json" "${@:3}" >>"$work/$name.live"; }
 
+# in_turns RUN FLAGS... gives each cluster a turn in each round.
+in_turns() {
+    local round cluster
+    for round in $(each_round); do
+        for cluster in $(in_turn "$round" fewer more); do
+            use "$cluster"
+            turn "$1" "$round" "${@:2}"
+        done
+    done
+}
+
+# settle waits until the nodes take under a tenth of a core, or for five minutes. A new cluster merges its index and reads its backup.
+settle() {
+    local began=$SECONDS cpu
+    while ((SECONDS - began < 300)); do
+        cpu=$(cpu_seconds)
+        sleep 5
+        if [[ $(calculate "($(cpu_seconds) - $cpu) * 2") == 0.* ]]; then break; fi
+    done
+    row "$name: waiting for background work, s" $((SECONDS - began))
+}
+
 steady=(-writers 50 -pause 50ms -appends 20)
 
 # under_load RUN COMMAND... runs the command during 1,000 appends and 50 creates a second.
@@ -148,14 +170,11 @@ part_year() {
     age $((streams / 10))
     use more
     age "$streams"
-    for round in $(each_round); do
-        for cluster in $(in_turn "$round" fewer more); do
-            use "$cluster"
-            turn appends "$round"
-            duration=500ms turn creates "$round" -appends 0 # shorter, because it adds to the stored streams
-            turn steady "$round" "${steady[@]}"
-        done
-    done
+    settle
+    # The lightest load comes first, because a heavy one leaves background work that both clusters would feel.
+    duration=5s in_turns steady "${steady[@]}"
+    duration=2s in_turns appends
+    duration=500ms in_turns creates -appends 0 # shorter, because it adds to the stored streams
     for cluster in fewer more; do
         use "$cluster"
         record memory "$(for id in "${ids[@]}"; do heap "$id"; done | sort -n | tail -n 1)" B
