@@ -20,7 +20,8 @@ import (
 type bodyPool struct {
 	memory  *memory
 	buffers *buffer.Pool
-	maxBody int64 // Options.MaxBody
+	maxBody int64  // Options.MaxBody
+	setBy   string // Options.MaxBodySetBy
 }
 
 // body holds the bytes of a request body, and the memory reservation that covers them.
@@ -91,11 +92,11 @@ func (b *body) read(r *http.Request, limit int64) error {
 	return err
 }
 
-// tooLong returns the error for a body above limit bytes. It names --max-body if the limit comes
-// from that flag.
+// tooLong returns the error for a body above limit bytes. If that is the limit of all bodies, it
+// names what sets it.
 func (b *body) tooLong(limit int64) error {
 	if limit == b.pool.maxBody {
-		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, limit)
+		return fmt.Errorf("%w: %s allows %d bytes", errBodyTooLong, b.pool.setBy, limit)
 	}
 	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, limit)
 }

@@ -88,8 +88,9 @@ type Options struct {
 	// is feed.DefaultWatches.
 	Followers int
 
-	MaxBody  int64 // bytes of one request body
-	InFlight int64 // bytes of all request bodies in memory
+	MaxBody      int64  // bytes of one request body
+	MaxBodySetBy string // what a refusal names as the origin of MaxBody; default: --max-body
+	InFlight     int64  // bytes of all request bodies in memory
 
 	Answers   int64 // bytes of all responses in memory
 	PageBytes int64 // maximum bytes of a catch-up read
@@ -147,6 +148,7 @@ func (o Options) withDefaults() Options {
 	o.LiveReaders = cmp.Or(o.LiveReaders, feed.DefaultWatches)
 	o.Followers = cmp.Or(o.Followers, feed.DefaultWatches)
 	o.MaxBody = cmp.Or(o.MaxBody, DefaultMaxBody)
+	o.MaxBodySetBy = cmp.Or(o.MaxBodySetBy, "--max-body")
 	o.InFlight = cmp.Or(o.InFlight, DefaultInFlight)
 	o.Answers = cmp.Or(o.Answers, DefaultAnswers)
 	o.PageBytes = cmp.Or(o.PageBytes, DefaultPageBytes)

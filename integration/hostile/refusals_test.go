@@ -47,3 +47,18 @@ func TestRefusalsArrive(t *testing.T) {
 		})
 	}
 }
+
+func TestALongBodyIsRefusedWithTheSettingThatLimitsIt(t *testing.T) {
+	harness.Parallel(t)
+	for maxBody, want := range map[string]string{"1MiB": "--max-body allows 1048576", "16MiB": "--hot-bytes allows 4194304"} {
+		server := harness.Start(t, harness.Config{Args: []string{"--hot-bytes", "8MiB", "--max-body", maxBody}})
+		conn := say(t, server, "PUT /v1/stream/s HTTP/1.0\r\nContent-Length: 5242880\r\n\r\n"+strings.Repeat("x", 5*mib))
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text, err := io.ReadAll(response.Body); err != nil || !strings.Contains(string(text), want) {
+			t.Errorf("with --max-body %s: %s, %v, want %q", maxBody, text, err, want)
+		}
+	}
+}

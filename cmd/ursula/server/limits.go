@@ -78,6 +78,17 @@ func maxBody(c *config.Config, clustered bool, log *slog.Logger) int64 {
 	return limit
 }
 
+// maxBodySetBy names what has determined limit, a result of maxBody.
+func maxBodySetBy(c *config.Config, limit int64) string {
+	switch limit {
+	case c.Limits.Body:
+		return "--max-body"
+	case hotWatermark(c, c.Hot.RejectAt) / 2:
+		return "--hot-bytes"
+	}
+	return "a cluster"
+}
+
 // zeroCopyMemory is the memory from which responses may refer to the bytes of streams. A slow
 // reader then keeps a whole append in memory after its eviction.
 const zeroCopyMemory = 2 << 30
