@@ -171,7 +171,7 @@ func (s *source) checkNeverHadRoot(group uint32) error {
 	if int(group) >= s.id.Groups || !s.hasObjects(group) {
 		return nil
 	}
-	return fmt.Errorf("%w: %sroot.json, and there are objects; in a copy of backups, name one of them",
+	return fmt.Errorf("%w: %sroot.json, and there are objects; in a copy of backups, name one of them with --backup",
 		objstore.ErrNotFound, coldobject.Prefix(group))
 }
 

@@ -113,7 +113,7 @@ func (c *connection) stateCommand(use, short string, state membership.State, ask
 
 // keepDirectory is the advice for a member that goes. The server's check of the other members'
 // copies does not read them.
-const keepDirectory = "without S3, the other nodes' copies may have damage that only a full read shows. " +
+const keepDirectory = "if the cluster has no S3, the other nodes' copies may have damage that only a full read shows. " +
 	"Run ursula ctl cold repair before a node goes, and keep that node's data directory until the command has passed"
 
 func newRemove(c *connection) *cobra.Command {
