@@ -106,6 +106,7 @@ func (m manual) readme() []passage {
 		phrase("the smallest cluster costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "c7gd.medium"}))),
 		phrase("A million AI tokens cost # cents", fmt.Sprintf("%.1f", 100*bill/(tokens/1e6))),
 		phrase("That is # billion tokens for # a month", whole(tokens/1e9), dollars(bill)),
+		phrase("three `m8gd.large`, costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "m8gd.large"}))),
 	}
 }
 
