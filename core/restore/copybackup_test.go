@@ -250,3 +250,18 @@ func TestACopyRefusesAUsedDestinationWithoutIdentity(t *testing.T) {
 		copyBackup(t, s, vault, "base")
 	})
 }
+
+func TestACopyBelowThePrefixOfBackupsAddsNoBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, vault := withBase(t), newShared(t)
+		copyBackup(t, s, vault, "base")
+		for key, content := range contentsOf(t, vault) {
+			if _, err := s.Create(t.Context(), manifest.BackupsPrefix+key, []byte(content)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if ids, err := manifest.Backups(t.Context(), s, 1); err != nil || len(ids) != 1 || ids[0].Name != "base" {
+			t.Errorf("the backups are %v, %v, want only base", ids, err)
+		}
+	})
+}

@@ -188,11 +188,10 @@ func Backups(ctx context.Context, b objstore.Store, minParts int) (found []Backu
 		if err != nil {
 			return nil, err
 		}
-		names := strings.Split(object.Key, "/")
-		if len(names) != 4 {
+		id, _, ok := ParseBackupKey(object.Key)
+		if !ok {
 			continue
 		}
-		id := BackupID{names[1], names[2]}
 		parts[id]++
 		if parts[id] == minParts {
 			found = append(found, id)
