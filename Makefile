@@ -211,11 +211,14 @@ test-sim-seeds:
 	$(EXACT) ./integration/sim -run '^TestSeeds$$' -sim.reduce 0 $(REPORT)
 	$(EXACT) ./integration/sim -run '^TestSeeds$$' -sim.reduce 0 -sim.dense -sim.on mode/raft -sim.seeds 30 $(REPORT)
 
+# A package's time includes its tests' waits for a CPU, so it can be that of all packages.
+E2E_TIMEOUT := $(if $(URSULA_TEST_LONG),4h,60m)
+
 .PHONY: test-e2e test-e2e-rest
 test-e2e: ## run the tests on real processes; test-NAME runs those of integration/NAME
 test-e2e-rest: SELECT = -skip '^$(BASIC)$$'
 test-e2e test-e2e-rest: e2e-tools
-	$(PROVE) -p 6 -parallel 6 -timeout 60m $(SELECT) $(E2E:%=./integration/%) $(REPORT)
+	$(PROVE) -p 6 -parallel 6 -timeout $(E2E_TIMEOUT) $(SELECT) $(E2E:%=./integration/%) $(REPORT)
 
 .PHONY: test-e2e-basic
 test-e2e-basic: build basic-modules
@@ -223,7 +226,7 @@ test-e2e-basic: build basic-modules
 
 .PHONY: $(E2E:%=test-%)
 $(E2E:%=test-%): test-%: e2e-tools
-	$(PROVE) -v -parallel 4 -timeout 60m ./integration/$*
+	$(PROVE) -v -parallel 4 -timeout $(E2E_TIMEOUT) ./integration/$*
 
 .PHONY: test-recovery
 test-recovery: build s3-server ## simulate restores, recoveries and operators' mistakes
