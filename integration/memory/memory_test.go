@@ -110,7 +110,8 @@ func TestANodeTakesLargeBodiesAndRestarts(t *testing.T) {
 		t.Run(size.String(), func(t *testing.T) {
 			harness.ParallelBusy(t)
 			s := harness.Start(t, harness.Config{Binary: limited(t, size.memory), Args: []string{"--groups", "24"}})
-			if !strings.Contains(s.Output(), fmt.Sprintf("memory=%v ", size)) {
+			logged := strings.Replace(size.String(), "1024MiB", "1GiB", 1)
+			if !strings.Contains(s.Output(), "memory="+logged+" ") {
 				t.Errorf("the log does not name the limit:\n%s", s.Output())
 			}
 			l := newLoad(t, s)
