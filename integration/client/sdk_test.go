@@ -275,7 +275,7 @@ func installPacked(t *testing.T, peerSuffix string) string {
 // runIn returns the output of a program that must succeed.
 func runIn(t *testing.T, dir string, env []string, program string, args ...string) string {
 	t.Helper()
-	deadline := time.Now().Add(10 * time.Minute)
+	deadline := time.Now().Add(harness.Scale(10*time.Minute, 40*time.Minute))
 	if last, ok := t.Deadline(); ok && last.Before(deadline.Add(15*time.Second)) {
 		deadline = last.Add(-15 * time.Second) // in time to show the output
 	}
