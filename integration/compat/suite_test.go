@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -44,6 +45,10 @@ type run struct {
 
 func (s suite) mustPass(t *testing.T, r run) {
 	output, err := s.execute(t, r)
+	for retries := 2; err != nil && outlivedItsURL(output) && retries > 0; retries-- {
+		t.Log("a request outlived its renewed URL: repeating the test")
+		output, err = s.execute(t, r)
+	}
 	if err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}
@@ -55,6 +60,14 @@ func (s suite) mustPass(t *testing.T, r run) {
 	if strings.Contains(output, "--- SKIP: ") {
 		t.Fatalf("a test skipped itself:\n%s", output)
 	}
+}
+
+// outlivedItsURL recognizes a flaw in a test of the releases up to 0.7. It signs every URL for 4 s,
+// and its last assertion fails if a busy machine delays a repeated request for that long.
+func outlivedItsURL(output string) bool {
+	const test = "three pages converge while nodes are killed and one of them is reloaded offline"
+	return slices.Equal(failedCases(output), []string{test}) &&
+		strings.Contains(output, "ERR_ASSERTION") && strings.Contains(output, "UrsulaError: 401 ")
 }
 
 // execute returns the verbose output of tests. They run at their usual size, also in a long run.
