@@ -17,6 +17,7 @@ import (
 	"ursula/control/agent/datadir"
 	"ursula/control/rollout"
 	"ursula/core/base/backoff"
+	"ursula/core/base/formats"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -178,6 +179,11 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 		defer lock.Close()
 	}
 	v, err := a.observe(ctx)
+	if errors.Is(err, formats.ErrNewer) {
+		// The upgraded node has raised the version of its directory, which only its own program
+		// reads.
+		err = errors.Join(err, a.Files.Renew())
+	}
 	if err != nil {
 		// The details change, such as the id of a request.
 		topic, _, _ := strings.Cut(err.Error(), ": ")

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/formats"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs"
 )
@@ -80,5 +81,37 @@ func TestTheAgentSeesANodeWhosePolicyClosesTheAdminPort(t *testing.T) {
 	o := Options{Node: "a", Admin: node.URL, Disk: &fakeMachine{}}
 	if process, status := o.probe(t.Context()); !(View{Process: process, Status: status}).quorum() {
 		t.Errorf("process %d, status %+v", process, status)
+	}
+}
+
+// newerDisk is a data directory whose version an upgraded node has raised.
+type newerDisk struct{ Disk }
+
+func (newerDisk) Describe() (Directory, error) { return Directory{}, formats.Check("node.json", 2, 1) }
+
+func TestAnAgentThatCannotReadANewerDirectorySwitchesToTheInstalledProgram(t *testing.T) {
+	bucket, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := bucket.Put(t.Context(), "cluster.json", []byte(`{"nodes": {"a": {"address": "127.0.0.1:1"}}}`)); err != nil {
+		t.Fatal(err)
+	}
+	files := new(renewals)
+	a, err := New(Options{
+		Node:   "a",
+		Bucket: bucket,
+		Wanted: "cluster.json",
+		Disk:   newerDisk{},
+		Files:  files,
+		FS:     vfs.OS{},
+		State:  t.TempDir(),
+		Log:    slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.step(t.Context()); files.count != 1 {
+		t.Errorf("%d renewals, want 1 (%v)", files.count, err)
 	}
 }
