@@ -61,6 +61,8 @@ type Options struct {
 	// for calls; 0: no limit.
 	Transit int64
 
+	AwaitAgent bool // see reconciler.Options
+
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	TLS    *nodetls.Files
@@ -282,6 +284,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 		First:        m.Members.initialList(),
 		Traits:       o.Traits,
 		Directory:    o.Directory,
+		AwaitAgent:   o.AwaitAgent,
 		ReplaceAfter: o.ReplaceAfter,
 		Cold:         reports.Cold,
 		Bill:         reports.Bill,

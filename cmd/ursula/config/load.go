@@ -79,10 +79,18 @@ func loadSources(flags *pflag.FlagSet) (Loaded, error) {
 		return Loaded{}, err
 	}
 	l.defaultDrainDelay()
+	l.Config.Cluster.MayHaveAgent = hasAgentVariables()
 	l.applyOTel(os.Environ())
 	l.Config.Cold.Local = l.Config.Cold.Local || emptyColdFlag(flags)
 	l.warnOfIneffective(v, flags, path)
 	return l, errors.Join(l.Config.Validate(), l.checkEmptyAccess(flags, text))
+}
+
+// hasAgentVariables reports whether the environment has the variables that every agent sets for its
+// node. Released agents identify themselves in no other way.
+func hasAgentVariables() bool {
+	names := []string{"DATA", "NODE_ID", "PEERS", "LISTEN", "ADMIN_LISTEN", "CLUSTER_LISTEN"}
+	return !slices.ContainsFunc(names, func(name string) bool { return os.Getenv(envPrefix+"_"+name) == "" })
 }
 
 func filePath(flags *pflag.FlagSet) string {

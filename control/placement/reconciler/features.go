@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"ursula/control/membership"
 	"ursula/control/placement"
@@ -38,6 +39,9 @@ func (k *Reconciler) features() placement.Features {
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
+	if self, _ := l.Find(k.Self); k.AwaitAgent && k.agentWait.lasts(time.Now(), self.State == membership.Draining) {
+		supported = 0
+	}
 	// Record the higher of two versions: the one that all members support, and the one that the
 	// cluster has already switched to (l.Decided). l.Decided matters if this node's data directory
 	// was restored from an old copy, which may record an older version than the cluster uses.
@@ -55,4 +59,30 @@ func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List,
 	return k.update(ctx, fmt.Sprintf("feature version %d", recorded), func(r membership.List) (membership.List, error) {
 		return r.Raise(recorded, l.Version)
 	})
+}
+
+const (
+	// agentSwitch is how long an agent gets to switch to the new program after its node's rollout.
+	// It needs two polls, which are 5 s apart by default.
+	agentSwitch = time.Minute
+	// maxAgentWait keeps a member that stays drained from holding up the feature version.
+	maxAgentWait = 15 * time.Minute
+)
+
+// agentWait times the delay of Options.AwaitAgent.
+type agentWait struct {
+	began   time.Time
+	drained time.Time // when the node was last seen draining, or began
+}
+
+// lasts reports whether the node's agent may still run its earlier program. A rollout ends by
+// undraining the node.
+func (w *agentWait) lasts(now time.Time, draining bool) bool {
+	if w.began.IsZero() {
+		w.began, w.drained = now, now
+	}
+	if draining {
+		w.drained = now
+	}
+	return now.Sub(w.drained) < agentSwitch && now.Sub(w.began) < maxAgentWait
 }

@@ -74,3 +74,40 @@ func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEarlierAgentCanReadTheDirectoryUntilItsRolloutHasEnded(t *testing.T) {
+	for _, undrain := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w, programs := newWorld(t, 2), map[string]uint64{"1": 3, "2": 3, "3": 3}
+			w.traits = func(id string) membership.Traits {
+				return membership.Traits{Extensions: true, FeatureVersion: programs[id]}
+			}
+			w.start("1")
+			time.Sleep(time.Second)
+			w.joins("2", "3")
+			last := port{w, "3"}
+			after := func(wait time.Duration, want uint64) {
+				t.Helper()
+				time.Sleep(wait)
+				if own, all := last.FeatureVersion(), last.List().FeatureVersion(); own != want || all != want {
+					t.Errorf("undrain %v: the directory has version %d and the cluster %d, want %d", undrain, own, all, want)
+				}
+			}
+			after(time.Minute, 3)
+			w.command(func(r membership.List) (membership.List, error) { return r.Drain("3", time.Now()) })
+			w.kill("3")
+			w.mu.Lock()
+			programs, w.agents = map[string]uint64{"1": 4, "2": 4, "3": 4}, true
+			w.mu.Unlock()
+			w.start("3")
+			after(5*time.Minute, 3)
+			if !undrain {
+				after(11*time.Minute, 4)
+				return
+			}
+			w.command(func(r membership.List) (membership.List, error) { return r.Undrain("3", time.Now()) })
+			after(50*time.Second, 3)
+			after(20*time.Second, 4)
+		})
+	}
+}

@@ -25,6 +25,7 @@ type world struct {
 	mu        sync.Mutex
 	list      membership.List
 	placement placement.Placement
+	agents    bool                              // sets Options.AwaitAgent
 	traits    func(id string) membership.Traits // nil: nodes say nothing of themselves
 	groups    []*fakeGroup
 	slots     []int      // by group; none: groups do not split
@@ -85,6 +86,7 @@ func (w *world) start(id string) {
 	}
 	p := port{w, id}
 	o := reconciler.Options{Self: id, Members: p, Groups: p, Peers: p, Directory: p, First: first, Health: p.Health, Cold: p.Cold}
+	o.AwaitAgent = w.agents
 	if w.traits != nil {
 		o.Traits = func() membership.Traits {
 			w.mu.Lock()
