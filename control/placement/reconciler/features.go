@@ -39,7 +39,7 @@ func (k *Reconciler) features() placement.Features {
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
-	if self, _ := l.Find(k.Self); k.AwaitAgent && k.agentWait.lasts(time.Now(), self.State == membership.Draining) {
+	if k.AwaitAgent && k.agentWait.lasts(time.Now(), supported == own.Supported, l.Count(membership.Draining) > 0) {
 		supported = 0
 	}
 	// Record the higher of two versions: the one that all members support, and the one that the
@@ -62,7 +62,7 @@ func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List,
 }
 
 const (
-	// agentSwitch is how long an agent gets to switch to the new program after its node's rollout.
+	// agentSwitch is how long an agent gets to switch to the new program after the last rollout.
 	// It needs two polls, which are 5 s apart by default.
 	agentSwitch = time.Minute
 	// maxAgentWait keeps a member that stays drained from holding up the feature version.
@@ -71,18 +71,22 @@ const (
 
 // agentWait times the delay of Options.AwaitAgent.
 type agentWait struct {
-	began   time.Time
-	drained time.Time // when the node was last seen draining, or began
+	began     time.Time // when all members first ran the new program
+	disturbed time.Time // when a member was last seen draining or unreachable, or began
 }
 
-// lasts reports whether the node's agent may still run its earlier program. A rollout ends by
-// undraining the node.
-func (w *agentWait) lasts(now time.Time, draining bool) bool {
+// lasts reports whether the node's agent may still run its earlier program. It switches only while
+// the whole cluster is healthy, so perhaps not before the last rollout has undrained its node.
+// upgraded says whether all members report the new program now.
+func (w *agentWait) lasts(now time.Time, upgraded, draining bool) bool {
 	if w.began.IsZero() {
-		w.began, w.drained = now, now
+		if !upgraded {
+			return true
+		}
+		w.began, w.disturbed = now, now
 	}
-	if draining {
-		w.drained = now
+	if draining || !upgraded {
+		w.disturbed = now
 	}
-	return now.Sub(w.drained) < agentSwitch && now.Sub(w.began) < maxAgentWait
+	return now.Sub(w.disturbed) < agentSwitch && now.Sub(w.began) < maxAgentWait
 }

@@ -75,7 +75,7 @@ func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
 	}
 }
 
-func TestAnEarlierAgentCanReadTheDirectoryUntilItsRolloutHasEnded(t *testing.T) {
+func TestAnEarlierAgentCanReadTheDirectoryUntilTheLastRolloutHasEnded(t *testing.T) {
 	for _, undrain := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			w, programs := newWorld(t, 2), map[string]uint64{"1": 3, "2": 3, "3": 3}
@@ -85,21 +85,28 @@ func TestAnEarlierAgentCanReadTheDirectoryUntilItsRolloutHasEnded(t *testing.T) 
 			w.start("1")
 			time.Sleep(time.Second)
 			w.joins("2", "3")
-			last := port{w, "3"}
 			after := func(wait time.Duration, want uint64) {
 				t.Helper()
 				time.Sleep(wait)
-				if own, all := last.FeatureVersion(), last.List().FeatureVersion(); own != want || all != want {
-					t.Errorf("undrain %v: the directory has version %d and the cluster %d, want %d", undrain, own, all, want)
+				for _, p := range []port{{w, "1"}, {w, "2"}, {w, "3"}} {
+					if own, all := p.FeatureVersion(), p.List().FeatureVersion(); own != want || all != want {
+						t.Errorf("undrain %v: node %s has version %d and the cluster %d, want %d", undrain, p.id, own, all, want)
+					}
 				}
 			}
+			upgrade := func(id string) {
+				w.kill(id)
+				w.mu.Lock()
+				programs[id], w.agents = 4, true
+				w.mu.Unlock()
+				w.start(id)
+			}
 			after(time.Minute, 3)
+			upgrade("1")
+			upgrade("2")
+			after(12*time.Minute, 3) // this counts toward no limit
 			w.command(func(r membership.List) (membership.List, error) { return r.Drain("3", time.Now()) })
-			w.kill("3")
-			w.mu.Lock()
-			programs, w.agents = map[string]uint64{"1": 4, "2": 4, "3": 4}, true
-			w.mu.Unlock()
-			w.start("3")
+			upgrade("3")
 			after(5*time.Minute, 3)
 			if !undrain {
 				after(11*time.Minute, 4)

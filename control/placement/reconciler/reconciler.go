@@ -75,7 +75,7 @@ type Options struct {
 	// Directory is this node's data directory, in which the reconciler records feature versions. If
 	// it is nil, the cluster's feature version is never raised.
 	Directory Directory
-	// AwaitAgent delays the recording of a new feature version after this node's start. An agent up
+	// AwaitAgent delays the recording of a new feature version (see agentWait). An agent up
 	// to release 0.7 cannot read the directory afterwards, and then never switches to the new
 	// program.
 	AwaitAgent bool
