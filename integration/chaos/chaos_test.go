@@ -140,7 +140,9 @@ func histories(t *testing.T, config cluster.Config, count int) {
 		first = 1 + rand.Uint64N(1_000_000)
 	}
 	begin, all := time.Now(), newCensus()
-	for i := 0; more(i, count, time.Since(begin)); i++ {
+	// Slow servers get less work done, and may need further histories to cover its rare kinds.
+	uncovered := func(done int) bool { return done < 3*count && !t.Failed() && len(all.missing()) > 0 }
+	for i := 0; more(i, count, time.Since(begin)) || uncovered(i); i++ {
 		seed := first + uint64(i)
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			config.Seed = seed
