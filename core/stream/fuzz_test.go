@@ -169,11 +169,18 @@ func compact(message []byte) string {
 func FuzzOffset(f *testing.F) {
 	f.Add("0000000000000042_0000000000000070", uint64(MaxOffset), uint64(MaxIncarnation))
 	f.Add("-1", uint64(0), uint64(0))
+	f.Add("0000000000000000_0000000000000001", uint64(50), uint64(1))
 	f.Add("0000000000000001_0000000000000042", uint64(1), uint64(1))
 	f.Fuzz(func(t *testing.T, token string, position, incarnation uint64) {
-		if o, err := ParseOffset(token); err == nil && o.String() != token[:tokenLength-1]+"0" {
-			t.Fatalf("%q is %d, which is %q", token, o, o)
-		} else if err != nil && !errors.Is(err, ErrOffset) {
+		if o, err := ParseOffset(token); err == nil {
+			want := token[:tokenLength-1] + "0"
+			if o.Position == 0 { // it may be an offset of release 0.1, whose last digit counts
+				want = token
+			}
+			if o.String() != want {
+				t.Fatalf("%q is %d, which is %q", token, o, o)
+			}
+		} else if !errors.Is(err, ErrOffset) {
 			t.Fatalf("error %v", err)
 		}
 		o := Offset{position % MaxOffset, incarnation % MaxIncarnation}
