@@ -89,8 +89,8 @@ func loadSources(flags *pflag.FlagSet) (Loaded, error) {
 // hasAgentVariables reports whether the environment has the variables that every agent sets for its
 // node. Released agents identify themselves in no other way.
 func hasAgentVariables() bool {
-	names := []string{"DATA", "NODE_ID", "PEERS", "LISTEN", "ADMIN_LISTEN", "CLUSTER_LISTEN"}
-	return !slices.ContainsFunc(names, func(name string) bool { return os.Getenv(envPrefix+"_"+name) == "" })
+	names := []string{"data", "node-id", "peers", "listen", "admin-listen", "cluster-listen"}
+	return !slices.ContainsFunc(names, func(name string) bool { return os.Getenv(key{name: name}.env()) == "" })
 }
 
 func filePath(flags *pflag.FlagSet) string {
