@@ -190,9 +190,15 @@ func TestAnEdgeRequestsTheObjectsOfAChatTogether(t *testing.T) {
 			play(t, p, func(s *scene) {
 				const wave, most = 300 * time.Millisecond, 6
 				name, want := s.writeChat(chat.turns, chat.forks)
-				for _, n := range s.Nodes() { // so that no node has the chat in memory
-					n.Stop()
+				// After a restart, no node has the chat in memory. The leader stops last, because a
+				// successor would compact the turns into one object at once.
+				leader := s.leader()
+				for _, n := range s.Nodes() {
+					if n != leader {
+						n.Stop()
+					}
 				}
+				leader.Stop()
 				edge := s.Edges()[0]
 				var mu sync.Mutex
 				objects := make(map[string]bool)
