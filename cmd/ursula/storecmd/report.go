@@ -63,7 +63,7 @@ func printFallback(w io.Writer, older string) {
 
 func printKept(w io.Writer, r *restore.Report, source coldstore.Description) {
 	if r.Kept != "" {
-		fmt.Fprintf(w, "the state that %s has now is kept as the backup %s, until you delete that\n", source, r.Kept)
+		fmt.Fprintf(w, "the state that %s has now is kept as the backup %s, until you delete that; a dry run or a refused plan makes no backup\n", source, r.Kept)
 	}
 }
 
