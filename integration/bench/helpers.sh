@@ -182,13 +182,13 @@ medians() { sed '/stated, not measured/,$d' "$results/$1.txt"; }
 show() { compare "$@" && medians "$1"; }
 figure() { sed -nE "/^ *$2  /{ s/^ *$2 +//; s/ +(x[0-9.]+ *)?\$//; p; q }" "$results/$1.txt"; }
 
-# capture KIND WRITERS N... saves a profile of each node under load. pprof WRITERS FLAGS... summarizes them.
+# capture KIND WRITERS N... saves a profile of each node under appends of $payload. pprof WRITERS FLAGS... summarizes them.
 capture() {
     local id seconds=${BENCH_PROFILE_SECONDS:-10}
     for id in "${@:3}"; do
         (sleep 2 && curl -sSf -o "$results/$2.$id.pprof" "$(admin "$id")/debug/pprof/$1?seconds=$seconds") &
     done
-    BENCH_WARMUP=2s BENCH_DURATION=${seconds}s once "append-$2" "$(target ursula "${@:3}")" append --streams "$2" --producer
+    BENCH_WARMUP=2s BENCH_DURATION=${seconds}s once "append-$2" "$(target ursula "${@:3}")" append --streams "$2" --producer --payload "${payload:-256}"
     wait
     printf '\n%s writers: %s, %s of CPU; profiles in %s\n' "$2" "$(figure "append-$2" throughput)" "$(figure "append-$2" 'server CPU')" "$results"
 }

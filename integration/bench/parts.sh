@@ -83,6 +83,12 @@ part_profile() {
     done
 }
 
+part_profile_16KiB() {
+    with_s3 profile cluster '1 2 3' --pprof
+    payload=16KiB capture profile 50 1 2 3
+    pprof 50
+}
+
 # Each wait is charged to the function that held the lock. The second table leaves out the runtime's own locks,
 # which dominate with more threads than cores.
 part_mutex() {
