@@ -61,7 +61,12 @@ func (r *reader) touch(ctx context.Context, g *replica.Group, info *stream.Info,
 	defer close(mine.done)
 	defer r.renewals.leave(incarnation{g, info.ID})
 	now, due := g.Now(), false
-	g.View(func(m *stream.Machine) { due = m.NeedsTouch(info.Name, now) })
+	g.View(func(m *stream.Machine) {
+		// A stream that is missing here was not renewed. The proposal follows it to the child of a
+		// split, or finds it gone.
+		_, err := m.Stat(info.Name, now)
+		due = err != nil || m.NeedsTouch(info.Name, now)
+	})
 	if due {
 		mine.err = r.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpTouch, Name: info.Name})
 		mine.gaveUp = mine.err != nil && ctx.Err() != nil

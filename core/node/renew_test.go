@@ -192,3 +192,54 @@ func TestAReaderThatGivesUpFailsAlone(t *testing.T) {
 		}
 	})
 }
+
+// A read finds a renewal due, and its stream leaves the group before the renewal is proposed.
+func TestARenewalFollowsASplit(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		n := c.peers[0].Node
+		createMortal(t, n)
+		time.Sleep(ttl / 2 * time.Second)
+		finish := readUntilRenewal(t, n)
+		c.split(n.groups.GroupOf("v1/a"), true)
+		time.Sleep(time.Second) // for a follower to apply it
+		if err := finish(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep((ttl - 10) * time.Second)
+		if _, err := n.Head(t.Context(), "v1/a"); err != nil {
+			t.Errorf("less than a TTL after it was read: %v", err)
+		}
+	})
+}
+
+func TestAReadFailsIfItsStreamIsGoneBeforeTheRenewal(t *testing.T) {
+	onTouched(t, &touches{}, func(t *testing.T, n *Node) {
+		finish := readUntilRenewal(t, n)
+		time.Sleep(ttl * time.Second)
+		if err := n.proposer.Do(t.Context(), n.groups.GroupOf("v1/a"), &stream.Command{Op: stream.OpExpire, Name: "v1/a", SkipGrace: true}); err != nil {
+			t.Fatal(err)
+		}
+		if err := finish(); !errors.Is(err, stream.ErrNotFound) {
+			t.Errorf("got %v, want %v", err, stream.ErrNotFound)
+		}
+	})
+}
+
+// readUntilRenewal begins a read, which waits for the renewal of another reader. finish has that
+// reader give up, and returns the read's result.
+func readUntilRenewal(t *testing.T, n *Node) (finish func() error) {
+	info, err := n.Head(t.Context(), "v1/a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := incarnation{n.groups.At(n.groups.GroupOf(info.Name)), info.ID}
+	other, _ := n.reader.renewals.join(id)
+	wait := readersAtOnce(n, t.Context())
+	time.Sleep(time.Second)
+	return func() error {
+		other.gaveUp = true
+		n.reader.renewals.leave(id)
+		close(other.done)
+		return wait()[0]
+	}
+}
