@@ -211,7 +211,8 @@ func (s *objectStore) awaitCheckpoint(ctx context.Context, g *replica.Group) boo
 		return s.roots == nil
 	}
 	for index := c.Applied(); ; {
-		if stored := g.Engine.Replica().Stored(); stored.Oldest == 0 || stored.Index >= index {
+		// The child of a split has an empty backlog before its first checkpoint.
+		if stored := g.Engine.Replica().Stored(); stored.Index > 0 && stored.Oldest == 0 || stored.Index >= index {
 			return true
 		}
 		if !c.urgent.Swap(true) {

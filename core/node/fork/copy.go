@@ -57,6 +57,11 @@ func (c copier) turn(ctx context.Context) error {
 	if err := c.group.Engine.Replica().Err(); err != nil { // the fork may only seem to be gone
 		return replica.Unavailable(err)
 	}
+	var moved error
+	c.group.View(func(m *stream.Machine) { moved = m.CheckName(c.name) })
+	if moved != nil { // Drive goes on in the child of the split
+		return moved
+	}
 	// Until the object store has the whole copy, a restore needs the old source of a fork that
 	// clients already use.
 	if needed && !progress.Pending && !c.AwaitCheckpoint(ctx, c.group) {
