@@ -134,7 +134,7 @@ func TestAChildAwaitsItsFirstCheckpoint(t *testing.T) {
 			if g := p.groups.Get(p.groups.CurrentGroup(name)); g != nil && g.ID != 1 && g.Engine.Leads() {
 				checked = true
 				r := g.Engine.Replica()
-				if p.store.awaitCheckpoint(t.Context(), g) && !r.Backlog().HasCheckpointed() {
+				if !p.store.awaitCheckpoint(t.Context(), g) || !r.Backlog().HasCheckpointed() {
 					t.Error("the wait has ended before the child's first checkpoint")
 				}
 			}
