@@ -172,10 +172,10 @@ func (g *Group) FeatureVersion() uint64 {
 // LimitWait limits the wait for an election on a standalone node; the engine of a member does so
 // itself. It costs nothing while this node leads.
 func (g *Group) LimitWait(ctx context.Context) (context.Context, context.CancelFunc) {
-	if g.set.Clustered() || g.Engine.Leads() {
+	if g.set.Clustered() {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, ElectionTimeout)
+	return group.LimitElectionWait(ctx, g.Engine, ElectionTimeout)
 }
 
 // Confirm makes the next View linearizable. On a route it does nothing, because the node that is

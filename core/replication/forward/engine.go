@@ -73,9 +73,8 @@ func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) 
 	return e.Local.Propose(ctx, c)
 }
 
-// await returns a context that ends after electionTimeout, to limit the wait for an election. If
-// this node is already the leader, there is no election to wait for. await then returns ctx
-// unchanged, which saves a timer. An excluded node waits for no election, and gets ErrExcluded.
+// await returns a context that limits the wait for an election to electionTimeout. An excluded node
+// waits for no election, and gets ErrExcluded.
 func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc, error) {
 	if e.Local.Leads() {
 		return ctx, func() {}, nil
@@ -83,7 +82,7 @@ func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc
 	if err := e.checkExcluded(); err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
+	ctx, cancel := group.LimitElectionWait(ctx, e.Local, electionTimeout)
 	return ctx, cancel, nil
 }
 

@@ -44,10 +44,11 @@ func (s *Server) Propose(ctx context.Context, _ string, payload []byte) ([]byte,
 }
 
 func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error) {
-	ctx, cancel, err := s.await(ctx, p.group)
-	if err != nil {
-		return stream.Result{}, err
+	g := s.node.Local(p.group)
+	if g == nil {
+		return stream.Result{}, notOpen(p.group)
 	}
+	ctx, cancel := group.LimitElectionWait(ctx, g, electionTimeout)
 	defer cancel()
 	buggify.Delay("forward: before a forwarded command is proposed")
 	return s.node.ProposeHere(ctx, p.group, &p.command)
@@ -64,21 +65,6 @@ func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, e
 	r, err := s.node.DriveHere(ctx, p.command.Name, p.command.Fork)
 	endSpan(span, err)
 	return encodeOutcome(&r, err), nil
-}
-
-// await returns a context that ends after electionTimeout, to limit the wait for this node to
-// become the group's leader. If this node already leads, await returns ctx unchanged, which avoids
-// the cost of a timer.
-func (s *Server) await(ctx context.Context, id uint32) (context.Context, context.CancelFunc, error) {
-	g := s.node.Local(id)
-	if g == nil {
-		return nil, nil, notOpen(id)
-	}
-	if g.Leads() {
-		return ctx, func() {}, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
-	return ctx, cancel, nil
 }
 
 // has checks that this node has a replica of the group. If not, it returns an error that wraps
