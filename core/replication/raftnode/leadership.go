@@ -31,6 +31,7 @@ type leadership struct {
 	mu   sync.Mutex
 	open chan struct{} // closed while leadership is held
 	held atomic.Uint64 // the term in which leadership is held, or 0; written under mu
+	lost bool          // leadership has been held and lost before
 	// resigned is the newest term whose leadership was given up (see Owner.Suspend). It is written
 	// under mu.
 	resigned atomic.Uint64
@@ -175,19 +176,25 @@ func (l *leadership) hold(term, resigned uint64) {
 	case before == 0 && term != 0:
 		close(l.open)
 	case before != 0 && term == 0:
-		l.open = make(chan struct{})
+		l.open, l.lost = make(chan struct{}), true
 	}
 }
 
 func (l *leadership) term() uint64 { return l.held.Load() }
 
+// reelectionTimeout limits the wait for an election on a former leader. A request that found this
+// node leading has no limit of its own (see group.LimitElectionWait).
+const reelectionTimeout = 10 * time.Second
+
 // wait returns nil once this node may serve as the leader. While the group has no leader, wait
 // blocks until one is elected. If another node leads, which otherLeader reports by returning that
-// node's id, wait returns group.ErrNoLeader at once.
+// node's id, wait returns group.ErrNoLeader at once. A former leader also returns that error after
+// reelectionTimeout.
 func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
+	var timeout <-chan time.Time
 	for {
 		l.mu.Lock()
-		open, held := l.open, l.held.Load()
+		open, held, lost := l.open, l.held.Load(), l.lost
 		l.mu.Unlock()
 		if held != 0 {
 			return nil
@@ -196,9 +203,14 @@ func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-cha
 		if other != "" {
 			return fmt.Errorf("%w here: node %s leads", group.ErrNoLeader, other)
 		}
+		if lost && timeout == nil {
+			timeout = time.After(reelectionTimeout)
+		}
 		select {
 		case <-open:
 		case <-changed:
+		case <-timeout:
+			return fmt.Errorf("%w: %w", group.ErrNoLeader, context.DeadlineExceeded)
 		case <-l.failed.Done():
 			return fmt.Errorf("%w: %w", group.ErrShutdown, context.Cause(l.failed))
 		case <-l.closed:

@@ -127,3 +127,23 @@ func TestManyUnhandledChangesOfLeadershipDoNotStopAGroup(t *testing.T) {
 		enginetest.CloseEngine(t, e)
 	})
 }
+
+// A caller that has just seen the node lead sets no deadline.
+func TestAFormerLeaderStopsWaitingForAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := enginetest.NewCluster(t, "a", "b", "c")
+		defer c.Close()
+		c.Create()
+		id, former := c.Leader()
+		c.Net.Isolate(id)
+		defer c.Net.Heal()
+		time.Sleep(5 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, write := former.Propose(ctx, enginetest.Appended("v1/a", "x"))
+		read := former.Confirm(ctx)
+		if !errors.Is(write, group.ErrNoLeader) || !errors.Is(read, group.ErrNoLeader) || ctx.Err() != nil {
+			t.Errorf("write: %v, read: %v, context: %v", write, read, ctx.Err())
+		}
+	})
+}
