@@ -3,6 +3,7 @@ package enginetest
 import (
 	"context"
 	"reflect"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,8 @@ func library(e *raftgroup.Engine) *raft.Raft {
 func AddVoter(ctx context.Context, e *raftgroup.Engine, id string) error {
 	done := make(chan error, 1)
 	go func() { done <- library(e).AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0).Error() }()
+	// Raft may discard the new voter's acknowledgement (see Promote). A further entry gets another.
+	defer time.AfterFunc(100*time.Millisecond, func() { library(e).Barrier(0) }).Stop()
 	select {
 	case err := <-done:
 		return err
