@@ -13,7 +13,7 @@ import (
 // TestChatExample runs docs/examples/chat in Chromium, and kills its server and its backend.
 func TestChatExample(t *testing.T) {
 	const tests = 9
-	harness.Parallel(t)
+	harness.ParallelBrowser(t)
 	_, port, _ := net.SplitHostPort(harness.Address(t, "127.0.0.1"))
 	report := vitest.Run(t, ".", []string{"chat-example.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t), "PORT="+port,
 		"URSULA="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0")
@@ -27,7 +27,7 @@ func TestChatReplayCPU(t *testing.T) {
 	if !harness.Long() {
 		t.Skip("runs in `make test-long`")
 	}
-	harness.ParallelBusy(t)
+	harness.ParallelBrowser(t)
 	c := credentials.New(t)
 	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)
 	env = append(env, chromiumVar+"="+chromium(t), "URSULA_TEST_SDK="+harness.Path(t, "edge", "sdk"))

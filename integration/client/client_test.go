@@ -105,7 +105,7 @@ func nodeSuites() []string {
 //
 // The subtests take turns, because vitest's browser mode has a fixed port and one cache.
 func TestBrowser(t *testing.T) {
-	harness.Parallel(t)
+	harness.ParallelBrowser(t)
 	t.Run("direct", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
 		run(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins", "provider"}, []string{"chat", "events", "live", "origins", "provider"}), inBrowser)
@@ -187,7 +187,7 @@ func controlOf(server *deployment.Deployment, proxy *flaky.Proxy, c *credentials
 
 // TestExamples runs those of docs/examples.
 func TestExamples(t *testing.T) {
-	harness.Parallel(t)
+	harness.ParallelBrowser(t)
 	// run.sh ignores settings in its environment. By default, an SSE response would last about as
 	// long as the inbox's URL, and so might not be able to reconnect.
 	server := harness.WriteProgram(t, "ursula", []byte("#!/bin/sh\nURSULA_SSE_ROTATE=2s exec \"$PROGRAM\" \"$@\"\n"))

@@ -10,7 +10,7 @@ import (
 
 // TestConsole uses the console of both ports in Chromium, as somebody with a token.
 func TestConsole(t *testing.T) {
-	harness.Parallel(t)
+	harness.ParallelBrowser(t)
 	path, c := chromium(t), credentials.New(t)
 	server := harness.Start(t, harness.Config{Args: c.Flags()})
 	report := vitest.Run(t, ".", []string{"console.test.js"},

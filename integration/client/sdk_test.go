@@ -48,7 +48,7 @@ func TestSDK(t *testing.T) {
 
 // TestSDKInChromium runs the suites that need a browser.
 func TestSDKInChromium(t *testing.T) {
-	harness.ParallelBusy(t)
+	harness.ParallelBrowser(t)
 	runSDK(t, installPacked(t, ""), browserSuites(), chromiumVar+"="+chromium(t))
 }
 

@@ -12,7 +12,7 @@ import (
 // TestTextExample runs the editor of docs/examples/text in Chromium.
 func TestTextExample(t *testing.T) {
 	const tests = 14
-	harness.Parallel(t)
+	harness.ParallelBrowser(t)
 	_, port, _ := net.SplitHostPort(harness.Address(t, "127.0.0.1"))
 	report := vitest.Run(t, ".", []string{"text-example.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t), "PORT="+port,
 		"URSULA="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0")

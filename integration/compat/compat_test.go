@@ -58,7 +58,7 @@ func runGroup(t *testing.T, release harness.Released, group string, s suite, pat
 		skipped = append(skipped, e.test)
 		if isSelected(group, e.test) {
 			t.Run(group+"/exception/"+e.test, func(t *testing.T) {
-				harness.ParallelBusy(t)
+				parallel(t, e.test)
 				e.check(t, s)
 			})
 		}
@@ -73,9 +73,20 @@ func runGroup(t *testing.T, release harness.Released, group string, s suite, pat
 	}
 	for top, tests := range parts {
 		t.Run(group+"/"+top, func(t *testing.T) {
-			harness.ParallelBusy(t)
+			parallel(t, top)
 			s.mustPass(t, run{tests: tests, skipped: skipped})
 		})
+	}
+}
+
+// parallel waits until a test of a release may start.
+func parallel(t *testing.T, test string) {
+	top, _, _ := strings.Cut(test, "/")
+	browsers := []string{"TestBrowser", "TestChatExample", "TestEngines", "TestExamples", "TestSDKInChromium", "TestTextExample"}
+	if slices.Contains(browsers, top) {
+		harness.ParallelBrowser(t)
+	} else {
+		harness.ParallelBusy(t)
 	}
 }
 

@@ -38,6 +38,23 @@ func Parallel(t *testing.T) {
 func ParallelBusy(t *testing.T) {
 	t.Helper()
 	t.Parallel()
+	awaitSlot(t)
+}
+
+// ParallelBrowser is ParallelBusy for a test that starts browsers. Only one such test runs at a
+// time. A browser runs in a session of its own, so Linux's autogroup scheduling gives it as much
+// CPU time as all servers and tests together.
+func ParallelBrowser(t *testing.T) {
+	t.Helper()
+	t.Parallel()
+	browser := lock(t, "browser", 0)
+	t.Cleanup(func() { unlock(browser) })
+	awaitSlot(t)
+}
+
+// awaitSlot returns when the test holds a CPU slot or a spare slot.
+func awaitSlot(t *testing.T) {
+	t.Helper()
 	defer unlock(lock(t, "busy-queue", 0))
 	for !takeSlot(t, "cpu") && (idleCPUs() < spareBusyCPUs || !takeSlot(t, "spare")) {
 	}
