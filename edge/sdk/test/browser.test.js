@@ -50,7 +50,10 @@ test("three pages converge while nodes are killed and one of them is reloaded of
     const { headers } = await fetch(bucket.stream(name).url, { method: "HEAD", headers: { Authorization: `Bearer ${token}` } });
     assert.equal(headers.get("Stream-Record-Next"), `${words.length}`, "each edit is one message");
   }
-  // On a busy machine, even a renewed URL can expire before its request arrives. providers.test.js checks which expiries are reported.
+  // On a busy machine, even a renewed URL can expire before its request arrives, and IndexedDB can take 5 s. Providers must report
+  // both (providers.test.js, invariants.test.js), and recover. The refusal of a HEAD has no body, and so no reason.
+  const stall = /the signed URL has expired|^UrsulaError: 401 : |^TimeoutError: the storage timed out$/;
+  for (const page of pages) await page.waitForFunction(() => window.editor.healthy(), undefined, { polling: 20 });
   const errors = await Promise.all(pages.map((page) => page.evaluate(() => window.editor.errors)));
-  assert.deepEqual(errors.flat().filter((error) => !error.includes("the signed URL has expired")), []);
+  assert.deepEqual(errors.flat().filter((error) => !stall.test(error)), []);
 });

@@ -4,6 +4,7 @@ import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
 import { LoroDoc } from "loro-crdt/base64";
 import * as Y from "yjs";
+import { flush } from "./flush.js";
 
 const docs = { yjs: new Y.Doc(), loro: new LoroDoc() };
 const errors = [];
@@ -21,7 +22,8 @@ window.editor = {
     docs.loro.commit();
   },
   texts: () => Object.values(docs).map((doc) => doc.getText("t").toString()),
-  flush: () => Promise.all(providers.map((provider) => provider.flush())),
+  flush: () => Promise.all(providers.map(flush)),
   stored: async () => (await indexedDbStorage("loro").load(), await indexedDbStorage("yjs").load(), true),
+  healthy: () => providers.every(({ status }) => status.synced && !status.storageError),
   errors,
 };

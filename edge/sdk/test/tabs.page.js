@@ -2,6 +2,7 @@
 import { Bucket, indexedDbStorage, Stream } from "@ursula/sdk";
 import { connectYjs } from "@ursula/sdk/yjs";
 import * as Y from "yjs";
+import { flush } from "./flush.js";
 
 const { server, token, crdt } = Object.fromEntries(new URLSearchParams(location.search));
 const { connectLoro, LoroDoc } = crdt === "loro" ? await import("./tabs.loro.js") : {};
@@ -18,4 +19,4 @@ function open(kind, name, { initial, alone } = {}) {
   return (window.doc = { provider, type, read: () => text.toString(), map: () => doc.getMap("m").toJSON() });
 }
 
-Object.assign(window, { open, bucket, Stream, indexedDbStorage });
+Object.assign(window, { open, flush, bucket, Stream, indexedDbStorage });

@@ -32,7 +32,7 @@ async function device(t) {
 const has = (page, status) => page.waitForFunction((want) => Object.entries(want).every(([key, value]) => window.doc.provider.status[key] === value), status, { polling: 20 });
 const shows = (page, text) => page.waitForFunction((want) => window.doc.read() === want, text, { polling: 20 });
 const type = async (page, words) => (await page.evaluate((text) => void window.doc.type(text), words), has(page, { unsaved: 0 }));
-const flush = (page) => page.evaluate(() => window.doc.provider.flush().then(() => "resolved", (error) => error.code));
+const flush = (page) => page.evaluate(() => window.flush(window.doc.provider).then(() => "resolved", (error) => error.code));
 
 for (const [name, kind] of Object.entries(kinds)) {
   const main = name === "yjs" ? test : further;
@@ -130,7 +130,7 @@ further("fifty documents of a bucket, and eight with connections of their own in
   for (const page of tabs) await openAll(page, 4, true);
   await openAll(tabs[1], 3, false); // no connection is left for this list
   for (const page of tabs) {
-    const synced = await page.evaluate(() => Promise.all(window.docs.map(async ({ type, provider }) => (type("a"), await provider.flush(), provider.status.pending === 0))));
+    const synced = await page.evaluate(() => Promise.all(window.docs.map(async ({ type, provider }) => (type("a"), await window.flush(provider), provider.status.pending === 0))));
     assert.ok(synced.every(Boolean));
   }
 });
@@ -163,7 +163,7 @@ test("a provider that has only just connected does not fill a storage that is er
   for (const how of ["clear", "erase", "deleteDatabase"]) {
     const left = await page.evaluate(async ([db, how]) => {
       const first = window.open("yjs", db, { initial: "secret" }).provider;
-      await first.flush();
+      await window.flush(first);
       if (how !== "erase") await first.destroy();
       const late = window.open("yjs", db, { initial: "typed" }).provider;
       if (how === "clear") await window.indexedDbStorage(db).clear();
