@@ -153,6 +153,21 @@ test("an answer outlives its signed URL, which grants nothing else", async () =>
   expect([401, 403]).toContain((await fetch(stream, { method: "DELETE", headers })).status);
 });
 
+test("a tab goes on if a renewed URL has expired too, and reports a lasting refusal", async () => {
+  const [writer, reader] = [await visit(), await context.newPage()];
+  await ask(writer, "Why?");
+  let refusals = 0;
+  await reader.route(/\/questions\?.*live=sse/, (route) => (refusals-- > 0 ? route.fulfill({ status: 401, headers: { "Access-Control-Allow-Origin": "*" } }) : route.continue()));
+  await reader.goto(writer.url());
+  await expectRows(reader, conversation("Why?"));
+  refusals = 2;
+  await expect.poll(() => refusals, { timeout: 120_000 }).toBeLessThan(0);
+  await ask(writer, "How?");
+  await expectRows(reader, conversation("Why?", "How?"));
+  refusals = Infinity;
+  await status(reader, "Unavailable");
+});
+
 test("lost responses to appends, and a repeated question, repeat nothing", async () => {
   const seen = new Set();
   intercept = async ({ method, body }, forward) => {

@@ -1,5 +1,5 @@
 // The chat in a page. It follows the chat's questions and reads the answer to each, which covers history, reloads and other tabs.
-import { Stream } from "@ursula/sdk";
+import { Stream, UrsulaError } from "@ursula/sdk";
 import { answerHeader, chatTransport } from "@ursula/sdk/ai";
 import { AbstractChat, generateId, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses } from "ai";
 import { draw, onDecision, onSubmit } from "./view.js";
@@ -98,16 +98,30 @@ async function renew() {
   return url;
 }
 
-try {
-  /** @type {Stream<UIMessage>} */
-  const questions = new Stream(await renew(), { renew });
-  for await (const { messages, upToDate } of questions.open()) {
-    for (const question of messages) {
-      stored.add(question.id);
-      enqueue(() => replay(question));
+/** @param {Stream<UIMessage>} questions */
+async function follow(questions) {
+  for (let refusals = 0; ; ) {
+    const began = Date.now();
+    try {
+      for await (const { messages, upToDate } of questions.open()) {
+        for (const question of messages.filter(({ id }) => !stored.has(id))) {
+          stored.add(question.id);
+          enqueue(() => replay(question));
+        }
+        if (upToDate) update({ loaded: true });
+      }
+      return;
+    } catch (error) {
+      // The SDK renews the URL once for each request. If the tab is paused just then, the new URL expires too.
+      // Only refusals in quick succession are final.
+      if (Date.now() - began > 5000) refusals = 0;
+      if (!(error instanceof UrsulaError && error.status === 401) || ++refusals === 3) throw error;
     }
-    if (upToDate) update({ loaded: true });
   }
+}
+
+try {
+  await follow(new Stream(await renew(), { renew }));
 } catch (error) {
   update({ loaded: false, notice: `This chat cannot be opened. ${error instanceof Error ? error.message : error}` });
 }
