@@ -23,6 +23,7 @@ async function formsThrough(t, { path = (url) => url, dropped = [], change = (bo
     forms.push(answer.ok ? (zipped ? "gzip" : "plain") : answer.status);
     response.writeHead(answer.status, copy(answer.headers)).end(zipped ? change(body) : body);
   });
+  relay.keepAliveTimeout = 0; // the client does not retry on a connection that has just expired
   await once(relay.listen(0, "127.0.0.1"), "listening");
   t.after(() => relay.close());
   const bucket = new Bucket(`http://127.0.0.1:${relay.address().port}`, { token, backoff: { maxRetries: 0 } });

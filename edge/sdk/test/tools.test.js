@@ -11,12 +11,12 @@ const long = process.env.URSULA_TEST_LONG === "1";
 const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 1], [1, 6, 17]];
 
 /** Opens a page. It calls `onChunk` before each chunk, and makes a new transport for each request, as a render may. */
-function open(backend, { onChunk = () => {}, options } = {}) {
+function open(backend, { onChunk = () => {}, merge = backend.id < "8", options } = {}) {
   const { ai } = backend.stack;
   const page = { runs: [], gone: false };
   const send = (url, init) => (page.gone ? Promise.resolve(new Response(null, { status: 403 })) : backend.handle(new Request(new URL(url, "http://backend.invalid"), { ...init, signal: undefined })));
   const call = (method) => async (request) => {
-    const chunks = await chatTransport({ fetch: send, merge: backend.id < "8" })[method](request);
+    const chunks = await chatTransport({ fetch: send, merge })[method](request);
     return chunks?.pipeThrough(new TransformStream({ transform: (chunk, to) => (onChunk(), page.gone || to.enqueue(chunk)) })) ?? null;
   };
   const state = {
@@ -35,14 +35,14 @@ function open(backend, { onChunk = () => {}, options } = {}) {
 }
 
 /** Runs a chat, and reloads it before the page's chunk number `shown`, or while the backend waits before its step number `held`. */
-async function run(stack, script, { saved = false, shown, held } = {}) {
+async function run(stack, script, { saved = false, shown, held, merge } = {}) {
   let [chunks, second] = [0];
   const backend = new Backend(stack, script, async (step) => {
     if (step !== held) return;
     first.leave();
     await until(() => second && second.chat.status !== "ready");
   });
-  const first = open(backend, { onChunk: () => chunks++ === shown && first.leave() });
+  const first = open(backend, { merge, onChunk: () => chunks++ === shown && first.leave() });
   const result = await first.converse(saved);
   if (!first.gone && shown === undefined) return { backend, chunks, outcome: backend.outcome(result, first.runs) };
   await backend.load();
@@ -161,13 +161,13 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
 
   test(`AI SDK ${version}: a page that stops at any chunk and sends again forks nothing`, async () => {
     const script = steps("server", "client", "server", "server");
-    const { chunks, outcome: want } = await run(stack, script);
+    const { chunks, outcome: want } = await run(stack, script, { merge: false }); // the number of merged chunks depends on timing
     // Before its third chunk, the page has no message to continue.
     const stops = Array.from({ length: chunks - 3 }, (_, n) => n + 3).filter((n) => long || n % 4 === version % 4);
     const codes = await Promise.all(stops.map(async (shown) => {
       let count = 0;
       const backend = new Backend(stack, script);
-      const page = open(backend, { onChunk: () => count++ === shown && void page.chat.stop() });
+      const page = open(backend, { merge: false, onChunk: () => count++ === shown && void page.chat.stop() });
       await page.chat.sendMessage(backend.questions[0], named);
       await until(() => count > shown && page.chat.status === "ready");
       if (!textOf(page.chat).endsWith("END")) await page.chat.sendMessage();

@@ -94,22 +94,33 @@ test("a long stream is acknowledged as it goes, and a stop releases the lease", 
 test("a handler keeps its lease by renewals, and is aborted when they fail or are fenced", async (t) => {
   const id = await subscribe(2000);
   await create(`${id}/a`, json, "1");
-  const reasons = [];
-  let [renewals, calls] = [0, 0];
+  const [steps, losses] = [["TimeoutError", "fenced"], []];
+  const kindOf = (error) => (error.code === "fenced" ? "fenced" : error.name);
+  let running;
   const worker = start(t, id, {
     leaseMs: 2000,
     async handler({ signal }) {
-      calls++;
-      if (reasons.length < 2) await aborted(signal), reasons.push(signal.reason.code === "fenced" ? "fenced" : signal.reason.name);
+      if (steps.length === 0 || losses.length === 6) return;
+      running = { renewals: 0 };
+      await aborted(signal);
+      losses.push(signal.reason);
+      // A stall of the machine can end the lease before the fault does. The next call then repeats the step.
+      if (running.faulted && kindOf(signal.reason) === steps[0]) steps.shift();
+      running = undefined;
     },
     async fetch(url, init) {
-      if (String(url).endsWith("/ack") && reasons.length === 0 && ++renewals > 4) throw new TypeError("the network is down");
-      if (String(url).endsWith("/ack") && reasons.length === 1 && calls === 2) await fetch(String(url).replace(/ack$/, "release"), init);
+      if (running && String(url).endsWith("/ack") && (steps[0] === "fenced" || ++running.renewals > 4)) {
+        running.faulted = true;
+        if (steps[0] !== "fenced") throw new TypeError("the network is down");
+        await fetch(String(url).replace(/ack$/, "release"), init);
+      }
       return fetch(url, init);
     },
   });
   await acknowledged(id, `${id}/a`);
-  assert.deepEqual([reasons, renewals > 4, worker.errors.length], [["TimeoutError", "fenced"], true, 2]);
+  const errors = worker.errors.map(({ error }) => error);
+  assert.deepEqual([steps, new Set(errors.map(kindOf))], [[], new Set(["TimeoutError", "fenced"])]);
+  assert.deepEqual(errors.filter((error) => losses.includes(error)), losses, "each loss is reported once");
 });
 
 test("a stream that always fails is reported, pauses, and blocks no other", async (t) => {
