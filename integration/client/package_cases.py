@@ -4,6 +4,7 @@ The arguments are a server whose --max-body is 1 MiB, one with --url-key, and th
 """
 
 import asyncio
+import copy
 import faulthandler
 import gc
 import json
@@ -43,8 +44,11 @@ Fault = Callable[[httpx.Request], httpx.Response]
 
 
 def forward(request: httpx.Request) -> httpx.Response:
-    """Send a request's stream, as a transport does."""
-    response = network.handle_request(request)
+    """Send a request's stream, as a transport does, but without its timeouts."""
+    untimed = copy.copy(request)
+    untimed.stream = request.stream
+    untimed.extensions = {**request.extensions, "timeout": {}}
+    response = network.handle_request(untimed)
     response.read()
     headers = [h for h in response.headers.items() if h[0] != "content-encoding"]
     return httpx.Response(
@@ -501,6 +505,8 @@ class Lifetimes(Case):
         self.assertEqual(child.exitcode, 0)
 
     def test_a_child_has_its_own_connections_and_producers(self) -> None:
+        limits = httpx.Limits(keepalive_expiry=None)
+        self.enterContext(mock.patch.dict("ursula._clients.OPTIONS", limits=limits))
         bucket = self.enterContext(Bucket(server, bucket=self.name))
         stream = bucket.stream(self.stream.name)
         stream.append(1)
@@ -532,7 +538,7 @@ class Lifetimes(Case):
 
     def test_a_second_loop_works_or_sends_nothing(self) -> None:
         stream = AsyncBucket(server, bucket=self.name).stream(self.stream.name)
-        http = httpx.AsyncClient()
+        http = httpx.AsyncClient(timeout=None)
         other = AsyncBucket(server, bucket=self.name, http=http).stream(stream.name)
         with warnings.catch_warnings(action="ignore", category=ResourceWarning):
             asyncio.run(stream.append(1))
@@ -823,7 +829,7 @@ class Cancellations(Case):
             limits = httpx.Limits(max_keepalive_connections=0)
             async with (
                 await asyncio.start_server(relay, "127.0.0.1", 0) as listener,
-                httpx.AsyncClient(limits=limits) as http,
+                httpx.AsyncClient(limits=limits, timeout=None) as http,
             ):
                 url = f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
                 bucket = AsyncBucket(url, bucket=self.name, http=http)

@@ -14,6 +14,7 @@ import os
 import socket
 import sys
 import threading
+import time
 import unittest
 import uuid
 from collections.abc import AsyncIterator, Callable
@@ -62,9 +63,18 @@ threading.Thread(target=proxy.serve_forever, daemon=True).start()
 os.environ["URSULA_URL"] = f"http://127.0.0.1:{proxy.server_port}"
 app, uvicorn = importlib.import_module("app"), importlib.import_module("uvicorn")
 listener = socket.create_server(("127.0.0.1", 0))
-backend = uvicorn.Server(uvicorn.Config(app.app, log_config=None))
+# By default, uvicorn would close an idle connection while httpx may still reuse it.
+config = uvicorn.Config(app.app, log_config=None, timeout_keep_alive=3600)
+backend = uvicorn.Server(config)
 threading.Thread(target=backend.run, args=[[listener]], daemon=True).start()
 sessions = f"http://127.0.0.1:{listener.getsockname()[1]}/sessions"
+
+
+def put(url: str, **options: Any) -> httpx.Response:
+    """Send a PUT to the cluster, and repeat it after a change of leader."""
+    while (response := client.put(url, **options)).status_code == 503:
+        time.sleep(0.1)
+    return response
 
 
 def turn(name: str, prompt: str) -> None:
@@ -219,11 +229,11 @@ class Cases(unittest.TestCase):
         for route in "snapshot", "retention":
             url = f"{cluster}/v1/stream/__ds/{route}/sessions/{self.trip}"
             body = {"state": 1} if route == "snapshot" else None
-            client.put(url, params=at, json=body).raise_for_status()
+            put(url, params=at, json=body).raise_for_status()
         self.assertEqual(audit(self.boat), ("incomplete", 4, ["verified", "trimmed"]))
 
     def test_a_replaced_source_is_reported(self) -> None:
-        client.put(f"{cluster}/other").raise_for_status()
+        self.assertIn(put(f"{cluster}/other").status_code, (201, 409))  # 409: a repeat
         source = bucket.stream_at("/other/source")
         source.create()
         source.append(1, 2)

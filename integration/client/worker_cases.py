@@ -38,6 +38,12 @@ class Call:
     def finish(self) -> None:
         self.result.set_result(None)
 
+    def fail(self) -> None:
+        """Raise in the handler, and wait until the worker has recorded that."""
+        self.result.set_exception(ValueError("why"))
+        while self.job.record["running"]:
+            time.sleep(0.01)
+
 
 class Link(httpx.BaseTransport):
     """A worker's network. It notes the acks, and can fail."""
@@ -91,7 +97,7 @@ class Cases(unittest.TestCase):
         call.result.result()
 
     def start(self, lanes: int = 8) -> tuple[Worker, Future[None]]:
-        http = httpx.Client(transport=self.link)
+        http = httpx.Client(transport=self.link, timeout=None)
         bucket = Bucket(
             server, bucket=self.bucket, http=http, on_retry=self.causes.append
         )
@@ -195,7 +201,7 @@ class Cases(unittest.TestCase):
             self.start()
             self.expect("long")
             self.add("b", "bad")
-            self.expect("bad").result.set_exception(ValueError("why"))
+            self.expect("bad").fail()
             self.link.renewals(3)
             self.add("c", "new")
             self.expect("new")
@@ -214,9 +220,7 @@ class Cases(unittest.TestCase):
             # The first failure adds a second, and a minute is the limit.
             for fails, retried in (5, 16), (21, 31), (71, 131):
                 clock.monotonic.return_value = fails
-                call.result.set_exception(ValueError("timeout"))
-                while call.job.record["running"]:
-                    time.sleep(0.01)
+                call.fail()
                 self.link.renewals(3)  # one in flight, the failure, and the next
                 clock.monotonic.return_value = retried - 0.5
                 self.add(f"c{fails}", "new")
@@ -382,8 +386,8 @@ class Cases(unittest.TestCase):
         finished.finish()
         while "count" in finished.job.record:
             time.sleep(0.01)
-        with mock.patch("ursula._worker.time") as clock:
-            clock.monotonic = lambda: time.monotonic() + 600
+        later = mock.Mock(monotonic=lambda: time.monotonic() + 600)
+        with mock.patch("ursula._worker.time", later):
             running.job.cancelled.wait()
         self.release(ack)
         self.link.down = False
