@@ -114,12 +114,16 @@ func (s slowRoots) Replace(ctx context.Context, key string, old objstore.Version
 	return s.shared.Replace(ctx, key, old, parts...)
 }
 
+func withSlowRoots(slow *atomic.Bool) func(*Options) {
+	return func(o *Options) {
+		s, _ := o.Objects()
+		o.Objects = func() (Objects, error) { return slowRoots{s.(shared), slow}, nil }
+	}
+}
+
 func TestAChildAwaitsItsFirstCheckpoint(t *testing.T) {
 	var slow atomic.Bool
-	onRareCheckpoints(t, func(o *Options) {
-		s, _ := o.Objects()
-		o.Objects = func() (Objects, error) { return slowRoots{s.(shared), &slow}, nil }
-	}, func(t *testing.T, c *trio) {
+	onRareCheckpoints(t, withSlowRoots(&slow), func(t *testing.T, c *trio) {
 		n := c.peers[0].Node
 		name := inGroup(n, 1, "s")
 		time.Sleep(6 * time.Minute)

@@ -14,10 +14,7 @@ import (
 // lag instead, and the heartbeat has no status of the child.
 func TestAParentReportsTheLagOfItsNewChild(t *testing.T) {
 	var slow atomic.Bool
-	onRareCheckpoints(t, func(o *Options) {
-		s, _ := o.Objects()
-		o.Objects = func() (Objects, error) { return slowRoots{s.(shared), &slow}, nil }
-	}, func(t *testing.T, c *trio) {
+	onRareCheckpoints(t, withSlowRoots(&slow), func(t *testing.T, c *trio) {
 		n := c.peers[0].Node
 		name := inGroup(n, 1, "s")
 		time.Sleep(6 * time.Minute)
