@@ -12,7 +12,22 @@ import { backoff, bucket, fresh, thirdRelease, secret, server, token, until } fr
 
 const { Awareness } = tool("y-protocols/awareness");
 
-// The libraries neither renew nor time out anything, so whatever a test sees is the provider's doing.
+// Reports whether Loro ignores an update that was sent before the previous one arrived, as 1.8 does.
+async function loroDropsLateUpdates() {
+  const [sender, receiver, updates] = [new EphemeralStore(), new EphemeralStore(), []];
+  for (const value of [1, 2]) {
+    sender.set("key", value);
+    updates.push(sender.encode("key"));
+    await pause(5);
+  }
+  for (const update of updates) receiver.apply(update);
+  for (const store of [sender, receiver]) store.destroy();
+  return receiver.get("key") === 1;
+}
+
+// The libraries neither renew nor time out anything, so whatever a test sees is the provider's doing. Loro 1.8 is the exception:
+// only a renewal or the timeout corrects an update that it has dropped.
+const loroTimeoutMs = (await loroDropsLateUpdates()) ? 30_000 : 3_600_000;
 const rosters = {
   yjs(doc, name, awareness = new Awareness(doc)) {
     clearInterval(awareness._checkInterval);
@@ -21,7 +36,7 @@ const rosters = {
       all: () => Object.fromEntries([...awareness.getStates().values()].filter((state) => state.name).map((state) => [state.name, state.value])),
     };
   },
-  loro(doc, name, ephemeral = new EphemeralStore(3_600_000)) {
+  loro(doc, name, ephemeral = new EphemeralStore(loroTimeoutMs)) {
     return {
       options: { ephemeral }, channel: "loro", set: (value) => (value === null ? ephemeral.delete(name) : ephemeral.set(name, value)),
       all: () => ephemeral.getAllStates(), destroy: () => ephemeral.destroy(),
