@@ -153,6 +153,17 @@ test("an answer outlives its signed URL, which grants nothing else", async () =>
   expect([401, 403]).toContain((await fetch(stream, { method: "DELETE", headers })).status);
 });
 
+test("a page that loads while the backend restarts opens afterwards, unless it is refused", async () => {
+  const answers = [502, 502];
+  await context.route(/\/open$/, (route) => (answers.length > 0 ? route.fulfill({ status: answers.pop() }) : route.continue()));
+  const page = await visit();
+  await ask(page, "Why?");
+  await expectRows(page, conversation("Why?"));
+  await context.route(/\/open$/, (route) => route.fulfill({ status: 403 }));
+  await page.reload();
+  await page.getByText("This chat cannot be opened").waitFor();
+});
+
 test("a tab goes on if a renewed URL has expired too, and reports a lasting refusal", async () => {
   const [writer, reader] = [await visit(), await context.newPage()];
   await ask(writer, "Why?");

@@ -94,8 +94,22 @@ onSubmit(async (text) => {
 async function renew() {
   const response = await fetch(`/api/chat/${encodeURIComponent(id)}/open`, { method: "POST" });
   const url = response.headers.get("Location");
-  if (!url) throw new Error((await response.text()) || response.statusText);
+  if (!url) throw new Error((await response.text()) || response.statusText, { cause: response.status });
   return url;
+}
+
+/** Waits for a backend that is restarting. The SDK retries the later calls of `renew`. */
+async function firstUrl() {
+  for (;;) {
+    try {
+      return await renew();
+    } catch (error) {
+      if (error instanceof Error && Number(error.cause) < 500) throw error;
+      update({ notice: "The backend is unavailable. Retrying." });
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+      update({ notice: "" });
+    }
+  }
 }
 
 /** @param {Stream<UIMessage>} questions */
@@ -121,7 +135,7 @@ async function follow(questions) {
 }
 
 try {
-  await follow(new Stream(await renew(), { renew }));
+  await follow(new Stream(await firstUrl(), { renew }));
 } catch (error) {
   update({ loaded: false, notice: `This chat cannot be opened. ${error instanceof Error ? error.message : error}` });
 }
