@@ -253,10 +253,13 @@ test("a tool runs once after its approval, whatever tabs and reloads do, and not
   await expectRows(second, want);
 
   await ask(first, "Pay again?");
+  await approve(second).waitFor();
   await first.getByRole("button", { name: "Deny" }).click();
   want.push("Pay again?", want[1], 'pay {"euros":20}: denied', replyTo(["Pay?", "Pay again?"]));
   await expectRows(first, want);
-  await ask(first, "Why?");
+  await ask(second, "Why?");
+  want.push("Why?", replyTo(["Pay?", "Pay again?", "Why?"]));
+  await expectRows(second, want);
   await second.reload();
-  await expectRows(second, [...want, "Why?", replyTo(["Pay?", "Pay again?", "Why?"])]);
+  await expectRows(second, want);
 });

@@ -50,10 +50,14 @@ function enqueue(turn) {
 /** Shows a stored question with its answer, unless this tab has asked it. @param {UIMessage} question */
 async function replay(question) {
   if (chat.messages.some(({ id }) => id === question.id)) return;
-  // Another tab may have decided meanwhile.
-  if (chat.lastMessage?.parts.some((part) => isToolUIPart(part) && part.state === "approval-requested")) await resume();
+  await refreshApprovals();
   chat.messages = [...chat.messages, question];
   await resume();
+}
+
+/** Reads the last message again if it awaits an approval, because another tab may have decided meanwhile. */
+async function refreshApprovals() {
+  if (chat.lastMessage?.parts.some((part) => isToolUIPart(part) && part.state === "approval-requested")) await resume();
 }
 
 const lastQuestion = () => chat.messages.findLast(({ role }) => role === "user")?.id ?? "";
@@ -80,6 +84,7 @@ onSubmit(async (text) => {
   let accepted = true;
   await enqueue(async () => {
     update({ notice: "" });
+    await refreshApprovals();
     const position = chat.messages.filter(({ role }) => role === "user").length;
     await chat.sendMessage(question, { headers: { [answerHeader]: question.id }, body: { position } });
     if (!chat.error) return;
