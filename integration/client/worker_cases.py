@@ -451,6 +451,8 @@ class Cases(unittest.TestCase):
                     ended.set()
 
         async def main() -> None:
+            eager = getattr(asyncio, "eager_task_factory", None)  # from Python 3.12 on
+            asyncio.get_running_loop().set_task_factory(eager)
             async with AsyncBucket(server, bucket=self.bucket) as bucket:
                 worker = AsyncWorker(bucket, "w", "jobs/*", handle, lease=600)
                 running = asyncio.create_task(worker.run())

@@ -17,7 +17,6 @@ from ._connection import Proof, Retries, has_fields, has_offset, limit_waits, lo
 from ._errors import FAILURES, UrsulaError, describe, is_lasting
 from ._json import JSON, encode
 from ._responses import Batch
-from ._runtime import Task
 from ._urls import stream_path
 
 
@@ -32,7 +31,7 @@ class Job:
     started: bool = False
     took: float = 0  # the seconds until the handler raised
     unread: Exception | None = None  # why the message could not be read
-    task: Task | None = None  # while a cancellation may interrupt it
+    task: asyncio.Task[Any] | None = None  # while a cancellation may interrupt it
 
     def cancel(self) -> None:
         """Tell the handler to end. With asyncio, this also cancels its task."""
@@ -248,10 +247,10 @@ class AsyncWorker:
         async def work() -> None:
             # A task that is cancelled before it begins would never end its job.
             if self._runtime.interrupts:
-                job.task = task
+                job.task = asyncio.current_task()  # an eager one runs within spawn
             await self._handle(job)
 
-        task = self._runtime.spawn(work())
+        self._runtime.spawn(work())
 
     async def _handle(self, job: Job) -> None:
         record = _excused(job.record)  # until the handler is called
