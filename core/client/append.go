@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -84,8 +85,8 @@ func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err er
 	if p.unsettled != nil {
 		return "", fmt.Errorf("an earlier append is unsettled: %w", p.unsettled)
 	}
-	r, err := p.stream.AppendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
-	refused, ok := errors.AsType[*Error](err)
+	r, full, err := p.stream.appendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
+	refused, ok := errors.AsType[*Error](cmp.Or(full, err))
 	switch {
 	case err == nil && r.Duplicate && p.doubt.hasOther(body):
 		// The stored body may also be this one, repeated by a retry or a proxy, so it is not sent
@@ -125,20 +126,31 @@ type Receipt struct {
 // temporary failures. Unlike a Producer, the caller keeps the numbers, so it can resume an earlier
 // run. If the first number is not the next one, the error matches ErrGap.
 func (s *Stream) AppendOnce(ctx context.Context, q Sequence, contentType string, body []byte) (r Receipt, err error) {
-	attempts := 0
+	r, _, err = s.appendOnce(ctx, q, contentType, body)
+	return r, err
+}
+
+// appendOnce is AppendOnce. If a full bucket has refused the last attempt, it also returns that
+// refusal, which settles the outcome even if err is the context's.
+func (s *Stream) appendOnce(ctx context.Context, q Sequence, contentType string, body []byte) (r Receipt, full, err error) {
+	unknown := false // an attempt may have been stored
 	err = s.withRetries(ctx, func() error {
 		h, status, err := s.roundTrip(ctx, request{
 			op: "append", method: http.MethodPost, header: q.header(contentType), body: bytes.NewReader(body), confirms: acknowledges,
 		})
 		highest, _ := strconv.ParseUint(h.Get(headerProducerSeq), 10, 64) // 0 if it is absent
-		attempts++
-		r = Receipt{Next: nextOffset(h), Duplicate: status == http.StatusNoContent, Retried: attempts > 1}
-		if err == nil {
+		r = Receipt{Next: nextOffset(h), Duplicate: status == http.StatusNoContent, Retried: unknown}
+		switch full = nil; {
+		case err == nil:
 			r.Highest = max(highest, q.Last)
+		case isBucketFull(err):
+			full = err
+		default:
+			unknown = true
 		}
 		return err
 	})
-	return r, err
+	return r, full, err
 }
 
 func (q Sequence) header(contentType string) http.Header {

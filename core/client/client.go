@@ -9,8 +9,7 @@
 //   - Only idempotent requests are retried. Create, Head, Close and reads are retried after a lost
 //     connection, 408, 429 or 5xx, with exponential backoff or as Retry-After specifies. A plain
 //     Append is not, because it may have been stored. A Producer's append is, because the server
-//     deduplicates it. A 501 ends the call, and so does the 429 of a full bucket unless
-//     Retry.Attempts sets no limit.
+//     deduplicates it. A 501 ends the call.
 //   - No call retries in silence: see Retry.OnFailure. One that runs out of attempts returns the
 //     last failure.
 //   - A status 2xx is a success only if the response is the protocol's answer to the request. Any

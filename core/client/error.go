@@ -90,7 +90,8 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// codeBucketFull has the status 429, but lasts until somebody makes room.
+// codeBucketFull has the status 429. Calls retry it, but unlike a temporary failure it shows that
+// nothing was stored.
 const codeBucketFull = "bucket-full"
 
 // temporary says whether the same request may succeed a moment later. All clients agree on this, by

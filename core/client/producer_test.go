@@ -1,11 +1,13 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 	"unicode"
 )
 
@@ -85,7 +87,14 @@ func TestProducerAcknowledgesOnlyWhatIsStored(t *testing.T) {
 					'p': storing(refusalCase{Status: http.StatusBadRequest}),
 				}[letter])
 			}
-			p := serve(t, f).Producer("p", 0, "text/plain")
+			s := serve(t, f)
+			s.pause = func(context.Context, time.Duration) error {
+				if c.answers[f.sent()-1] == 'r' { // the caller ends a wait for room
+					return context.Canceled
+				}
+				return nil
+			}
+			p := s.Producer("p", 0, "text/plain")
 			for _, letter := range c.bodies {
 				_, err := p.Append(t.Context(), []byte{byte(unicode.ToLower(letter))})
 				if (err != nil) != unicode.IsUpper(letter) {
@@ -100,7 +109,7 @@ func TestProducerAcknowledgesOnlyWhatIsStored(t *testing.T) {
 }
 
 func TestProducerTakesADuplicateForItsOwnAfterACertainRefusal(t *testing.T) {
-	for _, refusal := range []refusalCase{{Status: 413}, {Status: 400, Code: "invalid-json"}, {Status: 429, Code: "bucket-full"}} {
+	for _, refusal := range []refusalCase{{Status: 413}, {Status: 400, Code: "invalid-json"}} {
 		f := &fake{mediaType: "text/plain", refuse: []http.Handler{refusal}, cut: func(n int) int { return 1 - n }}
 		p := serve(t, f).Producer("p", 0, "text/plain")
 		if _, err := p.Append(t.Context(), []byte("a")); err == nil {

@@ -14,7 +14,8 @@ import (
 // Retry is the policy for retrying temporary failures.
 type Retry struct {
 	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative
-	// number retries until the context ends. Only then does a call wait for room in a full bucket.
+	// number retries until the context ends. With a limit, a call that waits for room in a full
+	// bucket returns that refusal also if the context's deadline leaves no time for another attempt.
 	Attempts int
 	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10
 	// s. Pauses have 20% jitter, so that clients do not all retry at once. A longer Retry-After
@@ -61,14 +62,27 @@ func (r *retries) failed(ctx context.Context, err error) error {
 	}
 	next, most := r.Next(), r.stream.retry.Attempts
 	full := isBucketFull(err)
-	again := temporary(err) || full && most < 0
-	if !again || (most > 0 && r.Failures >= most) {
+	if !temporary(err) && !full || (most > 0 && r.Failures >= most) {
+		return err
+	}
+	next = max(requestedDelay(err), next)
+	deadline, limited := ctx.Deadline()
+	keepsRefusal := full && most > 0 && limited
+	if keepsRefusal && time.Until(deadline) < next+lastAttempt {
 		return err
 	}
 	r.report(ctx, err, full && !r.full)
 	r.full = r.full || full
-	return r.stream.pause(ctx, max(requestedDelay(err), next))
+	ended := r.stream.pause(ctx, next)
+	if keepsRefusal && time.Until(deadline) <= 0 { // OnFailure or the pause took longer than planned
+		return err
+	}
+	return ended
 }
+
+// lastAttempt is the time before its deadline in which a call does not ask a full bucket again. If
+// the deadline interrupted that request, a certain refusal would become an unknown outcome.
+const lastAttempt = 250 * time.Millisecond
 
 // report tells the application once why consecutive attempts fail. Live connections break
 // routinely, so that alone is not logged. A failure that is urgent is told in any case.

@@ -45,8 +45,8 @@ func (c refusalCase) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write([]byte(body))
 }
 
-// checkCase requires that calls make one attempt if the case is lasting, and otherwise all three,
-// with the cause for the hook.
+// checkCase requires that calls make one attempt if the case is lasting and not awaited, and
+// otherwise all three, with the cause for the hook.
 func checkCase(t *testing.T, c refusalCase, url string, transport http.RoundTripper) {
 	t.Helper()
 	for name, call := range map[string]func(*Stream) error{
@@ -64,7 +64,8 @@ func checkCase(t *testing.T, c refusalCase, url string, transport http.RoundTrip
 		retries := 0
 		s.pause = func(context.Context, time.Duration) error { retries++; return nil }
 		err = call(s)
-		if err == nil || c.Lasting && retries+len(causes) > 0 || !c.Lasting && (retries != 2 || len(causes) != 1) {
+		ends := c.Lasting && !c.Awaited
+		if err == nil || ends && retries+len(causes) > 0 || !ends && (retries != 2 || len(causes) != 1) {
 			t.Errorf("%s, %s: %v after %d retries, and the hook got %v", c.Name, name, err, retries, causes)
 		}
 		for _, err := range append(causes, err) {
