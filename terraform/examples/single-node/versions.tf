@@ -1,15 +1,10 @@
 terraform {
   required_version = ">= 1.11"
 
-  # The upper bounds are the tested versions, so terraform init selects them. See ../../README.md.
   required_providers {
     aws = {
       source  = "hashicorp/aws"
-      version = ">= 6.25, <= 6.46.0"
-    }
-    random = {
-      source  = "hashicorp/random"
-      version = ">= 3.7, <= 3.9.0"
+      version = "~> 6.25"
     }
   }
 }
