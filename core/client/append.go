@@ -44,13 +44,14 @@ func (s *Stream) Append(ctx context.Context, body io.Reader, o AppendOptions) (O
 }
 
 // Producer appends to one stream exactly once and in order, even if connections break: the server
-// deduplicates retries by epoch and sequence number. It is not safe for concurrent use.
+// deduplicates retries by epoch and sequence number. Concurrent calls take turns.
 //
 // Invariant: seq is the number of appends that the server has acknowledged in this epoch.
 type Producer struct {
 	stream      *Stream
 	id          string
 	contentType string
+	turn        chan struct{} // holds a value during Append, and guards the fields below
 	epoch, seq  uint64
 	unsettled   error // an append whose outcome will never be known; nothing may follow it
 	doubt       doubt // refused appends that may have used seq
@@ -72,7 +73,7 @@ func (d doubt) hasOther(body []byte) bool {
 // share an id and an epoch. A restarted producer that reuses its id must use the next epoch, which
 // fences its predecessor (ErrFenced).
 func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer {
-	return &Producer{stream: s, id: id, epoch: epoch, contentType: contentType}
+	return &Producer{stream: s, id: id, epoch: epoch, contentType: contentType, turn: make(chan struct{}, 1)}
 }
 
 // Append stores body once and returns the tail after it. If retries run out or ctx ends with the
@@ -82,6 +83,16 @@ func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer
 // a lost response or is a proxy's. Repeating the same body is safe in any case. If the refused body
 // was stored after all, a call with another body fails, and so do all later calls.
 func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err error) {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	// Even a program with one goroutine needs this if its logger appends: see warner.
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
 	if p.unsettled != nil {
 		return "", fmt.Errorf("an earlier append is unsettled: %w", p.unsettled)
 	}
@@ -96,6 +107,7 @@ func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err er
 		return "", p.unsettled
 	case err == nil:
 		p.seq, p.doubt = p.seq+1, doubt{}
+	case errors.Is(err, errInvalidHeader): // nothing was sent
 	case !ok || refused.temporary() || refused.Status == http.StatusSeeOther:
 		// A 303 may follow a write.
 		p.unsettled = err

@@ -21,6 +21,7 @@ import (
 type Buckets struct {
 	root    string
 	options Options
+	warner  *warner
 }
 
 // Properties holds a bucket's settings and usage by name, as JSON values.
@@ -28,9 +29,21 @@ type Properties map[string]json.RawMessage
 
 // OpenBuckets returns the client of the buckets on the server at rawURL. It sends nothing.
 func OpenBuckets(rawURL string, o Options) (*Buckets, error) {
-	b := &Buckets{strings.TrimSuffix(rawURL, "/") + "/", o}
-	_, err := Open(b.root, o)
+	b := &Buckets{strings.TrimSuffix(rawURL, "/") + "/", o, &warner{hook: o.OnWarning}}
+	_, err := b.open("")
+	if err == nil {
+		warnOfRoot(b.warner, rawURL)
+	}
 	return b, err
+}
+
+// open returns the client of a path below the server's URL.
+func (b *Buckets) open(path string) (*Stream, error) {
+	s, err := Open(b.root+path, b.options)
+	if err == nil {
+		s.warner = b.warner
+	}
+	return s, err
 }
 
 // List returns the buckets sorted by name, without their usage.
@@ -76,7 +89,7 @@ func (b *Buckets) Create(ctx context.Context, name string, settings Properties) 
 	if err != nil {
 		return fmt.Errorf("settings: %w", err)
 	}
-	s, err := Open(b.root+url.PathEscape(name), b.options)
+	s, err := b.open(url.PathEscape(name))
 	if err != nil {
 		return err
 	}
@@ -89,7 +102,7 @@ func (b *Buckets) Create(ctx context.Context, name string, settings Properties) 
 func (b *Buckets) Purge(ctx context.Context, name string) error {
 	attempts := 0
 	r := request{op: "purge", method: http.MethodDelete, query: url.Values{"purge": {"true"}}, confirms: noContent}
-	s, err := Open(b.root+url.PathEscape(name), b.options)
+	s, err := b.open(url.PathEscape(name))
 	if err != nil {
 		return err
 	}
@@ -105,7 +118,7 @@ func (b *Buckets) Purge(ctx context.Context, name string) error {
 
 // doJSON sends a request for a path below the server's root, and decodes the answer.
 func (b *Buckets) doJSON(ctx context.Context, path string, r request, body []byte, answer any) error {
-	s, err := Open(b.root+path, b.options)
+	s, err := b.open(path)
 	if err != nil {
 		return err
 	}
@@ -174,7 +187,8 @@ type Listed struct {
 // Created returns the stream's creation time.
 func (l *Listed) Created() time.Time { return time.UnixMilli(l.CreatedMS) }
 
-// OpenBucket returns the client of a bucket on the server at rawURL. It sends nothing.
+// OpenBucket returns the client of a bucket on the server at rawURL, which does not include
+// /v1/stream. It sends nothing.
 func OpenBucket(rawURL, bucket string, o Options) (*Bucket, error) {
 	if bucket == "" {
 		return nil, errors.New("the bucket has no name")
@@ -182,7 +196,9 @@ func OpenBucket(rawURL, bucket string, o Options) (*Bucket, error) {
 	_, listing := bucketURLs(rawURL, bucket)
 	b := &Bucket{name: bucket, server: rawURL, options: o}
 	var err error
-	b.listing, err = Open(listing, o)
+	if b.listing, err = Open(listing, o); err == nil {
+		warnOfRoot(b.listing.warner, rawURL)
+	}
 	return b, err
 }
 
@@ -209,7 +225,7 @@ func (b *Bucket) Stream(name string) (*Stream, error) {
 func (b *Bucket) open(rawURL string) (*Stream, error) {
 	s, err := Open(rawURL, b.options)
 	if err == nil {
-		s.token = b.listing.token
+		s.token, s.warner = b.listing.token, b.listing.warner
 	}
 	return s, err
 }

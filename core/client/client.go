@@ -5,7 +5,8 @@
 //
 //   - Every byte is delivered once. Pages and Tail yield data together with the offset after it,
 //     and only once the server has confirmed that offset. If the connection breaks earlier, the
-//     same bytes are requested again.
+//     same bytes are requested again, in smaller responses if the link does not carry them. Only
+//     a JSON message, a snapshot, or an append in a bootstrap or Yjs document cannot be divided.
 //   - Only idempotent requests are retried. Create, Head, Close and reads are retried after a lost
 //     connection, 408, 429 or 5xx, with exponential backoff or as Retry-After specifies. A plain
 //     Append is not, because it may have been stored. A Producer's append is, because the server
@@ -14,8 +15,9 @@
 //     last failure.
 //   - A status 2xx is a success only if the response is the protocol's answer to the request. Any
 //     other, such as a proxy's page, is ErrUnconfirmed and counts as a lost connection.
-//   - A response that stalls for two minutes counts as a lost connection. A live read may be idle,
-//     and the caller may take its time, for any period.
+//   - A request or response that stalls for two minutes counts as a lost connection. An upload gets
+//     a second more for each 8 KiB, up to 4 MiB, which may still be in the connection's buffers. A
+//     live read may be idle, and the caller may take its time, for any period.
 //   - The token goes only to the origin of the stream's URL, also after a redirect. A redirect that
 //     would turn a write into a GET is a refusal.
 //   - Refusals are values: an *Error carries the status and the problem document, and
@@ -70,6 +72,9 @@ type Options struct {
 	// PageBytes asks an Ursula server for pages and live batches of at most this size, or one JSON
 	// message; 0 leaves the size to the server.
 	PageBytes int64
+	// OnWarning, if set, is told of likely mistakes, such as a server URL that ends in /v1/stream.
+	// Without it they go to slog's default logger. It may be called concurrently.
+	OnWarning func(message string)
 }
 
 // DefaultMaxBatch is the default of Options.MaxBatch. It is far above usual page sizes, but bounds
@@ -83,6 +88,7 @@ type Stream struct {
 	token     *credential
 	http      *http.Client
 	retry     Retry
+	warner    *warner
 	maxBatch  int64
 	pageBytes int64
 	pause     func(context.Context, time.Duration) error // replaced by tests
@@ -103,6 +109,7 @@ func Open(rawURL string, opts Options) (*Stream, error) {
 	query.Del("token")
 	u.RawQuery = query.Encode()
 	s := &Stream{url: u, token: token, retry: opts.Retry.orDefault(), maxBatch: opts.MaxBatch, pageBytes: opts.PageBytes, pause: pause}
+	s.warner = &warner{hook: opts.OnWarning}
 	s.http = redirect.Confine(cmp.Or(opts.HTTP, &http.Client{}))
 	if s.maxBatch == 0 {
 		s.maxBatch = DefaultMaxBatch

@@ -5,10 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"mime"
-	"mime/multipart"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -21,50 +17,6 @@ type Snapshot struct {
 	ContentType string
 	Data        []byte
 	Digest      string // set by the server; PublishSnapshot ignores it
-}
-
-// Document is what a new reader of a stream needs. To follow it, call Tail at Next.
-type Document struct {
-	Snapshot *Snapshot // nil if the stream has none
-	Updates  [][]byte  // the messages after it; of a stream that is not JSON, the appends
-	Next     Offset
-	Closed   bool
-}
-
-// Bootstrap reads the stream's snapshot and all messages after it in one request, up to
-// Options.MaxBatch bytes.
-func (s *Stream) Bootstrap(ctx context.Context) (d Document, err error) {
-	err = s.extension("bootstrap", "").fetch(ctx, request{op: "bootstrap"}, func(h http.Header, body []byte) (err error) {
-		if d, err = parseBootstrap(h, body); err != nil {
-			return fmt.Errorf("%w: bootstrap: %w", ErrProtocol, err)
-		}
-		return nil
-	})
-	return d, err
-}
-
-func parseBootstrap(h http.Header, body []byte) (Document, error) {
-	d := Document{Next: nextOffset(h), Closed: isTrue(h, headerClosed)}
-	_, parameters, _ := mime.ParseMediaType(h.Get(headerContentType))
-	parts := multipart.NewReader(bytes.NewReader(body), parameters["boundary"])
-	for first := true; ; first = false {
-		part, err := parts.NextRawPart()
-		if err == io.EOF && !first {
-			return d, nil
-		}
-		if err != nil {
-			return Document{}, err
-		}
-		data, err := io.ReadAll(part)
-		switch at := Offset(h.Get(headerSnapshotOffset)); {
-		case err != nil:
-			return Document{}, err
-		case !first:
-			d.Updates = append(d.Updates, data)
-		case at != Start:
-			d.Snapshot = &Snapshot{at, part.Header.Get(headerContentType), data, h.Get(headerSnapshotDigest)}
-		}
-	}
 }
 
 // Snapshot reads the stream's snapshot. Without one the error matches ErrNotFound, and has the code

@@ -22,6 +22,7 @@ type eventReader struct {
 	limit   int64 // bytes of one event
 	afterCR bool  // the last line ended with CR: an LF that follows belongs to it
 	line    []byte
+	size    int64 // bytes in the complete lines of the current event
 }
 
 func newEventReader(r io.Reader, limit int64) *eventReader {
@@ -32,7 +33,7 @@ func newEventReader(r io.Reader, limit int64) *eventReader {
 // response.
 func (r *eventReader) next() (event, error) {
 	var e event
-	var size int64
+	r.size = 0
 	for {
 		line, err := r.readLine()
 		if errors.Is(err, errStalled) && e.name == "" && e.data == nil && len(r.line) == 0 {
@@ -41,20 +42,23 @@ func (r *eventReader) next() (event, error) {
 		if err != nil {
 			return event{}, err
 		}
-		size += int64(len(line))
-		if size > r.limit {
+		r.size += int64(len(line))
+		if r.size > r.limit {
 			return event{}, fmt.Errorf("%w: an event holds more than %d bytes", ErrTooLarge, r.limit)
 		}
 		if len(line) == 0 {
 			if e.data != nil {
 				return e, nil
 			}
-			e, size = event{}, 0
+			e, r.size = event{}, 0
 			continue
 		}
 		e.field(line)
 	}
 }
+
+// unfinished returns how many bytes of an event had arrived when next failed.
+func (r *eventReader) unfinished() int64 { return r.size + int64(len(r.line)) }
 
 // field adds one line to the event.
 func (e *event) field(line []byte) {

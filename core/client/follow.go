@@ -162,6 +162,7 @@ func (w *prefixWatcher) handle(e event) error {
 // events passes events to take, reconnecting as needed, until take returns errEnd or an error is
 // not retried.
 func (s *Stream) events(ctx context.Context, newRequest func() request, take func(event) error) error {
+	s.warnOfPool()
 	attempts := s.retries()
 	for {
 		err := s.eventsOnce(ctx, newRequest(), func(e event) error {

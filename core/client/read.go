@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,11 +54,11 @@ func (s *Stream) Pages(ctx context.Context, from Offset) iter.Seq2[Batch, error]
 // Page reads one page at from. If maxBytes is positive, it asks for at most that many bytes, or one
 // JSON message. Only Ursula knows this limit.
 func (s *Stream) Page(ctx context.Context, from Offset, maxBytes int64) (page Batch, err error) {
-	err = s.withRetries(ctx, func() (err error) {
-		page, err = s.page(ctx, from, maxBytes)
-		return err
-	})
-	return page, err
+	if page, err = s.page(ctx, from, maxBytes); err == nil {
+		return page, nil
+	}
+	attempts := s.retries()
+	return s.retryPage(ctx, &attempts, from, maxBytes, err)
 }
 
 // reasonTimeout limits the wait of AddReason.
@@ -85,7 +86,7 @@ func (s *Stream) page(ctx context.Context, from Offset, maxBytes int64) (Batch, 
 		return Batch{}, err
 	}
 	defer resp.Body.Close()
-	page, err := s.batch(resp)
+	page, err := s.dataBatch(resp)
 	if err == nil {
 		page.First, err = firstOffset(from, resp.Header), checkNotRewound(from, page.Next)
 		page.Offsets, page.Snapshot = hasExtension(resp.Header, "message-offsets-v1"), Offset(resp.Header.Get("Stream-Snapshot-Offset"))
@@ -122,17 +123,41 @@ func readQuery(from Offset, maxBytes int64) url.Values {
 	return query
 }
 
-// batch reads a whole response. A body that breaks off is an error, and nothing of it is used.
-func (s *Stream) batch(resp *http.Response) (Batch, error) {
+// body reads a response's body. If that breaks off, it returns what has arrived, and a *cutError.
+func (s *Stream) body(resp *http.Response) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(resp.Body, s.maxBatch+1))
 	if err != nil {
-		return Batch{}, fmt.Errorf("read: %w", err)
+		return data, cutOff(resp, data, err)
 	}
 	if int64(len(data)) > s.maxBatch {
-		return Batch{}, fmt.Errorf("%w: a page holds more than %d bytes", ErrTooLarge, s.maxBatch)
+		return nil, fmt.Errorf("%w: a page holds more than %d bytes", ErrTooLarge, s.maxBatch)
+	}
+	return data, nil
+}
+
+func cutOff(resp *http.Response, data []byte, cause error) error {
+	return &cutError{fmt.Errorf("read: %w", cause), resp.Header, int64(len(data))}
+}
+
+// dataBatch is batch for a read by offset. It also detects a truncated array of messages, in a
+// response that ends with its connection.
+func (s *Stream) dataBatch(resp *http.Response) (Batch, error) {
+	b, err := s.batch(resp)
+	unframed := resp.ProtoMajor == 1 && resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 && !resp.Uncompressed
+	if err == nil && unframed && IsJSON(resp.Header.Get(headerContentType)) && bytes.HasPrefix(b.Data, []byte("[")) && !json.Valid(b.Data) {
+		return Batch{}, cutOff(resp, b.Data, io.ErrUnexpectedEOF)
+	}
+	return b, err
+}
+
+// batch reads a whole response. A body that breaks off is an error, and nothing of it is used.
+func (s *Stream) batch(resp *http.Response) (Batch, error) {
+	data, err := s.body(resp)
+	if err != nil {
+		return Batch{}, err
 	}
 	if resp.ContentLength < 0 && isShort(resp.Header, data) {
-		return Batch{}, fmt.Errorf("read: %w", io.ErrUnexpectedEOF)
+		return Batch{}, cutOff(resp, data, io.ErrUnexpectedEOF)
 	}
 	b := Batch{
 		Data: data, Next: nextOffset(resp.Header),
@@ -143,7 +168,7 @@ func (s *Stream) batch(resp *http.Response) (Batch, error) {
 
 // isShort reports whether a page from Ursula is truncated, which HTTP cannot detect if a proxy ends
 // responses by closing the connection. The ETag holds the page's start and end positions, and the
-// end is a prefix of the next offset. Truncated JSON fails to parse anyway.
+// end is a prefix of the next offset. For JSON, see dataBatch.
 func isShort(h http.Header, data []byte) bool {
 	var incarnation, from, to uint64
 	_, err := fmt.Sscanf(strings.TrimPrefix(h.Get("ETag"), "W/"), `"%d:%d:%d`, &incarnation, &from, &to)

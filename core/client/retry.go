@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
-	"regexp"
 	"time"
 
 	"ursula/core/base/backoff"
@@ -15,16 +13,22 @@ import (
 type Retry struct {
 	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative
 	// number retries until the context ends. With a limit, a call that waits for room in a full
-	// bucket returns that refusal also if the context's deadline leaves no time for another attempt.
+	// bucket returns that refusal also if the context's deadline leaves no time for another
+	// attempt.
 	Attempts int
 	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10
 	// s. Pauses have 20% jitter, so that clients do not all retry at once. A longer Retry-After
 	// takes precedence.
 	First, Max time.Duration
-	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. It
-	// may be called concurrently. Without it, such failures cause one warning in slog's default
-	// logger, unless a live read reconnects at its first attempt. A wait for room in a full bucket
-	// is reported even if other failures came first.
+	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. A
+	// wait for room in a full bucket is reported even if other failures came first. The call waits
+	// for OnFailure, so it must not use the Producer that has failed. It may be called
+	// concurrently.
+	//
+	// Without it, such failures cause a warning in slog's default logger, unless a live read
+	// reconnects at its first attempt. No call waits for the logger, which may write to a stream. A
+	// Stream, or a Bucket with its streams, logs at most one such warning a minute, and one more of
+	// a full bucket.
 	OnFailure func(error)
 }
 
@@ -48,7 +52,7 @@ func (s *Stream) retries() retries {
 	return retries{Backoff: backoff.Backoff{Schedule: backoff.Schedule{First: s.retry.First, Longest: s.retry.Max}}, stream: s}
 }
 
-// worked notes a success of a live read.
+// worked notes a success of a live read, or other progress of a read.
 func (r *retries) worked() {
 	r.Reset()
 	r.live = true
@@ -93,16 +97,14 @@ func (r *retries) report(ctx context.Context, err error, urgent bool) {
 			notify(err)
 		}
 	case urgent, r.live && r.Failures == 2, !r.live && r.Failures == 1:
-		slog.WarnContext(ctx, "ursula: retrying after a failure; to handle this yourself, set Retry.OnFailure",
+		about := topicRetry
+		if urgent {
+			about = topicFull
+		}
+		r.stream.warner.log(ctx, about, "retrying after a failure; to handle this yourself, set Retry.OnFailure",
 			"url", withoutSecrets(r.stream.URL()), "error", withoutSecrets(err.Error()))
 	}
 }
-
-// secrets matches the user and the query of a URL, and tokens. An error of Options.Renew or of a
-// redirect may have them.
-var secrets = regexp.MustCompile(`(://)[^\s/]*@|\?[^\s"]+|(token=|Bearer )[^\s"]+`)
-
-func withoutSecrets(text string) string { return secrets.ReplaceAllString(text, "$1$2") }
 
 // temporary reports whether a retry may succeed. Unknown errors count as broken connections.
 func temporary(err error) bool {
@@ -113,7 +115,7 @@ func temporary(err error) bool {
 	if errors.Is(err, ErrUnconfirmed) {
 		return true
 	}
-	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge)
+	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge) && !errors.Is(err, errInvalidHeader)
 }
 
 func isBucketFull(err error) bool {

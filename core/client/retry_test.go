@@ -6,12 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"strings"
 	"testing"
 	"time"
 )
@@ -135,33 +133,4 @@ func TestUnlimitedAttemptsOutlastOnlyTheAwaitedRefusals(t *testing.T) {
 			t.Errorf("%s: the hook got %v", c.Name, causes)
 		}
 	}
-}
-
-func TestRetriesWithoutAHookWarnOnce(t *testing.T) {
-	var logged bytes.Buffer
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged) // slog's default handler writes there
-	s, cause := serve(t, &fake{}), errors.New(`Get "https://me:SECRET@a.test/s?sig=SECRET": no route; Bearer SECRET`)
-	attempts := s.retries()
-	fail := func(times, warnings int) {
-		t.Helper()
-		for range times {
-			if err := attempts.failed(t.Context(), cause); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if text := logged.String(); strings.Count(text, "no route") != warnings || strings.Contains(text, "SECRET") {
-			t.Fatalf("want %d warnings without secrets: %s", warnings, text)
-		}
-	}
-	fail(1, 1)
-	fail(4, 1)
-	attempts.worked()
-	fail(1, 1) // a live read's connection has broken
-	fail(4, 2)
-	s.retry.Attempts, cause = -1, &Error{Status: 429, Code: codeBucketFull, Detail: "no route"}
-	fail(4, 3)
-	s.retry.OnFailure = func(error) {}
-	attempts.worked()
-	fail(4, 3)
 }

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -25,6 +27,21 @@ func CutRoot(path string) (base, bucket, below string, found bool) {
 	}
 	return "", "", "", false
 }
+
+// warnOfRoot warns of a server URL that ends in a root of the protocol. It may be intended, because
+// a proxy can serve Ursula below any path.
+func warnOfRoot(w *warner, server string) {
+	u, err := url.Parse(server)
+	if err != nil {
+		return
+	}
+	if root := rootAtEnd.FindString(strings.TrimRight(u.Path, "/")); root != "" {
+		w.advise(topicRoot, fmt.Sprintf("the server URL ends in %s, which clients add themselves, so requests go to streams with "+
+			"names such as v1/stream/NAME; remove %[1]s from the URL", root))
+	}
+}
+
+var rootAtEnd = regexp.MustCompile(`/v1/(streams?|buckets/[^/]+/stream)$`)
 
 // streamURL returns the URL of a stream on a server. That is the short URL if the stream has one,
 // because every release serves those, and otherwise the one below the bucket's root.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -41,6 +42,9 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 	for name, values := range r.header {
 		req.Header[name] = values
 	}
+	if err := checkHeader(r.header, s.token.current()); err != nil {
+		return nil, fmt.Errorf("%s %s: %w", r.op, s.url.Redacted(), err)
+	}
 	resp, err := s.do(req)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.op, err)
@@ -57,6 +61,24 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, s.unconfirmed(r, resp)
 	}
 	return resp, nil
+}
+
+// errInvalidHeader is the error of a request that was not sent, and never can be.
+var errInvalidHeader = errors.New("invalid header field value")
+
+// checkHeader refuses the values that net/http would refuse, whose error looks like a transport
+// failure.
+func checkHeader(h http.Header, token string) error {
+	isControl := func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }
+	if strings.ContainsFunc(token, isControl) {
+		return fmt.Errorf("%w for \"Authorization\": the token has a control character, such as a line feed", errInvalidHeader)
+	}
+	for name := range h {
+		if strings.ContainsFunc(h.Get(name), isControl) {
+			return fmt.Errorf("%w for %q: it has a control character", errInvalidHeader, name)
+		}
+	}
+	return nil
 }
 
 // do sends a request with the token, and once more with a new one if that has expired. A 401 has

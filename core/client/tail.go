@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -32,6 +33,8 @@ const (
 func (s *Stream) Tail(ctx context.Context, from Offset, mode Mode) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
 		f := &liveReader{stream: s, at: from, retries: s.retries(), yield: func(b Batch) bool { return yield(b, nil) }}
+		s.warnOfPool()
+		defer f.close()
 		if err := f.tail(ctx, mode); err != nil {
 			yield(Batch{}, err)
 		}
@@ -47,6 +50,15 @@ type liveReader struct {
 	cursor  string // last one from the server, echoed so that caches do not replay stale responses
 	retries retries
 	yield   func(Batch) bool
+
+	link      link   // limits SSE events
+	closePool func() // nil unless stream has its own connection
+}
+
+func (f *liveReader) close() {
+	if f.closePool != nil {
+		f.closePool()
+	}
 }
 
 // errEnd ends a live read normally: the stream is closed, or the caller has stopped iterating.
@@ -86,7 +98,7 @@ func (f *liveReader) prepare(ctx context.Context, mode Mode) (func(context.Conte
 }
 
 func (f *liveReader) query(live string) url.Values {
-	q := readQuery(f.at, f.stream.pageBytes)
+	q := readQuery(f.at, f.link.atMost(f.stream.pageBytes))
 	q.Set("live", live)
 	if f.cursor != "" {
 		q.Set("cursor", f.cursor)
@@ -96,7 +108,7 @@ func (f *liveReader) query(live string) url.Values {
 
 // deliver yields a batch that the server has confirmed, and advances past it.
 func (f *liveReader) deliver(b Batch, cursor string, response http.Header) error {
-	b.First = firstOffset(f.at, response)
+	b.First = cmp.Or(b.First, firstOffset(f.at, response))
 	if err := checkNotRewound(f.at, b.Next); err != nil {
 		return err
 	}
@@ -131,11 +143,20 @@ func (f *liveReader) longPoll(ctx context.Context) error {
 		return err
 	}
 	defer resp.Body.Close()
+	if resp.ProtoMajor == 1 { // HTTP/2 shares its connections
+		if own, closePool := f.stream.withOwnConnection(); own != nil {
+			f.stream, f.closePool = own, closePool
+		}
+	}
 	cursor := resp.Header.Get(headerCursor)
 	if resp.StatusCode == http.StatusNoContent {
 		return f.deliver(Batch{Next: f.at, UpToDate: true, Closed: isTrue(resp.Header, headerClosed)}, cursor, resp.Header)
 	}
-	b, err := f.stream.batch(resp)
+	b, err := f.stream.dataBatch(resp)
+	if cut, ok := errors.AsType[*cutError](err); ok && cut.received >= 2*smallestPiece {
+		b, err = f.stream.retryPage(ctx, &f.retries, f.at, f.stream.pageBytes, err)
+		b.Offsets, b.Snapshot = false, "" // as in every live batch
+	}
 	if err == nil && b.Next == f.at && !b.Closed {
 		err = io.ErrNoProgress // tried again after a pause, or the reader would spin
 	}
@@ -171,7 +192,14 @@ func (f *liveReader) sse(ctx context.Context) error {
 		events:     newEventReader(resp.Body, f.stream.maxBatch*2),
 		binary:     strings.EqualFold(resp.Header.Get(headerEncoding), "base64"),
 	}
-	return c.run()
+	from := f.at
+	err = c.run()
+	if f.at != from {
+		f.link.worked()
+	} else if err != nil { // the first event may be more than the link carries
+		f.link.failed(&cutError{err, resp.Header, int64(len(c.pending)) + c.events.unfinished()})
+	}
+	return err
 }
 
 // sseConn is one SSE connection of a liveReader.

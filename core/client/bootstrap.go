@@ -1,0 +1,233 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+)
+
+// Document is what a new reader of a stream needs. To follow it, call Tail at Next.
+type Document struct {
+	Snapshot *Snapshot // nil if the stream has none
+	Updates  [][]byte  // the messages after it; of a stream that is not JSON, the appends
+	Next     Offset
+	Closed   bool
+}
+
+// Bootstrap reads the stream's snapshot and all messages after it in one request, up to
+// Options.MaxBatch bytes. If the response breaks off, further requests continue it.
+func (s *Stream) Bootstrap(ctx context.Context) (d Document, err error) {
+	return s.bootstrap(ctx, nil)
+}
+
+// BootstrapAfter is Bootstrap for a reader that has everything before an offset: the document has
+// no snapshot, and only the updates after the offset. Release 0.3 refuses it with status 400.
+func (s *Stream) BootstrapAfter(ctx context.Context, after Offset) (d Document, err error) {
+	return s.bootstrap(ctx, url.Values{"after": {string(after)}})
+}
+
+func (s *Stream) bootstrap(ctx context.Context, query url.Values) (Document, error) {
+	b := &bootstrapper{stream: s, attempts: s.retries(), query: query}
+	for restarts := 0; ; {
+		b.resumable = restarts < maxRestarts
+		err := b.try(ctx)
+		if err == nil {
+			return b.document, nil
+		}
+		refused, ok := errors.AsType[*Error](err)
+		outdated := ok && (refused.Status == http.StatusGone || refused.Status == http.StatusBadRequest) || errors.Is(err, errMoved)
+		if outdated && b.at != "" {
+			b.document, b.at, b.size = Document{}, "", 0
+			restarts++
+		} else if err := b.attempts.failed(ctx, err); err != nil {
+			return Document{}, err
+		}
+	}
+}
+
+// errMoved means that a read does not have the updates of a cut bootstrap, so that it cannot be
+// continued.
+var errMoved = errors.New("bootstrap: the stream has changed")
+
+// bootstrapper reads a bootstrap, and continues it after the complete parts of a cut response.
+//
+// Invariant: unless at is empty, document has the snapshot and exactly the updates before at.
+type bootstrapper struct {
+	stream    *Stream
+	attempts  retries
+	query     url.Values // the caller's
+	resumable bool
+
+	document Document
+	at       Offset
+	size     int64 // bytes in document
+}
+
+// try sends one request for what the document lacks. It returns nil if the document is complete.
+func (b *bootstrapper) try(ctx context.Context) error {
+	query := b.query
+	if b.at != "" {
+		query = url.Values{"after": {string(b.at)}}
+	}
+	resp, err := b.stream.extension("bootstrap", "").send(ctx, request{op: "bootstrap", method: http.MethodGet, query: query})
+	if err != nil {
+		return err
+	}
+	body, err := b.stream.body(resp)
+	resp.Body.Close()
+	if err == nil && resp.ContentLength < 0 && lacksLastBoundary(resp.Header, body) {
+		err = cutOff(resp, body, io.ErrUnexpectedEOF)
+	}
+	got, invalid := parseBootstrap(resp.Header, body)
+	if _, cut := errors.AsType[*cutError](err); cut && b.resumable && got.begun && len(body) >= 2*smallestPiece {
+		start := Offset(query.Get("after"))
+		if start == "" && got.Snapshot != nil {
+			start = got.Snapshot.At
+		}
+		if start = cmp.Or(start, Offset(resp.Header.Get(headerRetained))); start != "" {
+			return b.salvage(ctx, got, start, err)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if invalid != nil {
+		return fmt.Errorf("%w: bootstrap: %w", ErrProtocol, invalid)
+	}
+	b.document.Next, b.document.Closed = got.Next, got.Closed
+	return b.add(got.Snapshot, got.Updates...)
+}
+
+// salvage makes progress after the response got, whose updates begin at start, has broken off. It
+// returns cut unless the document is then complete.
+//
+// Parts have no offsets, so the updates are read again as pages: all of them in a JSON stream.
+// Elsewhere only a bootstrap shows where appends end, and a page gives the offset after the
+// complete parts.
+func (b *bootstrapper) salvage(ctx context.Context, got parsed, start Offset, cut error) error {
+	if b.stream.retry.Attempts == 1 {
+		return cut
+	}
+	if got.Snapshot != nil {
+		b.attempts.worked()
+	}
+	b.at = start
+	if err := b.add(got.Snapshot); err != nil {
+		return err
+	}
+	if IsJSON(got.contentType) {
+		return b.readMessages(ctx, got.Next)
+	}
+	for rest := bytes.Join(got.Updates, nil); len(rest) > 0; {
+		page, err := b.page(ctx, start, int64(len(rest)))
+		if err != nil {
+			return err
+		}
+		if len(page.Data) == 0 || !bytes.HasPrefix(rest, page.Data) {
+			return errMoved
+		}
+		start, rest = page.Next, rest[len(page.Data):]
+	}
+	b.at = start
+	return cmp.Or(b.add(nil, got.Updates...), cut)
+}
+
+// readMessages completes the document of a JSON stream, at least up to end.
+func (b *bootstrapper) readMessages(ctx context.Context, end Offset) error {
+	for {
+		page, err := b.page(ctx, b.at, b.stream.pageBytes)
+		if err != nil {
+			return err
+		}
+		messages, err := Messages(page.Data)
+		for _, m := range messages {
+			err = cmp.Or(err, b.add(nil, m))
+		}
+		b.at, b.document.Next, b.document.Closed = page.Next, page.Next, page.Closed
+		if err != nil || page.UpToDate || page.Closed || page.Next >= end {
+			return err
+		}
+	}
+}
+
+// page is Stream.Page within the attempts of the bootstrap.
+func (b *bootstrapper) page(ctx context.Context, from Offset, maxBytes int64) (Batch, error) {
+	page, err := b.stream.page(ctx, from, maxBytes)
+	if err != nil {
+		page, err = b.stream.retryPage(ctx, &b.attempts, from, maxBytes, err)
+	}
+	if err != nil {
+		return page, err
+	}
+	if page.Snapshot != "" {
+		return page, errMoved
+	}
+	b.attempts.worked()
+	return page, nil
+}
+
+// add extends the document. The snapshot may be nil.
+func (b *bootstrapper) add(snapshot *Snapshot, updates ...[]byte) error {
+	if snapshot != nil {
+		b.document.Snapshot, b.size = snapshot, b.size+int64(len(snapshot.Data))
+	}
+	for _, update := range updates {
+		b.document.Updates, b.size = append(b.document.Updates, update), b.size+int64(len(update))
+	}
+	if b.size > b.stream.maxBatch {
+		return fmt.Errorf("%w: a bootstrap holds more than %d bytes", ErrTooLarge, b.stream.maxBatch)
+	}
+	return nil
+}
+
+// parsed is the content of a bootstrap response.
+type parsed struct {
+	Document
+	begun       bool   // the first part, which is the snapshot or empty, is complete
+	contentType string // the stream's; empty if no update has begun
+}
+
+// parseBootstrap returns the complete parts of a response, also with an error.
+func parseBootstrap(h http.Header, body []byte) (parsed, error) {
+	p := parsed{Document: Document{Next: nextOffset(h), Closed: isTrue(h, headerClosed)}}
+	parts := multipart.NewReader(bytes.NewReader(body), boundary(h))
+	for ; ; p.begun = true {
+		part, err := parts.NextRawPart()
+		if err == io.EOF && p.begun {
+			return p, nil
+		}
+		if err != nil {
+			return p, err
+		}
+		if p.begun {
+			p.contentType = cmp.Or(p.contentType, part.Header.Get(headerContentType))
+		}
+		data, err := io.ReadAll(part)
+		switch at := Offset(h.Get(headerSnapshotOffset)); {
+		case err != nil:
+			return p, err
+		case p.begun:
+			p.Updates = append(p.Updates, data)
+		case at != Start:
+			p.Snapshot = &Snapshot{at, part.Header.Get(headerContentType), data, h.Get(headerSnapshotDigest)}
+		}
+	}
+}
+
+func boundary(h http.Header) string {
+	_, parameters, _ := mime.ParseMediaType(h.Get(headerContentType))
+	return parameters["boundary"]
+}
+
+// lacksLastBoundary reports whether a multipart body is truncated. Package multipart takes an end
+// inside the header of a part for the end of the body.
+func lacksLastBoundary(h http.Header, body []byte) bool {
+	return boundary(h) != "" && bytes.LastIndex(body, []byte("--"+boundary(h)+"--")) < 0
+}
