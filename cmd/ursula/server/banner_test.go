@@ -11,7 +11,7 @@ func TestAnEdgesBannerHasTheSchemeOfItsPort(t *testing.T) {
 		e.config.TLS.Cert, e.config.TLS.Key = file, file
 		var banner strings.Builder
 		e.greet(&banner)
-		if !strings.Contains(banner.String(), want) {
+		if text := banner.String(); !strings.Contains(text, "  streams  "+want+"v1/stream/\n") || !strings.Contains(text, "  server   "+strings.TrimSuffix(want, "/")+" ") {
 			t.Errorf("%q lacks %q", &banner, want)
 		}
 	}

@@ -131,6 +131,12 @@ func (e *edge) disconnect() error {
 }
 
 func (e *edge) greet(w io.Writer) {
-	fmt.Fprintf(w, "Ursula serves the streams of a cluster.\n\n  streams  %s/v1/stream/\n  admin    http://%s (/healthz /readyz /metrics)%s\n  nodes    %s\n\n",
-		baseURL(&e.config, e.address), e.config.AdminListen, e.consoleLine(), e.config.Nodes)
+	fmt.Fprintf(w, `Ursula serves the streams of a cluster.
+
+  streams  %s/v1/stream/
+  server   %[1]s (for --server and the clients' buckets)
+  admin    http://%s (/healthz /readyz /metrics)%s
+  nodes    %s
+
+`, baseURL(&e.config, e.address), e.config.AdminListen, e.consoleLine(), e.config.Nodes)
 }

@@ -298,7 +298,8 @@ func (s *storage) greet(w io.Writer) {
 	if s.node.Durable() {
 		durability = "yes: every append is on disk before it is acknowledged"
 	}
-	url := baseURL(&s.config, s.address) + "/v1/stream/"
+	server := baseURL(&s.config, s.address)
+	url := server + "/v1/stream/"
 	credential := ""
 	if s.config.Access.Auth != config.AuthNone {
 		credential = ` -H "Authorization: Bearer $TOKEN"`
@@ -306,6 +307,7 @@ func (s *storage) greet(w io.Writer) {
 	fmt.Fprintf(w, `Ursula serves durable streams.
 
   streams  %s
+  server   %s (for --server and the clients' buckets)
   admin    http://%s (/healthz /readyz /metrics)%s
   data     %s
   engine   %s, %s on %s
@@ -315,7 +317,7 @@ Try it:
   curl -X PUT %shello -H 'Content-Type: text/plain' -d 'Hello, stream!'%s
   curl -N '%shello?offset=-1&live=sse'%s
 
-`, url, s.config.AdminListen, s.consoleLine(), s.config.Data, s.config.Engine,
+`, url, server, s.config.AdminListen, s.consoleLine(), s.config.Data, s.config.Engine,
 		count(s.node.Groups(), "group"), count(s.node.Shards(), "shard"), durability, url, credential, url, credential)
 }
 
