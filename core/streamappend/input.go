@@ -82,6 +82,11 @@ func runeStart(data []byte, at int) int {
 	return at
 }
 
+// unfinishedLine is the error of a line that begins a JSON value and does not end it.
+type unfinishedLine struct{ error }
+
+func (u unfinishedLine) Unwrap() error { return u.error }
+
 // jsonLines returns one message for each line that is not blank.
 func jsonLines(in io.Reader) items {
 	return func(yield func(item, error) bool) {
@@ -99,6 +104,9 @@ func jsonLines(in io.Reader) items {
 			scratch, invalid = stream.FrameJSON(scratch[:0], it.data, true)
 			if err == nil && invalid != nil && !json.Valid(it.data) {
 				err = fmt.Errorf("line %d is not one JSON value: %w", it.line, json.Unmarshal(it.data, new(json.RawMessage)))
+				if json.NewDecoder(bytes.NewReader(it.data)).Decode(new(json.RawMessage)) == io.ErrUnexpectedEOF {
+					err = unfinishedLine{err}
+				}
 			}
 			if !yield(it, err) || err != nil {
 				return

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -31,6 +32,17 @@ type Job struct {
 
 // Run appends the input to a stream.
 func (j *Job) Run(ctx context.Context, s *client.Stream, in io.Reader) error {
+	err := j.run(ctx, s, in)
+	if _, unfinished := errors.AsType[unfinishedLine](err); unfinished && j.Lines {
+		return fmt.Errorf("%w; if the JSON is indented over several lines, omit --lines", err)
+	}
+	if errors.Is(err, context.Canceled) {
+		return fmt.Errorf("%w; the rest of the input is dropped, and a request that was in progress may have been stored", err)
+	}
+	return err
+}
+
+func (j *Job) run(ctx context.Context, s *client.Stream, in io.Reader) error {
 	if j.Options.ContentType == "" {
 		info, err := s.Head(ctx)
 		if hasStatus(err, http.StatusForbidden) {

@@ -49,7 +49,8 @@ func newBucket(c *connection) *cobra.Command {
 
 func (b *buckets) open(attempts int) (*client.Buckets, error) {
 	retry := client.Retry{Attempts: attempts, OnFailure: func(err error) { fmt.Fprintf(b.messages(), "ursula: %v; trying again\n", err) }}
-	c, err := client.OpenBuckets(b.server, client.Options{Retry: retry, Token: b.ctl.context.TokenFor(b.server)})
+	warn := func(message string) { fmt.Fprintf(b.messages(), "ursula: %s\n", message) }
+	c, err := client.OpenBuckets(b.server, client.Options{Retry: retry, OnWarning: warn, Token: b.ctl.context.TokenFor(b.server)})
 	return c, usage.Wrap(err)
 }
 

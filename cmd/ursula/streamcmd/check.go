@@ -52,6 +52,7 @@ The credential, from the URL, URSULA_TOKEN or the context, must permit create, a
 			return check.Run(cmd.Context(), u, options, cmd.OutOrStdout())
 		},
 	}
+	c.messages = cmd.ErrOrStderr
 	c.names.add(cmd)
 	contexts.AddFlag(cmd)
 	cmd.Flags().DurationVar(&options.Timeout, "timeout", check.DefaultTimeout, "time limit of each step")

@@ -20,7 +20,7 @@ import (
 type bucketFlags struct{ server, bucket string }
 
 func (f *bucketFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.server, "server", "http://"+config.Default().Listen, "`URL` of an Ursula server")
+	cmd.Flags().StringVar(&f.server, "server", "http://"+config.Default().Listen, "`URL` of an Ursula server, without /v1/stream")
 	cmd.Flags().StringVar(&f.bucket, "bucket", client.BuiltIn, "bucket of the streams")
 }
 

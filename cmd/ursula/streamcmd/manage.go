@@ -32,7 +32,7 @@ func newCreate(c *connection) *cobra.Command {
 	cmd := c.command("create", "Create a stream; succeeds if it exists with the same settings",
 		func(cmd *cobra.Command, s *client.Stream) error { return f.run(cmd, s) })
 	cmd.Long = `Create a stream. Its initial data is --data, or standard input if that is a pipe or a file.
-Prints the offset after that data.`
+Prints the offset after that data. In a 'while read' loop, add </dev/null, or the command stores the loop's input.`
 	flags := cmd.Flags()
 	flags.StringVar(&f.options.ContentType, "content-type", "application/octet-stream", "media type of the stream")
 	flags.Var(quantity.DurationFlag(&f.options.TTL, 0), "ttl", "expire after this long without a read or write, in whole seconds")
@@ -104,7 +104,23 @@ func (f *createFlags) body(cmd *cobra.Command) ([]byte, error) {
 	if cmd.Flags().Changed("data") || atTerminal(cmd.InOrStdin()) {
 		return []byte(f.data), nil
 	}
-	return streamappend.ReadAll(cmd.Context(), cmd.InOrStdin())
+	shared := mayBeShared(cmd.InOrStdin())
+	data, err := streamappend.ReadAll(cmd.Context(), cmd.InOrStdin())
+	if shared && len(data) > 0 {
+		usage.Warn(cmd, "read %d bytes of initial data from standard input. If they were meant for a 'while read' loop, add </dev/null or --data ''", len(data))
+	}
+	return data, err
+}
+
+// mayBeShared reports whether another command may have read the start of in. A pipe does not show
+// that, so it always may.
+func mayBeShared(in io.Reader) bool {
+	file, ok := in.(*os.File)
+	if !ok {
+		return false
+	}
+	position, err := file.Seek(0, io.SeekCurrent)
+	return err != nil || position > 0
 }
 
 // atTerminal reports whether in is a device such as a terminal or /dev/null, from which no initial

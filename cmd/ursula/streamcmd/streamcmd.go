@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -66,6 +67,7 @@ type connection struct {
 	names    bucketFlags // where names are looked up
 	context  contexts.Context
 	http     *http.Client
+	warned   sync.Map // the client's warnings that have been printed
 }
 
 func open(u *url.URL, o client.Options) (*client.Stream, error) {
@@ -74,7 +76,16 @@ func open(u *url.URL, o client.Options) (*client.Stream, error) {
 }
 
 func (c *connection) options(rawURL string) client.Options {
-	return client.Options{HTTP: c.http, Retry: client.Retry{Attempts: c.attempts, OnFailure: c.reportRetry}, Token: c.context.TokenFor(rawURL)}
+	return client.Options{
+		HTTP: c.http, Token: c.context.TokenFor(rawURL), OnWarning: c.warn,
+		Retry: client.Retry{Attempts: c.attempts, OnFailure: c.reportRetry},
+	}
+}
+
+func (c *connection) warn(message string) {
+	if _, repeated := c.warned.LoadOrStore(message, true); !repeated {
+		fmt.Fprintf(c.messages(), "ursula: %s\n", message)
+	}
 }
 
 func (c *connection) reportRetry(err error) {

@@ -7,23 +7,25 @@ import (
 	"ursula/core/streamcopy"
 )
 
-// responseTimeout ends a request that a server has received and does not answer.
+// responseTimeout ends an SSE request that a server has received and does not answer.
 const responseTimeout = 2 * time.Minute
 
-// transport limits the wait for the header of a response, except for long-polls: the server decides
-// how long those take.
-type transport struct{ limited *http.Transport }
+// transport limits the wait for the header of an SSE response. The client limits all others except
+// those of long-polls, and allows for uploads that are still on their way.
+type transport struct{ events, others *http.Transport }
 
 func newTransport(timeout time.Duration) transport {
-	limited := http.DefaultTransport.(*http.Transport).Clone()
-	limited.MaxIdleConnsPerHost, limited.ResponseHeaderTimeout = 2*streamcopy.Concurrency, timeout
-	return transport{limited}
+	others := http.DefaultTransport.(*http.Transport).Clone()
+	others.MaxIdleConnsPerHost = 2 * streamcopy.Concurrency
+	events := others.Clone()
+	events.ResponseHeaderTimeout = timeout
+	return transport{events, others}
 }
 
 // RoundTrip implements http.RoundTripper.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.URL.Query().Get("live") == "long-poll" {
-		return http.DefaultTransport.RoundTrip(r)
+	if r.URL.Query().Get("live") == "sse" {
+		return t.events.RoundTrip(r)
 	}
-	return t.limited.RoundTrip(r)
+	return t.others.RoundTrip(r)
 }

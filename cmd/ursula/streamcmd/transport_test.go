@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// The server answers nothing until a write has timed out. A long-poll that began earlier outlasts
-// that.
-func TestOnlyLongPollsWaitForEver(t *testing.T) {
+// The server answers nothing until an SSE request has timed out. A long-poll that began earlier
+// outlasts that.
+func TestOnlyTheHeaderOfEventsIsLimited(t *testing.T) {
 	polling, resume := make(chan struct{}), make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
+		if r.URL.Query().Get("live") == "long-poll" {
 			close(polling)
 		}
 		<-resume
@@ -28,8 +28,8 @@ func TestOnlyLongPollsWaitForEver(t *testing.T) {
 		polled <- err
 	}()
 	<-polling
-	if _, err := client.Post(server.URL, "text/plain", nil); !os.IsTimeout(err) {
-		t.Errorf("a write without an answer: %v", err)
+	if _, err := client.Get(server.URL + "?live=sse"); !os.IsTimeout(err) {
+		t.Errorf("SSE without an answer: %v", err)
 	}
 	close(resume)
 	if err := <-polled; err != nil {
