@@ -28,7 +28,8 @@ func (r *route) proxy(target *url.URL) string {
 	if target.Scheme == "https" {
 		port = "443"
 	}
-	international := strings.ContainsFunc(target.Host, func(c rune) bool { return c > unicode.MaxASCII }) // dialed in Punycode
+	// An international name is dialed in Punycode, and would look like another host.
+	international := strings.ContainsFunc(target.Host, func(c rune) bool { return c > unicode.MaxASCII })
 	if address == nil || international || strings.EqualFold(*address, net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), port))) {
 		return ""
 	}

@@ -78,7 +78,7 @@ func (r *retries) failed(ctx context.Context, err error) error {
 	r.report(ctx, err, full && !r.full)
 	r.full = r.full || full
 	ended := r.stream.pause(ctx, next)
-	if keepsRefusal && time.Until(deadline) <= 0 { // OnFailure or the pause took longer than planned
+	if keepsRefusal && time.Until(deadline) <= 0 { // OnFailure or the pause was slow
 		return err
 	}
 	return ended
