@@ -254,6 +254,52 @@ test("a page asks for a dead writer's answer in time for closeIfStale, although 
   assert.deepEqual(asks.map((ms) => Math.round(ms / 6000) * 6), [0, 6, 18, 42, 90, 186]);
 });
 
+// Reads an answer whose first URL expires after `first`. `refuse` gets the number of each later request to the backend, and may return its response.
+async function renewing(t, refuse, { first = [mark(0), file(1)], ...options } = {}) {
+  began = time;
+  const [result, headers] = [{ types: [] }, { "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true" }];
+  t.mock.method(globalThis, "fetch", async (url) => {
+    const { pathname, searchParams } = new URL(url);
+    if (pathname === "/expired" || searchParams.has("live")) return problem(401, "unauthorized");
+    return Response.json(searchParams.get("offset") === "-1" ? first : [end], { headers });
+  });
+  let requests = 0;
+  const fetch = async () => (requests++ > 0 && (await refuse(requests - 1))) || locate("a");
+  const read = async () => {
+    for await (const { type } of await chatTransport({ fetch, backoff: { onFailedAttempt() {} }, ...options }).reconnectToStream({ chatId: "c" })) result.types.push(type);
+  };
+  await run(read()).catch((error) => (result.error = error));
+  return result;
+}
+
+const locate = (name) => new Response(null, { headers: { Location: `http://127.0.0.1/${name}` } });
+const refusals = [...[400, 401, 403, 404].map((status) => [status, () => new Response("no", { status })]), [401, () => locate("expired")]];
+
+test("an answer that has begun outlasts brief refusals and expired URLs, also on both sides of an outage", async (t) => {
+  for (const [, refusal] of refusals) {
+    assert.deepEqual(await renewing(t, (n) => n <= 5 && refusal()), { types: ["file"] });
+    assert.deepEqual(await renewing(t, (n) => (n === 2 ? sleep(9000, problem(503, "")) : n <= 6 && refusal())), { types: ["file"] });
+  }
+});
+
+test("refusals that go on end an answer with their own error, also before a short giveUpMs", async (t) => {
+  for (const [status, refusal] of refusals) for (const giveUpMs of [undefined, 2000]) {
+    const { types, error } = await renewing(t, refusal, { giveUpMs });
+    assert.deepEqual([types, error.status], [["file"], status]);
+    assert.match(error.message, /^no$|^401 unauthorized/);
+    assert.ok(elapsed() < (giveUpMs ?? 10_000) + 2000, `it took ${elapsed()} ms`);
+  }
+});
+
+test("the lookup of a follow-up outlasts brief refusals too, but takes a 404 for none", async (t) => {
+  const call = { type: "tool-input-available", toolCallId: "t", toolName: "pick", input: {}, seq: 2 };
+  const first = [mark(0, { continues: null }), { type: "start", messageId: "m", seq: 1 }, call, end];
+  let requests;
+  const lookup = (refusals) => renewing(t, (n) => new Response("no", { status: (requests = n) <= refusals ? 401 : 404 }), { first });
+  assert.deepEqual([await lookup(3), requests], [{ types: ["start", call.type] }, 4]);
+  assert.equal((await lookup(Infinity)).error.status, 401);
+});
+
 test("live tokens are delivered one by one when they arrive", async () => {
   async function* live() {
     yield mark(0);

@@ -40,6 +40,14 @@ async function checkIsNew(answer: Answer, old: Answer): Promise<void> {
   }
 }
 
+/** Before a post, any refusal counts as "no such answer". If that is wrong, the backend takes the post for a repeat. */
+const beforePost: Lookup = { meansAbsent: isLasting };
+
+const midMessage: Lookup = { meansAbsent: (error) => hasStatus(refusalIn(error), 404, 410), midMessage: true };
+
+/** For an earlier backend, whose lookups may always fail. */
+const lenient: Lookup = { meansAbsent: (error) => !isTimeout(error) };
+
 /** What a transport has learnt. Only a backend that does not resume ended answers depends on the IDs. */
 export interface Recent {
   /** The application's ID in the last request. */
@@ -82,7 +90,7 @@ export class Exchange<R extends ChatRequest> {
       });
       const [chosen, sent] = message ? await choose(message) : [named ?? randomId(), message];
       if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
-      const old = named !== null && replaces(this.request) ? await this.#find(named, "once", isLasting) : undefined;
+      const old = named !== null && replaces(this.request) ? await this.#find(named) : undefined;
       old?.close();
       const request = sent === message ? this.request : { ...this.request, messages: this.request.messages?.map((each) => (each === message ? sent : each)) };
       const reader = this.#reader(chosen);
@@ -108,7 +116,7 @@ export class Exchange<R extends ChatRequest> {
     for (let attempt = named === null ? 0 : -1; key !== undefined && attempt < maxAttempts; attempt++) {
       const id = attempt < 0 && named !== null ? named : followUpId(key, attempt);
       const taken = attempt >= 0 && attempt <= (attemptOf(started, key) ?? -1);
-      const found = await this.#find(id, attempt < 0 || taken ? "retried" : "once", isLasting);
+      const found = await this.#find(id, attempt < 0 || taken);
       if (!found && taken) {
         sent = withoutUsedApprovals(sent, sent);
         continue;
@@ -141,22 +149,22 @@ export class Exchange<R extends ChatRequest> {
     for (const key of earlierKeys(this.request.chatId, message)) {
       let newest: Answer | undefined;
       for (let attempt = 0; attempt < maxAttempts; attempt++) {
-        const found = await this.#find(followUpId(key, attempt), "once", isLasting);
+        const found = await this.#find(followUpId(key, attempt));
         if (!found) break;
         (found.id === undefined ? found : newest)?.close();
         if (found.id !== undefined) newest = found;
       }
       if (newest) return newest;
     }
-    const latest = await this.#find(null, "once", isLasting);
+    const latest = await this.#find(null);
     if ((latest?.continues?.id ?? latest?.chunks.find(({ type }) => type === "start")?.messageId) === message.id) return latest;
     latest?.close();
     return undefined;
   }
 
-  /** Returns an answer with what is stored of it, if it exists. `absent` tells which errors mean that it does not. */
-  async #find(id: string | null, atLeast: Lookup, absent: (error: unknown) => boolean): Promise<Answer | undefined> {
-    const lookup = this.recent.storesMessages ? "retried" : atLeast;
+  /** Returns an answer with what is stored of it, if it exists. The lookup is `lenient` unless the answer is `needed`, or the backend stores messages. */
+  async #find(id: string | null, needed = false, strict = beforePost): Promise<Answer | undefined> {
+    const lookup = needed || this.recent.storesMessages ? strict : lenient;
     const reader = this.#reader(id, lookup);
     try {
       if (!(await reader.open())) return undefined;
@@ -166,7 +174,7 @@ export class Exchange<R extends ChatRequest> {
       return answer;
     } catch (error) {
       this.#scope.signal.throwIfAborted();
-      if (lookup === "once" ? !isTimeout(error) : absent(error)) return undefined;
+      if (lookup.meansAbsent(error)) return undefined;
       throw error;
     }
   }
@@ -177,7 +185,7 @@ export class Exchange<R extends ChatRequest> {
 
   #chain(answer: Answer, entry: Entry, message?: Message, sent?: Message): Chain {
     const find = async (id: string, needed: boolean): Promise<Answer | undefined> => {
-      const found = await this.#find(id, needed ? "retried" : "once", (error) => hasStatus(refusalIn(error), 404, 410));
+      const found = await this.#find(id, needed, midMessage);
       if (!found || (await within(writerMs, found.until(() => found.id !== undefined), this.#scope.signal)) !== timedOut) return found;
       found.close();
       return undefined;

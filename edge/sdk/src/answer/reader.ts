@@ -4,7 +4,7 @@ import { type FailureHook, Outage } from "../outage.js";
 import { slowestUpload } from "../uploads.js";
 import { Scope, timeoutError } from "../wait.js";
 import { type Chunk, heartbeatMs, type Mark, markType, type Position, type Stored } from "./format.js";
-import { BackendError, isLasting, isTimeout, refusalIn } from "./refusal.js";
+import { BackendError, isLasting, refusalIn } from "./refusal.js";
 import { answerHeader, answerOf, type ChatRequest, withAnswer } from "./request.js";
 import { timedOut, within } from "./within.js";
 
@@ -21,6 +21,9 @@ const stepMs = 1000;
  * in one response, so their download is under way. Without that earlier chunk, there may be none.
  */
 const downloadWeight = 0.1;
+
+/** How long refusals of a new URL are retried once a read has worked. A login cookie may be under renewal, or the backend under deployment. */
+const refusalGraceMs = 10_000;
 
 /** An end of a connection that comes this soon after its last chunk was part of the same response. */
 const sameResponseMs = 10;
@@ -45,8 +48,13 @@ export interface ResumeOptions {
 /** Asks the backend for an answer. The result may begin at `from`, instead of the first chunk. */
 export type Reconnect = (request: ChatRequest, from?: Position) => Promise<ReadableStream<Chunk> | null>;
 
-/** How a reader asks for an answer that may not exist. It does not wait for the stream to be created. With `once`, it asks again only after a timeout. */
-export type Lookup = "once" | "retried";
+/** How a reader asks for an answer that may not exist. It does not wait for the stream to be created. */
+export interface Lookup {
+  /** Reports whether a failure counts as "no such answer". `open` throws such a failure without a retry. */
+  meansAbsent: (error: unknown) => boolean;
+  /** The page is reading the answer before this one, so a read has worked. */
+  midMessage?: boolean;
+}
 
 /** Closes a connection that nobody waits for any more. If the transport ignores the signal, that happens once it is open. */
 function discard(attempt: Promise<ReadableStream | null>, scope: Scope): void {
@@ -85,8 +93,8 @@ export class Reader {
   readonly #outage: Outage;
   #connection: Connection | undefined;
   #position: Position | undefined;
-  /** Ursula has refused the credential of the last new URL. */
-  #unauthorized = false;
+  /** `#idleMs` when a new URL was refused, if every request since has been refused too. */
+  #refusedAt: number | undefined;
   /** The connections that have fallen silent since the last progress, the oldest first. Each doubles `#patienceMs`, so they are few. */
   readonly #silent: Connection[] = [];
   #patienceMs = silenceMs;
@@ -201,7 +209,7 @@ export class Reader {
     [connection.fruitful, this.#endingSince, this.#idleMs, this.#failures, this.#patienceMs] = [true, undefined, 0, 0, silenceMs];
     for (const silent of this.#silent.splice(0)) close(silent);
     this.#outage.worked();
-    this.#error = undefined;
+    this.#error = this.#refusedAt = undefined;
     this.#report(false);
   }
 
@@ -254,17 +262,19 @@ export class Reader {
   }
 
   /**
-   * Throws if the error is final. Ursula's refusal is so only for a `fresh` URL, because URLs expire. A stream that was never found
-   * may be yet to be created, as for a queued run.
+   * Throws if the error is final. A refusal counts only for a `fresh` URL, because URLs expire, and Ursula's first 401 is always retried.
+   * A stream that was never found may be yet to be created, as for a queued run.
    */
   #failed(error: unknown, fresh: boolean): void {
     this.#signal.throwIfAborted();
     const refusal = error instanceof BackendError ? undefined : refusalIn(error);
-    if (this.lookup && !this.#found && (this.lookup === "once" ? !isTimeout(error) : isLasting(error))) throw error;
+    if (!this.#found && this.lookup?.meansAbsent(error)) throw error;
     if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone(refusal);
-    const expired = hasStatus(refusal, 401) && !this.#unauthorized;
-    if (fresh && isLasting(error) && !expired && !hasCode(refusal, "stream-not-found")) throw refusal ?? error;
-    if (fresh && expired) this.#unauthorized = true;
+    const expired = hasStatus(refusal, 401) && this.#refusedAt === undefined;
+    const refused = fresh && isLasting(error) && !hasCode(refusal, "stream-not-found");
+    this.#refusedAt = refused ? (this.#refusedAt ?? this.#idleMs) : undefined;
+    const graceMs = this.#found || this.lookup?.midMessage ? refusalGraceMs : 0;
+    if (this.#refusedAt !== undefined && !expired && this.#idleMs >= Math.min(this.#refusedAt + graceMs, this.#giveUpMs)) throw refusal ?? error;
     this.#endingSince = undefined;
     if (fresh || !expired) this.#retrying(error);
   }
@@ -275,7 +285,7 @@ export class Reader {
   }
 
   #use(stream: ReadableStream<Chunk>, scope: Scope): void {
-    [this.#found, this.#unauthorized] = [true, false];
+    [this.#found, this.#refusedAt] = [true, undefined];
     if (this.#connection) discard(Promise.resolve(stream), scope); // a silent one is back
     else this.#connection = { reader: stream.getReader(), scope, openedAt: now(), fruitful: false, heardAt: now() };
   }
