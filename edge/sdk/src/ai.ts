@@ -7,6 +7,7 @@ import { Backend, type BackendOptions, type Question } from "./answer/backend.js
 import { Exchange, type Recent } from "./answer/exchange.js";
 import { type Chunk, type Fields, heartbeatMs, type Mark, markType, type Stored } from "./answer/format.js";
 import { asContinued } from "./answer/message.js";
+import { Posts } from "./answer/posts.js";
 import type { Reconnect, ResumeOptions } from "./answer/reader.js";
 import { answerHeader, answerOf, type ChatRequest } from "./answer/request.js";
 import { Gate } from "./answer/gate.js";
@@ -144,7 +145,7 @@ export interface Transport<Send extends ChatRequest, C extends Chunk> {
 }
 
 function transportOf<Send extends ChatRequest, C extends Chunk>(post: (request: Send) => Promise<ReadableStream<Chunk>>, reconnect: Reconnect, options: ResumeOptions): Transport<Send, C> {
-  const recent: Recent = { named: null };
+  const recent: Recent = { named: null, posts: new Posts() };
   return {
     resumeStreamIsReplay: true,
     async reconnectToStream(request) {

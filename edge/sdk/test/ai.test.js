@@ -166,6 +166,73 @@ test("a follow-up has the same ID in every page, and a new one when it is retrie
   assert.match(asked.join(), /^(a967a90d8c10d92bb2afc5d325ff645d),\1,\1-1,(?!\1)\w{32}$/);
 });
 
+// A backend that stores no messages. Its answers name what was posted, and it runs the approved calls. With `resumes`, it finds answers that have ended.
+function earlierBackend(resumes = true) {
+  const [answers, runs] = [new Map(), []];
+  const replay = (id) => streamOf([{ type: "data-ursula", data: { answer: id } }, ...answers.get(id), { type: "data-ursula", last: true }].map((chunk, seq) => ({ ...chunk, seq })));
+  function generate({ parts }) {
+    const decided = parts.filter(({ state }) => state === "approval-responded");
+    runs.push(...decided.filter(({ approval }) => approval.approved).map(({ toolCallId }) => toolCallId));
+    const results = decided.map(({ toolCallId, approval }) => ({ type: approval.approved ? "tool-output-available" : "tool-output-denied", toolCallId }));
+    return [...results, { type: "start-step" }, delta(`${answers.size}:${parts.flatMap(({ output }) => output?.day ?? [])}`)];
+  }
+  return {
+    runs,
+    reconnectToStream: async ({ headers }) => (resumes && answers.has(headers?.[answerHeader]) ? replay(headers[answerHeader]) : null),
+    async sendMessages({ headers: { [answerHeader]: id }, messages }) {
+      if (!answers.has(id)) answers.set(id, generate(messages.at(-1)));
+      return replay(id);
+    },
+  };
+}
+
+const picked = (day, toolCallId = "pick") => ({ type: "tool-t", toolCallId, state: "output-available", output: { day, hour: 9 } });
+const decided = (approved) => ({ type: "tool-t", toolCallId: "book", state: "approval-responded", approval: { id: "a", approved } });
+
+// Sends a follow-up with the calls, and returns the text of its answer.
+async function followUp(transport, ...calls) {
+  const chunks = await all(await transport.sendMessages({ chatId: "c", messages: [{ id: "m", role: "assistant", parts: [{ type: "step-start" }, ...calls] }] }));
+  return chunks.map((chunk) => chunk.delta ?? "").join("");
+}
+
+test("a backend that stores no messages gets each changed result, and no repeated one", async () => {
+  const backend = earlierBackend();
+  const [page, part] = [resumable(backend), picked("Mon")];
+  assert.equal(await followUp(page, part), "0:Mon");
+  assert.equal(await followUp(page, { ...part, output: { hour: 9, day: "Mon" } }), "0:Mon");
+  assert.equal(await followUp(resumable(backend), part), "0:Mon");
+  part.output.day = "Fri";
+  for (const [call, want] of [[part, "1:Fri"], [part, "1:Fri"], [picked("Mon"), "2:Mon"], [{ ...part, state: "output-error", output: undefined, errorText: "no" }, "3:"]]) {
+    assert.equal(await followUp(page, call), want);
+  }
+});
+
+test("a result that changes after a later step is posted, also if the backend resumes no ended answer", async () => {
+  for (const resumes of [true, false]) {
+    const page = resumable(earlierBackend(resumes));
+    await followUp(page, picked("Mon"));
+    await followUp(page, picked("Mon"), { type: "step-start" }, picked("Tue", "later"));
+    assert.equal(await followUp(page, picked("Fri")), "2:Fri");
+  }
+});
+
+test("a result that is added, or that changes after an aborted request, is posted", async () => {
+  const backend = earlierBackend();
+  let failure = new Error("aborted");
+  const page = resumable({ ...backend, sendMessages: (request) => backend.sendMessages(request).then((answer) => (failure ? Promise.reject(failure) : answer)) });
+  await assert.rejects(followUp(page, picked("Mon"), { type: "tool-t", toolCallId: "second", state: "input-available" }), /aborted/);
+  failure = undefined;
+  assert.equal(await followUp(page, picked("Mon"), picked("Fri", "second")), "1:Mon,Fri");
+});
+
+test("a changed result or approval runs an approved tool only once", async () => {
+  const backend = earlierBackend();
+  const page = resumable(backend);
+  for (const [day, approved, want, runs] of [["Mon", false, "0:Mon", 0], ["Mon", true, "1:Mon", 1], ["Mon", true, "1:Mon", 1], ["Fri", true, "2:Fri", 1], ["Fri", false, "3:Fri", 1], ["Fri", true, "4:Fri", 1]]) {
+    assert.deepEqual([await followUp(page, picked(day), decided(approved)), backend.runs.length], [want, runs]);
+  }
+});
+
 test("a stored answer is a source, whether it is complete or has failed", async () => {
   const failed = await create(fresh(), json);
   await assert.rejects(writeAnswer(failed, streamOf(words, new Error("secret"))), /secret/);

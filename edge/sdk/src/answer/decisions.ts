@@ -25,6 +25,27 @@ export function corrections(own: Message, stored: Message): Fields[] {
   return pairs(own, stored).flatMap(([part, other]) => (hasResult(other) && JSON.stringify(resultOf(part)) !== JSON.stringify(resultOf(other)) ? resultOf(other) : []));
 }
 
+/** Returns a call's result as JSON with sorted keys, because a database may have reordered them. */
+function resultText({ output, errorText }: Fields): string {
+  const sorted = (_: string, value: unknown): unknown =>
+    value && typeof value === "object" && !Array.isArray(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
+  return JSON.stringify({ output, errorText }, sorted);
+}
+
+/** Reports whether the page has an approval or a result that it has not `posted`. The result of an approved call, or of the provider's, comes from the backend. */
+export function hasNewInput(own: Message, posted: Message): boolean {
+  return pairs(own, posted).some(([part, other]) => {
+    if (approved(part) !== undefined && approved(part) !== approved(other)) return true;
+    return hasResult(part) && (hasResult(other) ? resultText(part) !== resultText(other) : !part.approval && !part.providerExecuted);
+  });
+}
+
+/** Stands in for the message of a follow-up that was stored without it. Only a stored denial proves that the follow-up has not used an approval. */
+export function presumedMessage(own: Message, chunks: readonly Fields[]): Message {
+  const denied = new Set(chunks.filter(({ type }) => type === "tool-output-denied").map(({ toolCallId }) => toolCallId));
+  return { ...own, parts: lastCalls(own.parts).filter(({ toolCallId }) => !denied.has(toolCallId)) };
+}
+
 function withInterrupted(own: Message, calls: Fields[]): Message {
   const unknown = { state: "output-error", output: undefined, preliminary: undefined, errorText: "The tool was interrupted, and its outcome is unknown." };
   return calls.length === 0 ? own : { ...own, parts: own.parts.map((part) => (calls.includes(part) ? { ...part, ...unknown } : part)) };

@@ -2,12 +2,13 @@ import { hasStatus } from "../errors.js";
 import { Scope } from "../wait.js";
 import { Answer } from "./answer.js";
 import { Chain, type Entry } from "./chain.js";
-import { checkApprovals, withoutOpenCalls, withoutUsedApprovals } from "./decisions.js";
-import { attemptOf, Calls, earlierKeys, followUpId, maxAttempts, repeats } from "./followup.js";
+import { checkApprovals, presumedMessage, withoutOpenCalls, withoutUsedApprovals } from "./decisions.js";
+import { Calls, earlierKeys, followUpId, maxAttempts, repeats } from "./followup.js";
 import { type Chunk, heartbeatMs, type Message } from "./format.js";
 import { merge } from "./merge.js";
 import { asContinued } from "./message.js";
 import { Pacer } from "./pacer.js";
+import type { Posts } from "./posts.js";
 import { canJoin, checkIsCurrent, hasFailed, isOutdated } from "./progress.js";
 import { type Lookup, Reader, type Reconnect, type ResumeOptions } from "./reader.js";
 import { isLasting, isTimeout, refusalIn } from "./refusal.js";
@@ -48,12 +49,11 @@ const midMessage: Lookup = { meansAbsent: (error) => hasStatus(refusalIn(error),
 /** For an earlier backend, whose lookups may always fail. */
 const lenient: Lookup = { meansAbsent: (error) => !isTimeout(error) };
 
-/** What a transport has learnt. Only a backend that does not resume ended answers depends on the IDs. */
+/** What a transport has learnt. */
 export interface Recent {
   /** The application's ID in the last request. */
   named: string | null;
-  /** The last answer that the transport has started. */
-  started?: string;
+  readonly posts: Posts;
   /** An answer had its message, so the backend is no earlier one, whose lookups may always fail. */
   storesMessages?: boolean;
 }
@@ -84,9 +84,9 @@ export class Exchange<R extends ChatRequest> {
       const message = continuedBy(this.request);
       const named = used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
       // Another page may post between two lookups. A second pass finds its follow-up, and joins it.
-      const choose = (of: Message): Promise<[string | Answer, Message]> => this.#choose(of, named, recent.started).catch((error: unknown) => {
+      const choose = (of: Message): Promise<[string | Answer, Message]> => this.#choose(of, named).catch((error: unknown) => {
         if (!isOutdated(error)) throw error;
-        return this.#choose(of, named, recent.started);
+        return this.#choose(of, named);
       });
       const [chosen, sent] = message ? await choose(message) : [named ?? randomId(), message];
       if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
@@ -94,8 +94,9 @@ export class Exchange<R extends ChatRequest> {
       old?.close();
       const request = sent === message ? this.request : { ...this.request, messages: this.request.messages?.map((each) => (each === message ? sent : each)) };
       const reader = this.#reader(chosen);
+      const posted = sent && recent.posts.add(new Calls(this.request.chatId, sent).key, chosen, sent);
       await reader.open((abortSignal) => post({ ...withAnswer(request, chosen), abortSignal }));
-      recent.started = chosen;
+      if (posted) posted.started = true;
       const answer = new Answer(reader);
       if (old) await checkIsNew(answer, old);
       return this.#chain(answer, "send", message, sent);
@@ -106,7 +107,8 @@ export class Exchange<R extends ChatRequest> {
    * Returns the ID for a follow-up, or the answer that it would repeat, and the message to post.
    * A follow-up only ever succeeds the message's newest answer, once that has ended and the page has all of it.
    */
-  async #choose(message: Message, named: string | null, started?: string): Promise<[string | Answer, Message]> {
+  async #choose(message: Message, named: string | null): Promise<[string | Answer, Message]> {
+    const { posts } = this.recent;
     const keyOf = (of: Message): string | undefined => new Calls(this.request.chatId, of).key;
     const calls = new Calls(this.request.chatId, message);
     const key = calls.isEmpty && named !== null ? undefined : calls.key;
@@ -115,7 +117,7 @@ export class Exchange<R extends ChatRequest> {
     // The AI SDK repeats the headers of the previous request, so the application's ID counts only if it is new.
     for (let attempt = named === null ? 0 : -1; key !== undefined && attempt < maxAttempts; attempt++) {
       const id = attempt < 0 && named !== null ? named : followUpId(key, attempt);
-      const taken = attempt >= 0 && attempt <= (attemptOf(started, key) ?? -1);
+      const taken = attempt >= 0 && posts.isTaken(key, attempt);
       const found = await this.#find(id, attempt < 0 || taken);
       if (!found && taken) {
         sent = withoutUsedApprovals(sent, sent);
@@ -135,8 +137,8 @@ export class Exchange<R extends ChatRequest> {
       newest = found;
       if (found.continues) checkApprovals(message, found.continues);
       if (hasFailed(found)) await found.until(() => false); // the page gets an error before the stream is closed
-      if (found.continues ? canJoin(message, found) : repeats(message, found)) return [found, sent];
-      sent = withoutUsedApprovals(sent, found.continues ?? sent);
+      if (found.continues ? canJoin(message, found) : !posts.rulesOut(key, attempt, message) && repeats(message, found)) return [found, sent];
+      sent = withoutUsedApprovals(sent, found.continues ?? presumedMessage(sent, found.chunks));
     }
     newest ??= await this.#origin(message);
     if (newest?.continues !== undefined) await checkIsCurrent(message, newest).finally(() => { newest.close(); });
