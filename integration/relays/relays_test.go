@@ -59,6 +59,7 @@ func TestRelays(t *testing.T) {
 			server, err := url.Parse(harness.Start(t, harness.Config{Args: append(append(patient(), "--compress-sse"), keys.Flags()...)}).URL())
 			check(t, err)
 			proxy := httputil.NewSingleHostReverseProxy(server)
+			proxy.ModifyResponse = addHeaders
 			counter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 				r.open.Add(1)
 				defer r.open.Add(-1)
@@ -70,10 +71,14 @@ func TestRelays(t *testing.T) {
 			t.Run("authorizes", r.authorizes)
 			t.Run("hides the source of a fork", func(t *testing.T) { r.hidesSource(t, server.String(), keys.Token) })
 			t.Run("passes headers", r.passesHeaders)
+			t.Run("returns only listed headers", r.returnsListedHeaders)
 			t.Run("streams", r.streams)
 			t.Run("ends abandoned reads", r.endsAbandonedReads)
 			t.Run("passes the check", r.passesCheck)
 			t.Run("serves documents", r.servesDocuments)
+			t.Run("serves Go", r.servesGo)
+			t.Run("serves JavaScript", r.servesJavaScript)
+			t.Run("serves Python", r.servesPython)
 		})
 	}
 }
@@ -171,34 +176,6 @@ func (r *relay) passesCheck(t *testing.T) {
 	output, err := harness.TryCommand(t.Context(), env, "check", "--idle=0", "--timeout=1m", r.url)
 	if err != nil || !strings.Contains(output, "ok    documents") || !strings.Contains(output, "ok    large body") {
 		t.Errorf("%v\n%s", err, output)
-	}
-}
-
-// servesDocuments has a second client load a snapshot, and then follow an edit.
-func (r *relay) servesDocuments(t *testing.T) {
-	const program = `
-import { setTimeout as pause } from "node:timers/promises";
-import { Bucket } from "@ursula/sdk";
-import { connectYjs } from "@ursula/sdk/yjs";
-import { Doc } from "yjs";
-const stream = () => new Bucket(process.argv[1], { token: "session" }).stream("notes/1");
-const options = { snapshotEvery: 1, onError(error) { console.error(error); process.exit(1); } };
-const [a, b] = [new Doc(), new Doc()];
-await connectYjs(a, stream(), options).loaded;
-a.getText().insert(0, "é");
-while (!(await stream().head()).snapshotDigest) await pause(50);
-await connectYjs(b, stream(), options).loaded;
-a.getText().insert(1, "!");
-while (b.getText().toString() !== "é!") await pause(50);
-process.exit(0);
-`
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
-	defer cancel()
-	node := exec.CommandContext(ctx, "node", "--input-type=module", "-e", program, r.url)
-	node.Dir = harness.Path(t, "edge", "sdk")
-	output, err := node.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, output)
 	}
 }
 
