@@ -657,9 +657,13 @@ class Writers(Case):
             warned.wait()
             return forward(request)
 
+        def warn(text: str, *_: object) -> None:
+            if "waits for the response" in text:
+                warned.set()
+
         self.link.faults = [forward, silence]
         with (
-            mock.patch("ursula._writer.log.warning", lambda _: warned.set()),
+            mock.patch("ursula._writer.log.warning", warn),
             self.assertRaises(KeyboardInterrupt),
             self.stream.writer() as writer,
         ):

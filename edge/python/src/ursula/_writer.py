@@ -4,11 +4,14 @@ import math
 import os
 import threading
 import time
+import weakref
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import Self
 
 from ._connection import log
-from ._errors import UrsulaError
+from ._errors import UrsulaError, describe
 from ._json import array, encode
 from ._runtime import Runtime, Task
 
@@ -17,12 +20,35 @@ Append = Callable[[bytes], Awaitable[object]]
 MAX_WAITING = 256 * 1024
 """With so many bytes waiting, they are sent at once, and add waits for room."""
 
+EXIT_SECONDS = 3
+"""How long SystemExit waits for the remaining messages."""
+
+
+@dataclass
+class _Counts:
+    """A writer's messages. The counts outlive the writer, to report what it drops."""
+
+    url: str
+    added: int = 0
+    stored: int = 0
+    cause: str = "the writer's block has not ended"
+
+    def warn_of_drop(self, process: int) -> None:
+        if self.stored < self.added and process == os.getpid():
+            log.warning(
+                "up to %d messages are not stored in %s: %s",
+                self.added - self.stored,
+                self.url,
+                self.cause,
+            )
+
 
 class AsyncWriter:
     """Appends messages in order, each once. Use it in a with statement.
 
     The end of the block stores the rest, also after an exception, but not after a
-    cancellation. Whatever fails, the stream has a prefix of the messages.
+    cancellation. SystemExit waits for 3 s at most. Whatever fails, the stream has a
+    prefix of the messages, and the logger warns of the others.
     """
 
     def __init__(
@@ -30,6 +56,7 @@ class AsyncWriter:
         runtime: Runtime,
         bind: Callable[[], Awaitable[Append]],
         interval: float,
+        url: str = "the stream",
     ) -> None:
         if not 0 <= interval < math.inf:
             raise ValueError("interval is a number of seconds from 0 on")
@@ -39,8 +66,8 @@ class AsyncWriter:
         self._changed = runtime.event()  # replaced after each use
         self._waiting: list[bytes] = []
         self._size = 0
-        # Counts of messages. Those up to _urgent do not wait for the interval.
-        self._added = self._stored = self._urgent = 0
+        self._counts = _Counts(url)
+        self._urgent = 0  # the messages up to this count do not wait for the interval
         self._ended = False
         self._process: int | None = None  # which has the task
         self._failure: BaseException | None = None
@@ -49,6 +76,8 @@ class AsyncWriter:
         if self._task:
             raise RuntimeError("a writer is used only once")
         self._process = os.getpid()
+        # This runs once: at the block's end, or else when the interpreter exits.
+        self._report = weakref.finalize(self, self._counts.warn_of_drop, self._process)
         self._task = self._runtime.spawn(self._run())
         return self
 
@@ -61,21 +90,36 @@ class AsyncWriter:
                 self._ended = True
             if kind is None or issubclass(kind, Exception):
                 await self.flush()
-            elif kind is GeneratorExit and self._stored < self._added:
-                # Nobody sees this exception. It may come from the garbage collector or
-                # at the interpreter's exit, where a flush could wait forever.
-                log.warning(
-                    "a generator was closed inside a writer's block: up to %d messages"
-                    " are not stored",
-                    self._added - self._stored,
-                )
+        except BaseException as error:
+            kind = type(error)
+            raise
         finally:
-            self._fail(RuntimeError("the writer has ended"))
-            self._task.cancel()
-            # A thread's request cannot be cancelled, and a later append could pass it.
-            if not await self._task.join(1):
-                log.warning("the writer waits for the response to its last request")
-                await self._task.join()
+            # GeneratorExit gets no flush. It may come from the garbage collector or at
+            # the interpreter's exit, where a flush could wait forever.
+            exiting = kind is not None and issubclass(kind, SystemExit)
+            try:
+                if exiting:
+                    with suppress(Exception):  # the exit status must stay
+                        await self._flush(EXIT_SECONDS)
+            finally:
+                await self._stop(self._task, kind, exiting)
+
+    async def _stop(
+        self, task: Task, kind: type[BaseException] | None, exiting: bool
+    ) -> None:
+        if isinstance(self._failure, Exception):
+            self._counts.cause = describe(self._failure)
+        elif kind is GeneratorExit:
+            self._counts.cause = "a generator was closed inside the writer's block"
+        elif kind:
+            self._counts.cause = f"{kind.__name__} has ended the writer's block"
+        self._fail(RuntimeError("the writer has ended"))
+        task.cancel()
+        self._report()
+        # A thread's request cannot be cancelled, and a later append could pass it.
+        if not await task.join(1) and not exiting:
+            log.warning("the writer waits for the response to its last request")
+            await task.join()
 
     async def add(self, message: object) -> None:
         """Queue a message. It raises the error of an earlier append."""
@@ -90,7 +134,7 @@ class AsyncWriter:
                 if self._size < MAX_WAITING:
                     self._waiting.append(data)
                     self._size += len(data)
-                    self._added += 1
+                    self._counts.added += 1
                     if len(self._waiting) == 1 or self._size >= MAX_WAITING:
                         self._notify()
                     return
@@ -100,17 +144,21 @@ class AsyncWriter:
     async def flush(self) -> None:
         """Return when the messages that were added so far are stored."""
         self._check_process()
+        await self._flush(math.inf)
+
+    async def _flush(self, seconds: float) -> None:
+        deadline = time.monotonic() + seconds
         with self._lock:
-            count = self._urgent = self._added
+            count = self._urgent = self._counts.added
             self._notify()
-        while True:
+        while (left := deadline - time.monotonic()) > 0:
             with self._lock:
-                if self._stored >= count:
+                if self._counts.stored >= count:
                     return
                 if self._failure:
                     raise self._failure
                 changed = self._changed
-            await changed.wait()
+            await changed.wait(left if left < math.inf else None)
 
     def _check_process(self) -> None:
         if self._process not in (None, os.getpid()):
@@ -133,10 +181,10 @@ class AsyncWriter:
                 if self._failure:
                     return []
                 left = due - time.monotonic() if self._waiting else None
-                hurry = self._urgent > self._stored or self._size >= MAX_WAITING
+                hurry = self._urgent > self._counts.stored or self._size >= MAX_WAITING
                 if left is not None and (left <= 0 or hurry):
                     # The first token does not wait for the upload of others.
-                    count = len(self._waiting) if self._stored else 1
+                    count = len(self._waiting) if self._counts.stored else 1
                     batch, self._waiting = self._waiting[:count], self._waiting[count:]
                     self._size -= sum(map(len, batch))
                     self._notify()
@@ -156,7 +204,7 @@ class AsyncWriter:
             await self._store(append, batch[len(batch) // 2 :])
         else:
             with self._lock:
-                self._stored += len(batch)
+                self._counts.stored += len(batch)
                 self._notify()
 
     def _fail(self, error: BaseException) -> None:
