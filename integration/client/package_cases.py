@@ -506,7 +506,7 @@ class Lifetimes(Case):
 
     def test_a_child_has_its_own_connections_and_producers(self) -> None:
         limits = httpx.Limits(keepalive_expiry=None)
-        self.enterContext(mock.patch.dict("ursula._clients.OPTIONS", limits=limits))
+        self.enterContext(mock.patch.dict("ursula._pools.OPTIONS", limits=limits))
         bucket = self.enterContext(Bucket(server, bucket=self.name))
         stream = bucket.stream(self.stream.name)
         stream.append(1)
@@ -557,7 +557,7 @@ class Lifetimes(Case):
         def receive() -> None:
             self.enterContext(silent.accept()[0]).recv(1)
 
-        self.enterContext(mock.patch.dict("ursula._clients.OPTIONS", timeout=None))
+        self.enterContext(mock.patch.dict("ursula._pools.OPTIONS", timeout=None))
         bucket = Bucket(url, on_retry=self.causes.append)
         with ThreadPoolExecutor() as pool:
             read = pool.submit(messages, bucket.stream("s"), live=True)

@@ -4,8 +4,9 @@ import os
 import secrets
 import threading
 from collections import deque
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 import httpx
 
@@ -18,6 +19,7 @@ from ._errors import (
     is_lasting,
     may_be_applied,
 )
+from ._transfers import Upload
 
 # The server remembers a temporary producer for 120 s, and would store a later retry
 # again. No retry is planned after the first limit, and none is sent after the second.
@@ -65,7 +67,7 @@ class Appender:
                     "POST", path, {**headers, **numbers}, body=body
                 )
                 if uncertain:
-                    request.stream = _ExpiringBody(body, retries.watch)
+                    request.stream = Upload(body, partial(_check_age, retries.watch))
                 try:
                     response = await retries.attempt(request, _is_appended)
                     stored = True
@@ -121,22 +123,10 @@ class _Pool:
             self._idle.append((path, producer, Stopwatch()))
 
 
-class _ExpiringBody(httpx.SyncByteStream, httpx.AsyncByteStream):
-    """Breaks off a late retry. The timeouts of httpx limit only its pauses."""
-
-    def __init__(self, body: bytes, watch: Stopwatch) -> None:
-        self._body, self._watch = body, watch
-
-    def __iter__(self) -> Iterator[bytes]:
-        size = 64 * 1024
-        for start in range(0, len(self._body), size):
-            if self._watch.seconds() > SEND_FOR:
-                raise httpx.WriteTimeout("the retry is too late to be recognized")
-            yield self._body[start : start + size]
-
-    async def __aiter__(self) -> AsyncIterator[bytes]:
-        for piece in self:
-            yield piece
+def _check_age(watch: Stopwatch) -> None:
+    """Break off a late retry. The timeouts of httpx limit only its pauses."""
+    if watch.seconds() > SEND_FOR:
+        raise httpx.WriteTimeout("the retry is too late to be recognized")
 
 
 def _is_appended(response: httpx.Response) -> bool:

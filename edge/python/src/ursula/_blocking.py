@@ -72,7 +72,7 @@ class Stream:
         offset: str | None = None,
         record: int | None = None,
         attrs: Mapping[str, object] | None = None,
-        ttl_seconds: int | None = None,
+        ttl_seconds: float | None = None,
     ) -> "Stream":
         """Create the target as a fork of this stream, as AsyncStream.fork does."""
         finish(

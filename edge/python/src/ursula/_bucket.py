@@ -9,11 +9,11 @@ from urllib.parse import parse_qs
 import httpx
 
 from ._appender import Appender
-from ._connection import Connection, has_fields
+from ._connection import Connection, has_fields, log
 from ._runtime import Asyncio, Runtime
 from ._steps import AsyncSteps
 from ._stream import AsyncStream
-from ._urls import BUILT_IN, listing_path, locate, root_path, server_url
+from ._urls import BUILT_IN, listing_path, locate, root_path, server_url, trailing_root
 
 
 class AsyncBucket:
@@ -48,6 +48,15 @@ class AsyncBucket:
         self._connection = Connection(runtime, url, token, retry_for, on_retry)
         self._root, self._listing = root_path(bucket), listing_path(bucket)
         self._appender = Appender()
+        if root := trailing_root(url):
+            log.warning(
+                "the server's URL ends in the protocol root %s, so the stream NAME is"
+                " at %s/NAME; you probably mean the server %s%s",
+                root,
+                url + self._root,
+                url.removesuffix(root),
+                f' with bucket="{root.split("/")[3]}"' if "/buckets/" in root else "",
+            )
 
     async def __aenter__(self) -> Self:
         return self

@@ -2,18 +2,11 @@
 
 import asyncio
 import os
-from typing import Any, Generic, TypeVar
+from typing import Generic
 
-import httpx
+from ._pools import C, GivenPool, OwnPool
 
-C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 Loop = asyncio.AbstractEventLoop | None
-
-OPTIONS: dict[str, Any] = {
-    # Each live read holds a connection, so with a limit they would block all appends.
-    "limits": httpx.Limits(max_connections=None, max_keepalive_connections=20),
-    "timeout": 45,
-}
 
 
 class Clients(Generic[C]):
@@ -25,14 +18,14 @@ class Clients(Generic[C]):
     def __init__(self, given: C | None, make: type[C]) -> None:
         if given is not None and not isinstance(given, make):
             raise TypeError(f"this bucket takes an httpx.{make.__name__}")
-        self._given: C | None = given
+        self._given: GivenPool[C] | None = None if given is None else GivenPool(given)
         self._make: type[C] = make
-        self._made: dict[tuple[int, Loop], C] = {}
+        self._made: dict[tuple[int, Loop], OwnPool[C]] = {}
         self._process, self._loop = os.getpid(), dict[int, Loop]()
         self.closed = False
 
-    def get(self, loop: Loop = None) -> C:
-        """Return the client for this process and loop, or raise RuntimeError."""
+    def get(self, loop: Loop = None) -> OwnPool[C] | GivenPool[C]:
+        """Return the pool for this process and loop, or raise RuntimeError."""
         if self.closed:
             raise RuntimeError("the bucket is closed")
         process = os.getpid()
@@ -48,14 +41,15 @@ class Clients(Generic[C]):
                     " create a client and a bucket for each loop"
                 )
             return self._given
-        if client := self._made.get((process, loop)):
-            return client
+        if pool := self._made.get((process, loop)):
+            return pool
         for owner, other in self._made.copy():
             if owner == process and other and other.is_closed():
                 self._made.pop((owner, other), None)
-        return self._made.setdefault((process, loop), self._make(**OPTIONS))
+        return self._made.setdefault((process, loop), OwnPool(self._make))
 
-    def close(self, loop: Loop = None) -> C | None:
-        """Refuse further use, and return the client that the caller is to close."""
+    def close(self, loop: Loop = None) -> list[C]:
+        """Refuse further use, and return the clients that the caller is to close."""
         self.closed = True
-        return self._made.pop((os.getpid(), loop), None)
+        pool = self._made.pop((os.getpid(), loop), None)
+        return pool.close() if pool else []

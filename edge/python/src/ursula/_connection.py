@@ -15,13 +15,17 @@ import httpx
 from ._errors import (
     FAILURES,
     ForeignAnswerError,
+    InvalidRequestError,
     UnavailableError,
     UrsulaError,
     describe,
     is_lasting,
+    name_proxy,
     refusal,
 )
+from ._libraries import translated
 from ._runtime import Runtime
+from ._transfers import PIECE_BYTES, Download, Upload
 
 log = logging.getLogger("ursula")
 
@@ -101,23 +105,43 @@ class Connection:
             "Authorization": self.token and f"Bearer {self.token}",
             **(headers or {}),
         }
-        return self.runtime.http.build_request(
-            method,
-            self.server + path,
-            params=query,
-            headers={name: str(v) for name, v in given.items() if v is not None},
-            content=body,
-        )
+        try:
+            request = self.runtime.pool.http.build_request(
+                method,
+                self.server + path,
+                params=query,
+                headers={name: str(v) for name, v in given.items() if v is not None},
+                content=body,
+            )
+        except httpx.InvalidURL as error:
+            raise InvalidRequestError(str(error)) from error
+        if body and len(body) > PIECE_BYTES:
+            request.stream = Upload(body)
+        return request
 
-    async def once(self, request: httpx.Request, proof: Proof) -> httpx.Response:
+    async def once(
+        self, request: httpx.Request, proof: Proof, download: Download | None = None
+    ) -> httpx.Response:
         """Return the successful response to one attempt, or raise one of FAILURES."""
+        pool = self.runtime.pool
+        try:
+            return await self._exchange(request, proof, download or Download())
+        except FAILURES as error:
+            if proxy := pool.proxy(request.url):
+                name_proxy(error, proxy)
+            raise
+
+    async def _exchange(
+        self, request: httpx.Request, proof: Proof, download: Download
+    ) -> httpx.Response:
         # A redirect could turn a write into a read, whose success proves nothing.
         options: dict[str, Any] = {
             "follow_redirects": request.method in ("GET", "HEAD")
         }
         if "Authorization" in request.headers:
             options["auth"] = None  # or the client's would replace a lease's token
-        response = await self.runtime.send(request, **options)
+        with translated(request):
+            response = await self.runtime.send(request, download, **options)
         if not response.is_success:
             raise refusal(response)
         if not proof(response):
@@ -127,11 +151,9 @@ class Connection:
             )
         return response
 
-    async def request(
-        self, request: httpx.Request, proof: Proof, endless: bool = False
-    ) -> httpx.Response:
+    async def request(self, request: httpx.Request, proof: Proof) -> httpx.Response:
         """Retry a request that is harmless to repeat."""
-        retries = Retries(self, math.inf if endless else self.retry_for)
+        retries = Retries(self, self.retry_for)
         while True:
             try:
                 return await retries.attempt(request, proof)
@@ -147,14 +169,27 @@ class Retries:
 
     def __init__(self, connection: Connection, limit: float) -> None:
         self._connection, self._limit = connection, limit
-        self._warned, self._pause = False, 0.1
-        self.watch = Stopwatch()
+        self._warned = False
+        self.restart()
 
-    async def attempt(self, request: httpx.Request, proof: Proof) -> httpx.Response:
+    def restart(self) -> None:
+        """Renew the time limit after progress, but do not warn again."""
+        self.watch, self._pause, self._excluded = Stopwatch(), 0.1, 0.0
+
+    def exclude(self, seconds: float) -> None:
+        """Do not count the time in which a response was arriving."""
+        self._excluded += seconds
+
+    def _left(self) -> float:
+        return self._limit + self._excluded - self.watch.seconds()
+
+    async def attempt(
+        self, request: httpx.Request, proof: Proof, download: Download | None = None
+    ) -> httpx.Response:
         """Send once, and wait for a silent server only until the time is up."""
         if 0 < self._limit < math.inf:
-            limit_waits(request, max(self._limit - self.watch.seconds(), 1))
-        return await self._connection.once(request, proof)
+            limit_waits(request, max(self._left(), 1))
+        return await self._connection.once(request, proof, download)
 
     def report(self, error: Exception) -> None:
         if self._connection.runtime.closed:
@@ -172,7 +207,7 @@ class Retries:
         runtime = self._connection.runtime
         seconds = max(self._pause * random.uniform(0.5, 1), _retry_after(error))
         self._pause = min(2 * self._pause, 5)
-        if runtime.closed or self.watch.seconds() + seconds >= self._limit:
+        if runtime.closed or seconds >= self._left():
             return False
         self.report(error)
         await runtime.sleep(seconds)

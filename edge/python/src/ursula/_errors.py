@@ -1,4 +1,4 @@
-"""The ways in which a call fails, and which of them are lasting."""
+"""The ways in which a call fails, and which of them are non-retryable."""
 
 import httpx
 
@@ -29,6 +29,14 @@ class ForeignAnswerError(Exception):
     """A successful response that is not the server's, or that a proxy has damaged."""
 
 
+class InvalidRequestError(httpx.LocalProtocolError, httpx.InvalidURL, ValueError):
+    """A request that cannot be sent. Programs may also catch it by httpx's types."""
+
+
+class RedirectLoopError(httpx.TooManyRedirects, UnavailableError):
+    """A read is redirected without end. Programs may also catch it by httpx's type."""
+
+
 FAILURES = (UrsulaError, ForeignAnswerError, httpx.RequestError)
 """What one attempt at a request raises."""
 
@@ -48,7 +56,7 @@ def refusal(response: httpx.Response) -> UrsulaError:
 def is_lasting(error: Exception) -> bool:
     """Report whether repeating the request cannot help."""
     if not isinstance(error, UrsulaError):
-        return isinstance(error, httpx.LocalProtocolError | httpx.TooManyRedirects)
+        return isinstance(error, InvalidRequestError | RedirectLoopError)
     if error.status == 429:
         return error.code == "bucket-full"
     return error.status == 501 or (error.status < 500 and error.status != 408)
@@ -60,6 +68,19 @@ def may_be_applied(error: Exception) -> bool:
         return error.status >= 500 or (not error.code and error.status != 429)
     unsent = httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout
     return not isinstance(error, unsent)
+
+
+def name_proxy(error: Exception, proxy: str) -> None:
+    """The detail of the server's own refusal stays as it is."""
+    text = f"(through the proxy {proxy})"
+    if not isinstance(error, UrsulaError):
+        if text not in str(error):
+            error.args = (f"{error} {text}".strip(),)
+    elif error.code:
+        error.add_note(text)
+    else:
+        error.detail += f" {text}"
+        error.args = (error.status, error.code, error.detail)
 
 
 def describe(error: Exception) -> str:

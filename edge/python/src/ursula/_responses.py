@@ -2,13 +2,13 @@
 
 import base64
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Self
 
 import httpx
 
-from ._json import JSON
+from ._json import JSON, array
 
 LINES = "application/x-ndjson"
 
@@ -62,6 +62,16 @@ class Batch:
             up_to_date="Stream-Up-To-Date" in headers,
             closed="Stream-Closed" in headers,
         )
+
+
+def join(pages: list[Batch]) -> Batch:
+    """Return consecutive pages of one content type as one batch."""
+    if len(pages) == 1:
+        return pages[0]
+    if pages[0].content_type.lower() == JSON:  # each page is an array
+        parts = (page.data.strip()[1:-1].strip() for page in pages)
+        return replace(pages[-1], data=array(part for part in parts if part))
+    return replace(pages[-1], data=b"".join(page.data for page in pages))
 
 
 @dataclass(frozen=True)

@@ -9,13 +9,15 @@ import os
 import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any, Protocol, TypeVar, cast
 from weakref import WeakSet
 
 import httpx
 
 from ._clients import Clients
+from ._pools import GivenPool, OwnPool
+from ._transfers import Download, limit_unsent
 
 T = TypeVar("T")
 
@@ -47,12 +49,14 @@ class Runtime(Protocol):
     """Whether cancelling a task also ends the application's code in it."""
 
     @property
-    def http(self) -> httpx.Client | httpx.AsyncClient: ...
+    def pool(self) -> OwnPool[Any] | GivenPool[Any]: ...
 
     @property
     def closed(self) -> bool: ...
 
-    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+    async def send(
+        self, request: httpx.Request, download: Download, **options: Any
+    ) -> httpx.Response:
         """Return the whole response, so that no connection outlives the call."""
 
     async def sleep(self, seconds: float) -> None: ...
@@ -72,14 +76,16 @@ class Asyncio:
         self._tasks: set[asyncio.Task[Any]] = set()  # the loop has weak references
 
     @property
-    def http(self) -> httpx.AsyncClient:
+    def pool(self) -> OwnPool[httpx.AsyncClient] | GivenPool[httpx.AsyncClient]:
         return self._clients.get(asyncio.get_running_loop())
 
     @property
     def closed(self) -> bool:
         return self._clients.closed
 
-    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+    async def send(
+        self, request: httpx.Request, download: Download, **options: Any
+    ) -> httpx.Response:
         """Send in a task of its own, which is cancelled only during a transfer.
 
         While httpx opens, takes or closes a connection, it can lose a cancellation, or
@@ -87,15 +93,16 @@ class Asyncio:
         """
         transferring = abandoned = False
 
-        async def trace(event: str, _: object) -> None:
+        async def trace(event: str, info: dict[str, Any]) -> None:
             nonlocal transferring
+            limit_unsent(event, info)
             step, state = event.split(".")[-2:]
             transferring = state == "started" and step in _TRANSFERS
             if transferring and abandoned:
                 raise asyncio.CancelledError
 
         request.extensions["trace"] = trace
-        task = self._start(self.http.send(request, **options))
+        task = self._start(self._exchange(request, download, options))
         try:
             await asyncio.wait([task])
         except asyncio.CancelledError:
@@ -106,11 +113,26 @@ class Asyncio:
             raise
         return task.result()
 
+    async def _exchange(
+        self, request: httpx.Request, download: Download, options: dict[str, Any]
+    ) -> httpx.Response:
+        pool = self.pool
+        for idle in pool.expired():
+            await idle.aclose()
+        with pool.client(request) as http:
+            response = await http.send(request, stream=True, **options)
+            try:
+                download.watch(response)
+                await response.aread()
+            finally:
+                await response.aclose()
+            return response
+
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
-        if http := self._clients.close(asyncio.get_running_loop()):
+        for http in self._clients.close(asyncio.get_running_loop()):
             await http.aclose()
 
     def event(self) -> Event:
@@ -165,22 +187,37 @@ class Blocking:
     interrupts = False
 
     def __init__(self, http: httpx.Client | None) -> None:
-        self._clients, self._traces = Clients(http, httpx.Client), http is None
+        self._clients, self._owns = Clients(http, httpx.Client), http is None
         self._sockets: dict[int, _Sockets] = {}  # by process
 
     @property
-    def http(self) -> httpx.Client:
+    def pool(self) -> OwnPool[httpx.Client] | GivenPool[httpx.Client]:
         return self._clients.get()
 
     @property
     def closed(self) -> bool:
         return self._clients.closed
 
-    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+    async def send(
+        self, request: httpx.Request, download: Download, **options: Any
+    ) -> httpx.Response:
         await self.sleep(0)
-        if self._traces:
-            request.extensions["trace"] = self._own_sockets().trace
-        return self.http.send(request, **options)
+        request.extensions["trace"] = self._trace
+        pool = self.pool
+        for idle in pool.expired():
+            idle.close()
+        with (
+            pool.client(request) as http,
+            closing(http.send(request, stream=True, **options)) as response,
+        ):
+            download.watch(response)
+            response.read()
+            return response
+
+    def _trace(self, event: str, info: dict[str, Any]) -> None:
+        limit_unsent(event, info)
+        if self._owns:
+            self._own_sockets().trace(event, info)
 
     def _own_sockets(self) -> "_Sockets":
         return self._sockets.setdefault(os.getpid(), _Sockets())
@@ -192,8 +229,9 @@ class Blocking:
             raise asyncio.CancelledError
 
     async def close(self) -> None:
-        if http := self._clients.close():
-            self._own_sockets().shut_down()
+        clients = self._clients.close()
+        self._own_sockets().shut_down()
+        for http in clients:
             http.close()
 
     def event(self) -> Event:

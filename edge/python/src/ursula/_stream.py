@@ -1,6 +1,5 @@
 """The requests about one stream."""
 
-import json
 from collections.abc import Mapping
 from functools import partial
 from typing import Any
@@ -8,21 +7,15 @@ from typing import Any
 import httpx
 
 from ._appender import Appender
-from ._connection import Connection, Retries, allow_poll, has_fields, has_offset
-from ._errors import (
-    FAILURES,
-    ForeignAnswerError,
-    UrsulaError,
-    is_lasting,
-    may_be_applied,
-)
+from ._arguments import Data, checked_attrs, creation_headers, to_bytes, whole
+from ._connection import Connection, Retries, has_fields, has_offset
+from ._errors import FAILURES, UrsulaError, is_lasting, may_be_applied
 from ._json import JSON, array, encode
-from ._responses import LINES, Batch, Head, is_cut
+from ._reader import MAX_BYTES, Query, Reader, read_proof, read_request
+from ._responses import Batch, Head
 from ._steps import AsyncSteps
 from ._urls import stream_path
 from ._writer import Append, AsyncWriter
-
-POLL_SECONDS = 30
 
 
 class AsyncStream:
@@ -41,10 +34,14 @@ class AsyncStream:
         *,
         content_type: str = JSON,
         attrs: Mapping[str, object] | None = None,
-        ttl_seconds: int | None = None,
+        ttl_seconds: float | None = None,
     ) -> None:
-        """Create the stream. If it exists with other options, the status is 409."""
-        await self._put({"Content-Type": content_type}, attrs, ttl_seconds)
+        """Create the stream, unless it exists with these options.
+
+        If it has other options or attributes, or is closed, the status is 409.
+        """
+        headers = creation_headers(self.name, attrs, ttl_seconds)
+        await self._put(headers | {"Content-Type": content_type})
 
     async def append(
         self, *messages: object, close: bool = False, record_match: int | None = None
@@ -60,16 +57,19 @@ class AsyncStream:
         )
 
     async def append_bytes(
-        self, data: bytes, content_type: str, *, close: bool = False
+        self, data: Data, content_type: str, *, close: bool = False
     ) -> str:
-        """Store bytes exactly once, and return the offset after them."""
+        """Store bytes exactly once, and return the offset after them.
+
+        Text is stored as UTF-8. A file or an iterable is first read into memory.
+        """
         if not data:
             raise ValueError("an append has at least one byte")
-        return await self._append(data, content_type, close)
+        return await self._append(await to_bytes(data), content_type, close)
 
     def writer(self, *, interval: float = 0.1) -> AsyncWriter:
         """Return a writer that sends an append at most every interval seconds."""
-        return AsyncWriter(self._connection.runtime, self._bind, interval)
+        return AsyncWriter(self._connection.runtime, self._bind, interval, self.url)
 
     async def _bind(self) -> Append:
         """Return an append that fails if the stream is replaced, or loses earlier ones."""
@@ -112,34 +112,25 @@ class AsyncStream:
         *,
         record: int | None = None,
         live: bool = False,
+        max_bytes: int | None = None,
     ) -> AsyncSteps[Batch]:
         """Yield batches from the start, an offset or a message's number, to the tail.
 
         A live read goes on until the stream is closed, and retries without a limit.
+        With max_bytes, a batch has at most so many bytes, or one larger message.
         """
         if offset is not None and record is not None:
             raise ValueError("a read begins at an offset or at a record, not at both")
-        query: dict[str, str | int] = {"offset": "-1" if offset is None else offset}
+        max_bytes = whole(max_bytes)
+        if max_bytes is not None and not (
+            type(max_bytes) is int and 1 <= max_bytes <= MAX_BYTES
+        ):
+            raise ValueError("max_bytes is a whole number from 1 to 2**53-1")
+        start: Query = {"offset": "-1" if offset is None else offset}
         if record is not None:
-            query = {"record": record}
-        ended = False
-
-        async def step() -> Batch | None:
-            nonlocal query, ended
-            while not ended:
-                response = await self._get(query, endless=live)
-                batch, polled = Batch.of(response), "live" in query
-                ended = batch.closed or (batch.up_to_date and not live)
-                query = {"offset": batch.offset}
-                if live:
-                    query |= {"live": "long-poll", "timeout_ms": POLL_SECONDS * 1000}
-                    if cursor := response.headers.get("Stream-Cursor"):
-                        query["cursor"] = cursor
-                if batch.data or batch.closed or not polled:
-                    return batch
-            return None
-
-        return AsyncSteps(step)
+            start = {"record": whole(record)}
+        reader = Reader(self._connection, self._path, start, live, max_bytes)
+        return AsyncSteps(reader.step)
 
     async def head(self) -> Head:
         """Return the stream's state."""
@@ -153,7 +144,7 @@ class AsyncStream:
 
     async def set_attrs(self, attrs: Mapping[str, object]) -> None:
         """Replace all attributes. It takes the permission create."""
-        headers, body = {"Content-Type": JSON}, encode(_checked(attrs))
+        headers, body = {"Content-Type": JSON}, encode(checked_attrs(attrs))
         request = self._connection.build("PUT", self._attrs_path, headers, body=body)
         await self._connection.request(request, _is_done)
 
@@ -164,7 +155,7 @@ class AsyncStream:
         offset: str | None = None,
         record: int | None = None,
         attrs: Mapping[str, object] | None = None,
-        ttl_seconds: int | None = None,
+        ttl_seconds: float | None = None,
     ) -> "AsyncStream":
         """Create the target as a fork of this stream, and return it.
 
@@ -172,12 +163,13 @@ class AsyncStream:
         """
         if target._connection.server != self._connection.server:
             raise ValueError("a fork is on the server of its source")
+        headers = creation_headers(target.name, attrs, ttl_seconds)
         if record is not None:
             if offset is not None:
                 raise ValueError("a fork is at an offset or at a record, not at both")
-            offset = await self._offset_of(record)
-        headers = {"Stream-Forked-From": self._path, "Stream-Fork-Offset": offset}
-        await target._put(headers, attrs, ttl_seconds)
+            offset = await self._offset_of(whole(record))
+        headers |= {"Stream-Forked-From": self._path, "Stream-Fork-Offset": offset}
+        await target._put(headers)
         return target
 
     async def _offset_of(self, record: int) -> str:
@@ -187,44 +179,16 @@ class AsyncStream:
         head = await self.head()
         if record == head.first_record and head.retained_offset:
             return head.retained_offset
-        response = await self._get({"record": max(record - 1, 0), "max_records": 1})
+        query = {"record": max(record - 1, 0), "max_records": 1}
+        response = await self._connection.request(
+            read_request(self._connection, self._path, query),
+            read_proof(self._path, query),
+        )
         if (count := response.headers["Stream-Record-Next"]) != str(record):
             raise UrsulaError(400, "record-beyond-tail", f"there are {count} messages")
         return response.headers["Stream-Next-Offset"]
 
-    async def _get(
-        self, query: Mapping[str, str | int], endless: bool = False
-    ) -> httpx.Response:
-        request = self._connection.build("GET", self._path, {"Accept": LINES}, query)
-        if "live" in query:
-            allow_poll(request, POLL_SECONDS)
-
-        def proof(response: httpx.Response) -> bool:
-            if not has_offset(response):
-                return False
-            if is_cut(response):
-                raise ForeignAnswerError(f"GET {self._path}: a message is cut off")
-            stayed = response.headers["Stream-Next-Offset"] == query.get("offset")
-            if stayed and "Stream-Closed" not in response.headers:
-                # The server sends a cursor after a poll's wait, unless the stream ends.
-                name = "Stream-Cursor" if "live" in query else "Stream-Up-To-Date"
-                if name not in response.headers and ("live" in query or not endless):
-                    raise ForeignAnswerError(
-                        f"GET {self._path}: the response has no data, and neither"
-                        f" {name} nor Stream-Closed; a proxy may drop these headers"
-                    )
-            return True
-
-        return await self._connection.request(request, proof, endless)
-
-    async def _put(
-        self,
-        headers: Mapping[str, object],
-        attrs: Mapping[str, object] | None,
-        ttl_seconds: int | None,
-    ) -> None:
-        text = json.dumps(_checked(attrs), allow_nan=False) if attrs else None  # ASCII
-        headers = {**headers, "Stream-Attrs": text, "Stream-TTL": ttl_seconds}
+    async def _put(self, headers: Mapping[str, object]) -> None:
         request = self._connection.build("PUT", self._path, headers)
         await self._connection.request(request, has_offset)
 
@@ -241,7 +205,7 @@ class AsyncStream:
             "Content-Type": content_type,
             "Stream-Closed": "true" if close else None,
             "Stream-Identity-Match": identity,
-            "Stream-Record-Match": record_match,
+            "Stream-Record-Match": whole(record_match),
         }
         series = set() if series is None else series
         answer = await self._appender.append(
@@ -257,10 +221,3 @@ def _is_done(response: httpx.Response) -> bool:
 def _is_missing(error: Exception) -> bool:
     codes = "stream-not-found", "stream-gone", "identity-mismatch"
     return isinstance(error, UrsulaError) and error.code in codes
-
-
-def _checked(attrs: Mapping[str, object]) -> dict[str, object]:
-    """Refuse the fields that the server would drop."""
-    if unknown := sorted(attrs.keys() - {"title", "metadata"}):
-        raise ValueError(f"attributes are a title and metadata; put {unknown} in that")
-    return dict(attrs)

@@ -5,7 +5,8 @@ from urllib.parse import quote, unquote, urlsplit
 
 BUILT_IN = "v1"
 
-_ROOT = re.compile(r"/v1/(?:streams?|buckets/[a-z0-9_-]+/stream)/")
+_ROOTS = r"/v1/(?:streams?|buckets/[a-z0-9_-]+/stream)"
+_ROOT = re.compile(f"{_ROOTS}/")
 
 
 def server_url(server: str) -> str:
@@ -15,6 +16,12 @@ def server_url(server: str) -> str:
     if "?" in server or "#" in server or "@" in url.netloc:
         raise ValueError("the URL of a server has no query, fragment or user")
     return server.rstrip("/")
+
+
+def trailing_root(server: str) -> str | None:
+    """Return the protocol root at the end of a server's URL, where it is a mistake."""
+    root = re.search(f"{_ROOTS}$", urlsplit(server).path)
+    return root[0] if root else None
 
 
 def root_path(bucket: str) -> str:

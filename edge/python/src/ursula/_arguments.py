@@ -1,0 +1,56 @@
+"""Converts arguments before the first request, so that all attempts send the same."""
+
+import json
+from collections.abc import AsyncIterable, Iterable, Mapping
+from contextlib import suppress
+from typing import Any, TypeVar
+
+from ._connection import log
+
+T = TypeVar("T")
+
+Data = bytes | bytearray | memoryview | str | Iterable[bytes] | AsyncIterable[bytes]
+
+
+async def to_bytes(data: Any) -> bytes:
+    """Take text, a buffer, a file, or the pieces of an iterable."""
+    if isinstance(data, Iterable) and hasattr(data, "read"):
+        pieces = []
+        while piece := data.read(1 << 20):
+            pieces.append(await to_bytes(piece))
+        return b"".join(pieces)
+    if isinstance(data, bytes):
+        return data
+    if isinstance(data, str):
+        return data.encode()
+    with suppress(TypeError):
+        return memoryview(data).tobytes()
+    if isinstance(data, Iterable):
+        return b"".join(memoryview(piece).tobytes() for piece in data)
+    if isinstance(data, AsyncIterable):
+        return b"".join([memoryview(piece).tobytes() async for piece in data])
+    raise TypeError(f"data is bytes, text or a file, not {type(data).__name__}")
+
+
+def whole(number: T) -> T | int:
+    """Make 3600.0 an int. The server refuses other numbers, and says why."""
+    return int(number) if isinstance(number, float) and number.is_integer() else number
+
+
+def checked_attrs(attrs: Mapping[str, object]) -> dict[str, object]:
+    """Refuse the fields that the server would drop."""
+    if unknown := sorted(attrs.keys() - {"title", "metadata"}):
+        raise ValueError(f"attributes are a title and metadata; put {unknown} in that")
+    return dict(attrs)
+
+
+def creation_headers(
+    name: str, attrs: Mapping[str, object] | None, ttl_seconds: float | None
+) -> dict[str, object]:
+    ttl = whole(ttl_seconds)
+    if str(ttl) == "0":
+        log.warning(
+            "ttl_seconds=0 expires the stream %s at once; for no TTL, pass None", name
+        )
+    text = json.dumps(checked_attrs(attrs), allow_nan=False) if attrs else None  # ASCII
+    return {"Stream-Attrs": text, "Stream-TTL": ttl}
