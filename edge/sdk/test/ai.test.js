@@ -195,8 +195,8 @@ async function followUp(transport, ...calls) {
   return chunks.map((chunk) => chunk.delta ?? "").join("");
 }
 
-test("a backend that stores no messages gets each changed result, and no repeated one", async () => {
-  const backend = earlierBackend();
+test("a backend that stores no messages gets each changed result, and no repeated one", async (t) => {
+  const [backend, warn] = [earlierBackend(), t.mock.method(console, "warn", () => {})];
   const [page, part] = [resumable(backend), picked("Mon")];
   assert.equal(await followUp(page, part), "0:Mon");
   assert.equal(await followUp(page, { ...part, output: { hour: 9, day: "Mon" } }), "0:Mon");
@@ -205,6 +205,8 @@ test("a backend that stores no messages gets each changed result, and no repeate
   for (const [call, want] of [[part, "1:Fri"], [part, "1:Fri"], [picked("Mon"), "2:Mon"], [{ ...part, state: "output-error", output: undefined, errorText: "no" }, "3:"]]) {
     assert.equal(await followUp(page, call), want);
   }
+  // Only the second page could not compare its result.
+  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.includes("pass messages to writeAnswer")), [true]);
 });
 
 test("a result that changes after a later step is posted, also if the backend resumes no ended answer", async () => {

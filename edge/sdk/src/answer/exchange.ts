@@ -18,6 +18,9 @@ import { timedOut, within } from "./within.js";
 /** How long a message waits for the first chunk of a follow-up. Its backend may have died after it created the stream. */
 const writerMs = 2 * heartbeatMs;
 
+const unverifiedJoin =
+  "ursula: another page has already answered these tool calls, so the results of this page are not sent, although they may differ. To get that page's results, pass messages to writeAnswer in the backend.";
+
 /** Pages without HTTPS have no `crypto.randomUUID`. */
 const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
@@ -89,7 +92,10 @@ export class Exchange<R extends ChatRequest> {
         return this.#choose(of, named);
       });
       const [chosen, sent] = message ? await choose(message) : [named ?? randomId(), message];
-      if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
+      if (chosen instanceof Answer) {
+        if (!chosen.continues && !recent.posts.has(chosen.id)) console.warn(unverifiedJoin);
+        return this.#chain(chosen, "join", message);
+      }
       const old = named !== null && replaces(this.request) ? await this.#find(named) : undefined;
       old?.close();
       const request = sent === message ? this.request : { ...this.request, messages: this.request.messages?.map((each) => (each === message ? sent : each)) };

@@ -9,6 +9,7 @@ const maxPosts = 100;
 
 /** The transport's last follow-up with one key. */
 interface Post {
+  readonly id: string;
   readonly attempt: number;
   /** A copy of the posted message, with only its latest calls. */
   readonly message: Message;
@@ -19,6 +20,11 @@ interface Post {
 /** The last follow-up that a transport has posted with each key. */
 export class Posts {
   readonly #byKey = new Map<string, Post>();
+
+  /** Reports whether the transport has posted that answer itself. */
+  has(id: string | undefined): boolean {
+    return [...this.#byKey.values()].some((post) => post.id === id);
+  }
 
   /** Reports whether an attempt's ID is known to be used, whatever a lookup says. */
   isTaken(key: string, attempt: number): boolean {
@@ -37,7 +43,7 @@ export class Posts {
     const attempt = key === undefined ? undefined : attemptOf(id, key);
     if (key === undefined || attempt === undefined) return undefined;
     // The AI SDK changes parts in place, and `structuredClone` refuses the proxies of reactive frameworks.
-    const post = { attempt, message: JSON.parse(JSON.stringify({ ...message, parts: lastCalls(message.parts) })) as Message, started: false };
+    const post = { id, attempt, message: JSON.parse(JSON.stringify({ ...message, parts: lastCalls(message.parts) })) as Message, started: false };
     this.#byKey.delete(key);
     this.#byKey.set(key, post);
     for (const oldest of [...this.#byKey.keys()].slice(0, -maxPosts)) this.#byKey.delete(oldest);
