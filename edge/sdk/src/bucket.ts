@@ -7,8 +7,9 @@ import { hasCode, hasStatus } from "./errors.js";
 import { listRequest, listUpdate, type Update } from "./live.js";
 import { json } from "./media.js";
 import { bodyIs, isListing, statusIs } from "./proofs.js";
+import { pager } from "./resume.js";
 import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
-import { BucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
+import { BucketUrls, builtIn, escapeName, warnOfRoot, withQuery } from "./urls.js";
 import { type WebhookNotification, WebhookVerifier } from "./webhook.js";
 import type { Work, Working, WorkOptions } from "./worker/options.js";
 import { Worker } from "./worker/worker.js";
@@ -106,6 +107,7 @@ export class Bucket {
   constructor(server: string, options: ConnectionOptions & { bucket?: string } = {}) {
     this.name = options.bucket ?? builtIn;
     this.#urls = new BucketUrls(server, this.name);
+    warnOfRoot(this.#urls.server);
     this.#client = new Client(options, this.#urls);
     this.#connection = this.#client.connection;
     this.#webhooks = new WebhookVerifier(this.#connection, `${this.#urls.root}/__ds/jwks.json`);
@@ -151,8 +153,9 @@ export class Bucket {
   }
 
   async *#entries(query: Record<string, string>, signal?: AbortSignal): AsyncGenerator<Entry> {
+    const request = pager(this.#connection, "limit");
     for (let after = "", more = true; more; ) {
-      const response = await this.#connection.request(withQuery(this.#urls.listing, { ...query, after }), { signal, proof: isListing });
+      const response = await request(withQuery(this.#urls.listing, { ...query, after }), { signal, proof: isListing });
       const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean; deleted?: boolean };
       if ("deleted" in query && page.deleted !== true) throw new Error("listing deleted streams needs a server of release 0.8");
       yield* page.streams;
@@ -216,6 +219,7 @@ export class Bucket {
 
   /** Appends to streams of one affinity key: to all or none, and exactly once as `Stream.append` does. */
   async transact(key: string, operations: readonly Operation[], { signal }: Cancel = {}): Promise<Appended[]> {
+    operations = operations.map((o) => ({ ...o, producer: o.producer && { ...o.producer } })); // the caller may reuse them during the retries
     if (this.name === builtIn) throw new TypeError("the built-in bucket has no affinity keys");
     if (operations.some((o) => !Number.isSafeInteger(o.recordMatch ?? 0))) throw new TypeError("recordMatch is an integer");
     const base = `${this.#urls.bucket}/${escapeName(key)}/`;

@@ -1,5 +1,5 @@
 import { Appender, type Attempt, setProducer, writeWithOwnProducers } from "./appender.js";
-import { Connection, type ConnectionOptions } from "./connection.js";
+import { checkedHeaders, Connection, type ConnectionOptions } from "./connection.js";
 import { Follower } from "./follower.js";
 import { isAppended } from "./proofs.js";
 import type { BucketUrls } from "./urls.js";
@@ -23,7 +23,7 @@ export class Client {
       if (producer) setProducer(headers, producer);
       return connection.once(url, { ...init, headers, signal, proof: isAppended }, delivery);
     };
-    if (new Headers(init.headers).has("Producer-Id")) return writeWithOwnProducers(connection, url, attempt, init.signal);
+    if (checkedHeaders(init.headers).has("Producer-Id")) return writeWithOwnProducers(connection, url, attempt, init.signal);
     return this.appender.write(connection, url, hasData ? [String(url)] : [], attempt, init.signal);
   }
 }

@@ -2,12 +2,16 @@ import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
-import { asError, CredentialError, isTemporary, RedirectError, UrsulaError } from "./errors.js";
+import { asError, isTemporary, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
+import { EventSize } from "./eventsize.js";
 import { type FailureHook, Outage, Reports } from "./outage.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
-import { pollMs, takeSlot } from "./slots.js";
+import { type Backoff, mistakeRetries, pauseAfter, Retries } from "./retries.js";
+import { pollMs, takeSlot, watchForStarvation } from "./slots.js";
 import { slowestUpload, Uploads } from "./uploads.js";
 import { abortable, Scope, sleep } from "./wait.js";
+
+export { pauseAfter };
 
 export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
@@ -27,11 +31,6 @@ export interface ConnectionOptions {
   fetch?: typeof fetch;
 }
 
-interface Backoff extends BackoffOptions {
-  /** The most seconds of a `Retry-After` that are obeyed. */
-  maxRetryAfter?: number;
-}
-
 export interface Cancel {
   signal?: AbortSignal;
 }
@@ -48,12 +47,32 @@ export interface Delivery {
 /** The options of `fetch`, and what a successful response must show. The default is `isRead`, so every write needs its own proof. */
 export interface Call extends RequestInit {
   proof?: Proof;
+  /** Is called if the body of a successful response breaks off, before the request fails. */
+  onCut?: (cut: Cut) => void;
+}
+
+/** What has arrived of a response. */
+export interface Cut {
+  headers: Headers;
+  size: number;
+  /** Empty if the body has been passed on. */
+  chunks: Uint8Array[];
+}
+
+/** What the connections of one client have learned about their link, and have reported. */
+class Shared {
+  readonly uploads = new Uploads();
+  readonly eventSize = new EventSize();
+  readonly reports = new Reports();
 }
 
 /** How long a poll by SSE waits for another event. */
 const pollIdleMs = 500;
 
 const lineFeed = 10;
+
+/** Returns the length of the line that is unfinished after a chunk, given that length before it. */
+const unfinished = (chunk: Uint8Array, before: number): number => (chunk.includes(lineFeed) ? chunk.length - chunk.lastIndexOf(lineFeed) - 1 : before + chunk.length);
 
 /** Node 20 cannot send bytes again after a 307 or 308, but can send a `Blob`. */
 const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
@@ -70,24 +89,20 @@ function bypassesCache(url: RequestInfo | URL, headers: Headers, method = "GET")
   return !headers.keys().next().done || /[?&](token=|live=sse)/.test(url instanceof Request ? url.url : String(url));
 }
 
-export function header(response: Response, name: string): string {
+export function header(response: { headers: Headers }, name: string): string {
   const value = response.headers.get(name);
   if (value === null) throw new Error(`the response lacks the header ${name}`);
   return value;
 }
 
-/** A response that does not answer the request, as from a proxy, a captive portal, a wrong URL or a redirect. */
-class PageError extends Error {
-  constructor({ redirected }: Response) {
-    super(`a web page or a proxy has answered in the place of the server${redirected ? ", or a redirect other than 307 and 308 has changed the request" : ""}`);
-  }
+/** Returns a copy of the headers. It throws a `TypeError` for control characters, which `Headers` accepts but no attempt could send. */
+export function checkedHeaders(given: RequestInit["headers"]): Headers {
+  const headers = new Headers(given);
+  headers.forEach((value, name) => {
+    if (/[^\t -~\x80-\xff]/.test(value)) throw new TypeError(`the header ${name} has a control character`);
+  });
+  return headers;
 }
-
-/** Reports whether an error comes from a mistake of the application, unless a proxy or a captive portal is in the way. */
-const mayBeMistake = (error: unknown): boolean => [PageError, RedirectError, CredentialError].some((kind) => error instanceof kind);
-
-/** How often a request is repeated after such an error, unless it has worked before. A wrong URL should fail. */
-const mistakeRetries = 5;
 
 /** Returns an error if a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the stream's tail. */
 async function redirectError(response: Response, method = "GET"): Promise<RedirectError | undefined> {
@@ -116,21 +131,15 @@ function mayFollowDelivery({ redirected }: Response, error: UrsulaError): boolea
   return redirected ? !refusesWrite(error) : status < 400 || status >= 500 || (code === "" && ![401, 413, 429].includes(status));
 }
 
-/** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
-export function pauseAfter(failures: number, { initialDelay, multiplier, maxDelay, maxRetryAfter = 3600 }: Backoff, error?: unknown): number {
-  const asked = error instanceof UrsulaError ? Number(error.headers.get("Retry-After")) : 0;
-  return Math.max(Math.random() * Math.min(initialDelay * multiplier ** failures, maxDelay), Math.min(asked || 0, maxRetryAfter) * 1000);
-}
-
 /** Sends requests with a credential, which it renews, and retries them. */
 export class Connection {
-  readonly backoff: BackoffOptions;
+  readonly backoff: Backoff;
   readonly timeoutMs: number;
   readonly credential: Credential;
   readonly #options: ConnectionOptions;
 
-  constructor(options: ConnectionOptions, credential?: Credential, private readonly uploads = new Uploads(), private readonly reports = new Reports()) {
-    this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff } as BackoffOptions; // whose hook has no parameter
+  constructor(options: ConnectionOptions, credential?: Credential, private readonly shared = new Shared()) {
+    this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
     this.#options = options;
     this.timeoutMs = options.timeoutMs ?? 45_000;
     this.credential = credential ?? new Credential(options.token ?? "", options.renew, this.timeoutMs);
@@ -138,17 +147,32 @@ export class Connection {
 
   /** Returns a connection with the same credential and another backoff. */
   with(backoff: Partial<Backoff>): Connection {
-    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential, this.uploads, this.reports);
+    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential, this.shared);
+  }
+
+  /** Returns a connection for a caller that retries by itself. A cut download still goes on, because that caller would start it again. */
+  withoutRetries(): Connection {
+    return this.with({ maxRetries: 0, maxRetriesAfterCut: 8 });
   }
 
   /** Returns a connection with another token, which is not renewed. */
   as(token: string, timeoutMs: number): Connection {
-    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs }, undefined, this.uploads, this.reports);
+    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs }, undefined, this.shared);
   }
 
   /** Returns the reporter of a new retry loop. */
   outage(url: string | URL): Outage {
-    return new Outage(url, this.backoff.onFailedAttempt?.bind(this.backoff), this.reports);
+    return new Outage(url, this.backoff.onFailedAttempt?.bind(this.backoff), this.shared.reports);
+  }
+
+  /** Returns the counter of a new retry loop. */
+  retries(url: string | URL, signal: AbortSignal | null | undefined, mistakes?: number): Retries {
+    return new Retries(this.backoff, this.outage(url), signal, mistakes);
+  }
+
+  /** Warns of a `ttlSeconds` that was probably meant as no TTL. */
+  checkTtl(ttlSeconds: number | undefined): void {
+    if (ttlSeconds === 0) this.shared.reports.advise("ttlSeconds: 0 makes the stream expire at once. For a stream without a TTL, omit ttlSeconds.");
   }
 
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
@@ -158,7 +182,13 @@ export class Connection {
       if (token) headers.set("Authorization", `Bearer ${token}`);
       if (bypassesCache(url, headers, init.method)) init.cache = "no-store";
       delivery.possible = true;
-      const response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
+      const answered = watchForStarvation(url, init, this.#options.fetch !== undefined, (text) => { this.shared.reports.advise(text); });
+      let response: Response;
+      try {
+        response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
+      } finally {
+        answered();
+      }
       delivery.redirected ||= response.status === 401 && response.redirected;
       delivery.possible = response.status !== 401 || delivery.redirected;
       if (response.ok && (await proof(response, () => Promise.resolve(response.clone())))) return response;
@@ -180,7 +210,7 @@ export class Connection {
   async once(url: string | URL, init: Call, delivery?: Delivery): Promise<Response> {
     const scope = new Scope(init.signal);
     try {
-      return await this.#whole(await this.#begin(url, init, scope, delivery), scope);
+      return await this.whole(await this.#begin(url, init, scope, delivery), scope, init.onCut);
     } finally {
       scope.abort();
     }
@@ -192,17 +222,12 @@ export class Connection {
   }
 
   /** Repeats an attempt after temporary failures, but only `mistakes` times after those that may be the application's mistake. */
-  async retry<T>(url: string | URL, signal: AbortSignal | null | undefined, attempt: () => Promise<T>, mistakes = mistakeRetries): Promise<T> {
-    const outage = this.outage(url);
-    for (let failures = 0; ; failures++) {
+  async retry<T>(url: string | URL, signal: AbortSignal | null | undefined, attempt: () => Promise<T>, mistakes?: number): Promise<T> {
+    for (const retries = this.retries(url, signal, mistakes); ; ) {
       try {
         return await attempt();
       } catch (error) {
-        signal?.throwIfAborted();
-        outage.failed(error);
-        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, mayBeMistake(error) ? mistakes : Infinity)) throw error;
-        outage.retrying(error);
-        await sleep(pauseAfter(failures, this.backoff, error), signal);
+        await retries.failed(error);
       }
     }
   }
@@ -212,15 +237,22 @@ export class Connection {
    * It calls `onWait` when it has yielded all that has arrived, and tells whether that ends inside an event.
    */
   async *response(url: URL, init: RequestInit, onWait?: (inside: boolean) => void): AsyncGenerator<EventSourceMessage> {
-    const scope = new Scope(init.signal);
+    const [scope, { eventSize }] = [new Scope(init.signal), this.shared];
+    const begin = (to: URL): Promise<Response> => this.#begin(to, { ...init, proof: isEvents }, scope);
+    let [received, incomplete] = [0, 0];
     try {
-      const response = await this.#begin(url, { ...init, proof: isEvents }, scope);
+      const smaller = eventSize.limited(url);
+      const response = await begin(smaller ?? url).catch(async (error: unknown) => {
+        if (!smaller || isTemporary(error)) throw error;
+        return begin(url).then((plain) => (eventSize.refused(), plain));
+      });
       yield { event: "open", data: "" };
       const events: EventSourceMessage[] = [];
       const parser = createParser({ onEvent: (event) => events.push(event) });
       const decoder = new TextDecoder();
-      for await (const chunk of this.#chunks(response, scope)) {
+      for await (const chunk of this.chunks(response, scope)) {
         parser.feed(decoder.decode(chunk, { stream: true }));
+        [received, incomplete] = [received + chunk.length, unfinished(chunk, incomplete)];
         for (const event of events.splice(0)) {
           scope.signal.throwIfAborted();
           if (init.method === "POST" && event.event === "listing") throw new PageError(response); // as a GET, a list follows the whole bucket
@@ -229,6 +261,7 @@ export class Connection {
         onWait?.(chunk.at(-1) !== lineFeed);
       }
     } finally {
+      if (!init.signal?.aborted) eventSize.ended(received, incomplete);
       scope.abort();
     }
   }
@@ -288,17 +321,17 @@ export class Connection {
     }
   }
 
-  async #begin(url: string | URL, { proof = isRead, ...init }: Call, scope: Scope, delivery?: Delivery): Promise<Response> {
+  async #begin(url: string | URL, { proof = isRead, onCut, ...init }: Call, scope: Scope, delivery?: Delivery): Promise<Response> {
     scope.signal.throwIfAborted();
     // A body that the proof reads is timed by its pauses, as every other is.
     let onBody = (): void => undefined;
     const hasBody = new Promise<void>((resolve) => (onBody = resolve));
-    const timed: Proof = (answer) => proof(answer, () => (onBody(), this.#whole(answer.clone(), scope)));
+    const timed: Proof = (answer) => proof(answer, () => (onBody(), this.whole(answer.clone(), scope, onCut)));
     const sent = this.fetch(url, { ...init, proof: timed, signal: scope.signal }, delivery);
     await this.#upload(init.body, Promise.race([sent, hasBody]), scope);
     const response = await abortable(sent, scope.signal);
     if (response.ok) return response;
-    const text = await this.#whole(response, scope).then((whole) => whole.text(), () => "");
+    const text = await this.whole(response, scope).then((whole) => whole.text(), () => "");
     const error = UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
     if (delivery) delivery.possible = delivery.redirected === true || mayFollowDelivery(response, error);
     throw error;
@@ -307,23 +340,30 @@ export class Connection {
   /** Waits for the beginning of a response, for as long as the request's body may take. */
   async #upload(body: Call["body"], answered: Promise<unknown>, scope: Scope): Promise<void> {
     const size = typeof body === "string" ? body.length : body instanceof Uint8Array || body instanceof ArrayBuffer ? body.byteLength : 0;
-    const [began, allowedMs] = [now(), this.uploads.allow(size)];
+    const [began, allowedMs] = [now(), this.shared.uploads.allow(size)];
     try {
       await scope.limit(this.timeoutMs + allowedMs, answered);
-      this.uploads.answered(size, now() - began > this.timeoutMs + size / slowestUpload);
+      this.shared.uploads.answered(size, now() - began > this.timeoutMs + size / slowestUpload);
     } catch (error) {
-      if (asError(error).name === "TimeoutError") this.uploads.timedOut(size, allowedMs);
+      if (asError(error).name === "TimeoutError") this.shared.uploads.timedOut(size, allowedMs);
       throw error;
     }
   }
 
-  async #whole(response: Response, scope: Scope): Promise<Response> {
+  /** Reads a response's body into memory. */
+  async whole(response: Response, scope: Scope, onCut?: Call["onCut"]): Promise<Response> {
     const chunks = [];
-    for await (const chunk of this.#chunks(response, scope)) chunks.push(chunk);
+    try {
+      for await (const chunk of this.chunks(response, scope)) chunks.push(chunk);
+    } catch (error) {
+      onCut?.({ headers: response.headers, size: chunks.reduce((size, { length }) => size + length, 0), chunks });
+      throw error;
+    }
     return new Response(chunks.length > 0 ? new Blob(chunks) : null, response);
   }
 
-  async *#chunks(response: Response, scope: Scope): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+  /** Yields a response's body, and aborts the scope if that pauses for `timeoutMs`. */
+  async *chunks(response: Response, scope: Scope): AsyncGenerator<Uint8Array<ArrayBuffer>> {
     const reader = response.body?.getReader();
     for (let chunk; reader && !(chunk = await scope.limit(this.timeoutMs, reader.read())).done; ) yield chunk.value;
   }

@@ -66,6 +66,16 @@ export class RedirectError extends UrsulaError {
   }
 }
 
+/** A response that does not answer the request, as from a proxy, a captive portal, a wrong URL or a redirect. */
+export class PageError extends Error {
+  constructor({ redirected }: Response) {
+    super(`a web page or a proxy has answered in the place of the server${redirected ? ", or a redirect other than 307 and 308 has changed the request" : ""}`);
+  }
+}
+
+/** Reports whether an error comes from a mistake of the application, unless a proxy or a captive portal is in the way. */
+export const mayBeMistake = (error: unknown): boolean => [PageError, RedirectError, CredentialError].some((kind) => error instanceof kind);
+
 /** Reports whether an error is the answer to the request itself. Other instances of `UrsulaError` only have the status of some response. */
 export const isAnswer = (error: unknown): error is UrsulaError => error instanceof UrsulaError && ![UnknownOutcomeError, RedirectError].some((kind) => error instanceof kind);
 

@@ -2,6 +2,7 @@ import { now, Timer } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
 import { type Batch, type ChannelEvent, channelEvent, listRequest, listUpdate, readBatch, streamBatches } from "./live.js";
+import { readWhole } from "./resume.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { type Place, withQuery } from "./urls.js";
 import { Condition, Scope, sleep } from "./wait.js";
@@ -198,7 +199,7 @@ export class Follower {
     const due = this.#poll.wait(signal, Math.max(pollMs, pollMsPerReader * readers.length));
     const current = await Promise.all(readers.map(async (reader) => {
       try {
-        const batch = await readBatch(await this.connection.once(withQuery(reader.place.url, { offset: reader.offset }), { signal }));
+        const batch = await readBatch(await readWhole(this.connection.withoutRetries(), withQuery(reader.place.url, { offset: reader.offset }), { signal }));
         deliver(group, reader, batch);
         return batch.upToDate;
       } catch (error) {

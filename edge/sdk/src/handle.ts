@@ -1,14 +1,19 @@
-import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, IdempotentProducer, stream as officialStream, type StreamOptions, type StreamResponse } from "@durable-streams/client";
+import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, stream as officialStream, type StreamOptions, type StreamResponse } from "@durable-streams/client";
 import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import { officialRead } from "./cancel.js";
 import type { Client } from "./client.js";
-import { asError, UnknownOutcomeError, UrsulaError } from "./errors.js";
+import { now } from "./clock.js";
+import type { Connection } from "./connection.js";
+import { UnknownOutcomeError, UrsulaError } from "./errors.js";
+import { resilient } from "./handleread.js";
 import { isJson } from "./media.js";
-import { noBackoff, withRetries } from "./official.js";
+import { noBackoff, withBackoff, withRetries } from "./official.js";
 import { isCreated, type Proof, statusIs } from "./proofs.js";
 import { isSse, reframed } from "./reframe.js";
-import { abortable } from "./wait.js";
+import { pauseAfter } from "./retries.js";
+import { abortable, sleep } from "./wait.js";
+import { writableOf, type WritableOptions } from "./writable.js";
 
 export type HandleOptions = Omit<DurableStreamOptions, "url" | "fetch">;
 
@@ -42,14 +47,22 @@ const sseResilience = { maxShortConnections: Infinity, backoffMaxDelay: 1000 };
 /** By method, for the writes that are no appends. */
 const proofs: Partial<Record<string, Proof>> = { PUT: isCreated, DELETE: statusIs(204) };
 
-/** The `close` of an errored `WritableStream` rejects with a `TypeError`. This one's writers reject with the cause. */
-class Writable extends WritableStream<Uint8Array | string> {
-  override getWriter(): WritableStreamDefaultWriter<Uint8Array | string> {
-    const writer = super.getWriter();
-    const close = writer.close.bind(writer);
-    writer.close = async () => (writer.desiredSize === null ? writer.closed : close());
-    return writer;
-  }
+/** How long `create` waits for room in a full bucket. */
+const fullBucketMs = 15_000;
+
+/** Returns the server's refusal in an error of the official client, if the bucket is full. */
+function fullBucketIn(error: unknown): UrsulaError | undefined {
+  if (!(error instanceof FetchError)) return undefined;
+  const refusal = UrsulaError.from({ status: error.status, headers: error.headers, text: error.text ?? JSON.stringify(error.json), url: error.url });
+  return refusal.code === "bucket-full" ? refusal : undefined;
+}
+
+/** Returns a body that every attempt can send: a copy of a buffer, the content of a stream, or the JSON of another value as it is now. */
+function repeatable(body: unknown): unknown {
+  if (ArrayBuffer.isView(body)) return toBytes(new Uint8Array(body.buffer, body.byteOffset, body.byteLength));
+  if (body instanceof ArrayBuffer) return body.slice(0);
+  if (body instanceof ReadableStream) return new Response(body).arrayBuffer();
+  return body === undefined || typeof body === "string" || body instanceof Blob || body instanceof FormData ? body : JSON.stringify(body);
 }
 
 /**
@@ -58,18 +71,20 @@ class Writable extends WritableStream<Uint8Array | string> {
  */
 export class Handle extends DurableStream {
   readonly #client: Client;
+  readonly #connection: Connection;
   readonly #options: HandleOptions;
   readonly #post: typeof fetch;
   readonly #queue: Queued[] = [];
   #draining: Promise<void> | undefined;
 
   constructor(url: string, client: Client, options: HandleOptions) {
-    const { connection } = client;
-    const send = withRetries(connection, options.backoffOptions, (to, init) => connection.fetch(to, { ...init, proof: proofs[init?.method ?? "GET"] }));
+    const connection = withBackoff(client.connection, options.backoffOptions);
+    const send = withRetries(connection, (to, init) => connection.fetch(to, { ...init, proof: proofs[init?.method ?? "GET"] }));
     super({ ...options, url, fetch: send, backoffOptions: noBackoff });
     this.#client = client;
+    this.#connection = connection;
     this.#options = options;
-    const writes = connection.with(options.backoffOptions ?? {});
+    const writes = client.connection.with(options.backoffOptions ?? {});
     this.#post = async (to: RequestInfo | URL, init: RequestInit = {}): Promise<Response> => {
       try {
         const body = init.body == null ? undefined : new Uint8Array(await new Response(init.body).arrayBuffer());
@@ -84,15 +99,40 @@ export class Handle extends DurableStream {
     };
   }
 
+  /** A full bucket is retried for some seconds, because a consumer may be about to make room. */
+  override async create(options: Parameters<DurableStream["create"]>[0] = {}): Promise<this> {
+    const [connection, { signal }, began] = [this.#connection, this.#options, now()];
+    const { backoff } = connection;
+    connection.checkTtl(options.ttlSeconds);
+    const copy = { ...options, body: (await abortable(Promise.resolve(repeatable(options.body)), options.body instanceof ReadableStream ? signal : undefined)) as typeof options.body };
+    const outage = connection.outage(this.url);
+    let refused: FetchError | undefined;
+    for (let failures = 0; ; failures++) {
+      try {
+        return await super.create(copy);
+      } catch (error) {
+        const full = fullBucketIn(error);
+        if (!full) throw refused && signal?.aborted ? refused : error;
+        refused = error as FetchError;
+        const pause = pauseAfter(failures, backoff, full);
+        if (failures >= (backoff.maxRetries ?? Infinity) || now() + pause - began > fullBucketMs) throw refused;
+        if (!backoff.onFailedAttempt) outage.retrying(full); // the hook has got the refusal from `withRetries`
+        await sleep(pause, signal);
+        if (signal?.aborted) throw refused;
+      }
+    }
+  }
+
   /**
    * The official client parses its first response as SSE if the content type contains `text/event-stream`, whatever it has asked for.
    * Only that search is case-sensitive, so stored events pass it under the same type in capitals.
    */
   override async stream<T = unknown>(options?: Omit<StreamOptions, "url">): Promise<StreamResponse<T>> {
-    const { connection } = this.#client;
+    const connection = this.#connection;
+    const request = resilient(connection);
     let storedType: string | undefined;
     const read: typeof fetch = async (to, init) => {
-      const response = await connection.fetch(to, init);
+      const response = await request(to, init);
       const type = response.headers.get("Content-Type");
       if (!type?.includes(eventStream) || isSse(to)) return response;
       storedType = type;
@@ -105,7 +145,7 @@ export class Handle extends DurableStream {
     const signal = options?.signal ?? own.signal;
     // The official handle's `stream` does not pass `sseResilience` on.
     const response = await officialRead(reframed(read, () => piped), signal, (send) => officialStream<T>({
-      ...options, url: this.url, signal, sseResilience, fetch: withRetries(connection, own.backoffOptions, send), backoffOptions: noBackoff,
+      ...options, url: this.url, signal, sseResilience, fetch: withRetries(connection, send), backoffOptions: noBackoff,
       headers: { ...own.headers, ...options?.headers }, params: { ...own.params, ...options?.params },
       onError: options?.onError ?? own.onError, warnOnHttp: options?.warnOnHttp ?? own.warnOnHttp,
     }));
@@ -142,34 +182,8 @@ export class Handle extends DurableStream {
     return this.#writer(checked).close(checked);
   }
 
-  /**
-   * Is the official `writable`, whose producer would use the global `fetch`, and take any 200 for an acknowledgement.
-   * The first failure errors the stream, because the server accepts no later sequence number.
-   */
-  override writable({ producerId, onError, ...options }: Parameters<DurableStream["writable"]>[0] = {}): WritableStream<Uint8Array | string> {
-    let failure: Error | undefined;
-    let controller: WritableStreamDefaultController | undefined;
-    const send: typeof fetch = async (to, init) => {
-      if (failure) throw failure;
-      const response = await this.#post(to, init);
-      // The producer takes every 403 for a stale epoch, and would claim new ones without end.
-      if (response.status === 403 && !response.headers.has("Producer-Epoch")) throw await FetchError.fromResponse(response, this.url);
-      return response;
-    };
-    const producer = new IdempotentProducer(this, producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`, {
-      ...options, autoClaim: true, signal: options.signal ?? this.#options.signal, fetch: send,
-      onError: (error) => {
-        failure ??= error;
-        controller?.error(failure);
-        onError?.(error);
-      },
-    });
-    return new Writable({
-      start: (started) => { controller = started; },
-      write: (chunk) => { producer.append(toBytes(chunk)); },
-      close: async () => { await producer.close(); }, // after a failure, `send` throws it, and the stream stays open
-      abort: () => { producer.detach().catch((error: unknown) => onError?.(asError(error))); },
-    });
+  override writable(options: WritableOptions = {}): WritableStream<Uint8Array | string> {
+    return writableOf(this, this.#post, { ...options, signal: options.signal ?? this.#options.signal });
   }
 
   /** An `IdempotentProducer` takes the credential from here, because it does not use the handle's `fetch`. */

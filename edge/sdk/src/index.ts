@@ -5,6 +5,7 @@ export type { Cancel, ConnectionOptions } from "./connection.js";
 export { UnknownOutcomeError, UrsulaError } from "./errors.js";
 export { indexedDbStorage } from "./indexeddb.js";
 export type { Batch, Update } from "./live.js";
+export type { OpenOptions } from "./opening.js";
 export type { ProviderOptions, Status } from "./provider/options.js";
 export type { Provider } from "./provider/provider.js";
 export { signToken, signUrl } from "./sign.js";

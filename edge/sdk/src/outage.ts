@@ -2,8 +2,8 @@
 import { now } from "./clock.js";
 import { describe, withoutSecrets } from "./errors.js";
 
-/** Gets the cause of a failed attempt. */
-export type FailureHook = (error: unknown) => void;
+/** Gets the cause of a failed attempt. The parameter is optional so that the hook also fits the official client's options. */
+export type FailureHook = (error?: unknown) => void;
 
 /** A loop that has worked, and has not failed for this long, is over its last outage. */
 const recoveredMs = 10_000;
@@ -19,6 +19,13 @@ export class Reports {
   /** The errors that the hook has got from an inner loop, and must not get again from the outer one. */
   readonly told = new WeakSet<Error>();
   readonly #warnedAt = new Map<string, number>();
+  readonly #advised = new Set<string>();
+
+  /** Warns of a likely mistake, once. The text is one of a few constants. */
+  advise(text: string): void {
+    if (!this.#advised.has(text)) console.warn(`ursula: ${text}`);
+    this.#advised.add(text);
+  }
 
   warn(url: string, error: unknown): void {
     const cause = describe(error);

@@ -4,38 +4,19 @@ import { fetchBootstrap } from "./bootstrap.js";
 import { concat, toBytes } from "./bytes.js";
 import { interruptible } from "./cancel.js";
 import { Client } from "./client.js";
-import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
+import { type Cancel, checkedHeaders, type Connection, type ConnectionOptions, header } from "./connection.js";
 import { hasStatus, UrsulaError } from "./errors.js";
 import { Handle, type HandleOptions } from "./handle.js";
-import { type Batch, readBatch, streamBatches } from "./live.js";
+import type { Batch } from "./live.js";
 import { binary, isJson, json } from "./media.js";
+import { isStart } from "./offsets.js";
+import { Opening, type OpenOptions } from "./opening.js";
 import { isCreated, statusIs } from "./proofs.js";
+import type { Bootstrap, DocumentEvent, Head, Origin, Snapshot } from "./results.js";
+import { pager } from "./resume.js";
 import { extensionUrl, locate, type Place, splitAtServer, withQuery } from "./urls.js";
-import { Scope } from "./wait.js";
 
-/** An application's state after all messages before an offset. */
-export interface Snapshot {
-  offset: string;
-  contentType: string;
-  data: Uint8Array;
-  digest: string;
-}
-
-/** A batch of a document. With `reset`, it replaces everything before it: the state is `snapshot`, if any, and the batch. */
-export interface DocumentEvent<T = unknown> extends Batch<T> {
-  reset: boolean;
-  snapshot?: Snapshot;
-  /** With `reset`: retention has deleted the first messages, and neither a snapshot nor a fold replaces them. */
-  truncated?: boolean;
-}
-
-/** What tells a stream from others of its name. A server of release 0.3 reports neither field. */
-export interface Origin {
-  /** Stays the same through a restore and in a copy. A stream that is created again has another. */
-  identity?: string;
-  /** Differs in a copy, whose offsets are its own. */
-  createdAt?: string;
-}
+export type { DocumentEvent, Head, Origin, Snapshot };
 
 export interface Attrs {
   title?: string;
@@ -62,31 +43,6 @@ export interface ForkOptions {
   ttlSeconds?: number;
 }
 
-export interface Head extends Origin {
-  contentType: string;
-  /** The tail. */
-  offset: string;
-  etag: string;
-  closed: boolean;
-  snapshotOffset?: string;
-  snapshotDigest?: string;
-  /** The earliest offset that the stream retains. */
-  retainedOffset?: string;
-  /** Where the fold of a State stream ends. */
-  compactedOffset?: string;
-  /** The number of the first message that a JSON stream retains. */
-  firstRecord?: number;
-  /** The number that the next message of a JSON stream will get. */
-  nextRecord?: number;
-  /** The SHA-256 of the bytes from `digestStart` to the tail, as `sha-256=:BASE64:`. */
-  digest?: string;
-  digestStart?: string;
-  /** The URL path of a fork's source, if the client may read that. A server before release 0.8 does not report it. */
-  forkedFrom?: string;
-  /** With `forkedFrom`: the offset of the source at which the fork diverges. */
-  forkOffset?: string;
-}
-
 export interface AppendOptions {
   contentType: string;
   /** Append only if the stream has this ETag. Otherwise the error has status 412. */
@@ -108,25 +64,15 @@ export interface Appended {
   duplicate: boolean;
 }
 
-type Bootstrap<T> = Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string };
-
-const originOf = ({ headers }: Response): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
+const originOf = ({ headers }: { headers: Headers }): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
 
 const numberIn = ({ headers }: Response, name: string): number | undefined => (headers.has(name) ? Number(headers.get(name)) : undefined);
-
-/** @internal Reports whether an offset is the one before a stream's first byte. */
-export const isStart = (offset: string): boolean => /^0+_/.test(offset);
-
-/** Returns a `catch` handler that turns some refusals into `undefined`. */
-const unlessStatus = (...statuses: number[]) => (error: unknown): undefined => {
-  if (!hasStatus(error, ...statuses)) throw error;
-};
 
 /** Returns JSON in ASCII, which a header can carry. */
 const asciiJson = (value: unknown): string => JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
 function headersOf(values: Record<string, string | number | undefined>): Headers {
-  return new Headers(Object.entries(values).flatMap(([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]])));
+  return checkedHeaders(Object.entries(values).flatMap(([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]])));
 }
 
 /** One stream, with Ursula's extensions. `T` is the type of its JSON messages, which is not checked. */
@@ -153,10 +99,10 @@ export class Stream<T = unknown> {
     this.#connection = this.client.connection;
   }
 
-  /** @internal Returns the same stream, whose requests fail at the first error. */
+  /** @internal Returns the same stream, whose requests fail at the first error, except that a cut download goes on. */
   withoutRetries(): Stream<T> {
     const stream = new Stream<T>(this.url, this.client);
-    stream.#connection = this.#connection.with({ maxRetries: 0 });
+    stream.#connection = this.#connection.withoutRetries();
     return stream;
   }
 
@@ -172,6 +118,7 @@ export class Stream<T = unknown> {
 
   /** Creates the stream. If it exists with other options, the error has status 409. */
   async create({ contentType, attrs, ttlSeconds, identity, signal }: CreateOptions & Cancel): Promise<void> {
+    this.#connection.checkTtl(ttlSeconds);
     const headers = headersOf({ "Content-Type": contentType, "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds, "Stream-Identity": identity });
     const response = await this.#connection.request(this.url, { method: "PUT", headers, signal, proof: isCreated });
     if (identity !== undefined && originOf(response).identity !== identity) throw new Error("the server has ignored the identity: it needs release 0.4");
@@ -187,6 +134,8 @@ export class Stream<T = unknown> {
     if (record !== undefined && (!Number.isSafeInteger(record) || record < 0)) throw new TypeError("record is the number of a message, from 0");
     const { server, path } = splitAtServer(this.place, this.client.bucket);
     if (server !== splitAtServer(target.place, target.client.bucket).server) throw new TypeError("a fork is on the server of its source");
+    this.#connection.checkTtl(ttlSeconds);
+    const attributes = attrs && asciiJson(attrs);
     const at = record === undefined ? undefined : await this.#before(record, signal).catch(async (error: unknown) => {
       // If the fork exists, it has the source's numbers and offsets, and the server can confirm it.
       if (hasStatus(error, 404, 410)) return target.#before(record, signal).catch(() => { signal?.throwIfAborted(); throw error; });
@@ -195,7 +144,7 @@ export class Stream<T = unknown> {
     // Every stream accepts the first offset, so only the type refuses a replacement of the source that has no numbers.
     const headers = headersOf({
       "Stream-Forked-From": path, "Stream-Fork-Offset": at?.offset ?? offset, "Content-Type": at?.contentType,
-      "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds,
+      "Stream-Attrs": attributes, "Stream-TTL": ttlSeconds,
     });
     const response = await target.#connection.request(target.url, { method: "PUT", headers, signal, proof: isCreated });
     // An offset of release 0.1 names no incarnation, so a replacement takes it for its first.
@@ -229,9 +178,10 @@ export class Stream<T = unknown> {
   /** Returns the last `count` messages of a JSON stream, or all that it has. Follow it from the batch's `offset`. */
   async last(count: number, { signal }: Cancel = {}): Promise<Batch<T>> {
     if (!Number.isSafeInteger(count) || count < 1) throw new TypeError("the count is a positive integer");
+    const request = pager(this.#connection, "max_records");
     let messages: T[] = [];
     for (let query: Record<string, string> = { tail_records: String(count) }; ; ) {
-      const response = await this.#connection.request(withQuery(this.url, query), { signal });
+      const response = await request(withQuery(this.url, query), { signal });
       query = { record: header(response, "Stream-Record-Next") };
       messages = messages.concat((await response.text()).split("\n").filter(Boolean).map((line) => JSON.parse(line) as T));
       const upToDate = response.headers.has("Stream-Up-To-Date");
@@ -296,9 +246,15 @@ export class Stream<T = unknown> {
     };
   }
 
-  /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
-  async bootstrap({ signal }: Cancel = {}): Promise<Bootstrap<T>> {
-    const [response, { first, messages, parts }] = await fetchBootstrap(this.#connection, extensionUrl(this.place, "bootstrap"), signal);
+  /** Reads the snapshot and everything after it in one request, or in smaller ones if that is cut. `parts` are the appends of a stream that is not JSON. */
+  bootstrap({ signal }: Cancel = {}): Promise<Bootstrap<T>> {
+    return this.load(signal, true);
+  }
+
+  /** @internal Is `bootstrap`. Unless the caller `needsParts`, those may end anywhere. */
+  async load(signal: AbortSignal | undefined, needsParts: boolean): Promise<Bootstrap<T>> {
+    const [headers, { first, messages, parts }] = await fetchBootstrap(this.#connection, this.place, signal, needsParts);
+    const response = { headers };
     const at = header(response, "Stream-Snapshot-Offset");
     return {
       snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
@@ -317,89 +273,10 @@ export class Stream<T = unknown> {
   /**
    * Opens a document by its bootstrap and follows it, across lost connections, until it is closed or the signal aborts. If
    * the server no longer has the reader's offset, it starts again with another `reset`. A trimmed State stream begins with its fold.
-   * With `compacted`, so does every stream that has a fold, instead of its history or snapshot.
    */
-  open({ compacted = false, signal }: { compacted?: boolean } & Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
-    return interruptible(signal, (stop) => this.#open(compacted, stop));
-  }
-
-  async *#open(compacted: boolean, signal: AbortSignal): AsyncGenerator<DocumentEvent<T>> {
-    for (;;) {
-      let following = false;
-      try {
-        const [head, start] = await this.#begin(compacted, signal);
-        yield { ...start, reset: true };
-        if (start.closed) return;
-        const { contentType } = head && head.createdAt === start.createdAt ? head : await this.head({ signal });
-        following = true;
-        const batches = /^text\//i.test(contentType) ? this.#poll(start.offset, signal) : this.#tail(start.offset, contentType, signal);
-        for await (const batch of batches) yield { ...batch, reset: false };
-        return;
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!following || !hasStatus(error, 410)) throw error;
-      }
-    }
-  }
-
-  /** Returns the stream's HEAD and the first batch of `open`. Few streams begin with a fold, so the bootstrap does not wait for the HEAD. */
-  async #begin(compacted: boolean, signal: AbortSignal): Promise<[Head | undefined, Bootstrap<T>]> {
-    const scope = new Scope(signal);
-    try {
-      // The refusal of a HEAD has no code, so the bootstrap gets to report it.
-      const asked = this.head({ signal }).catch(unlessStatus(400, 401, 403, 404, 410));
-      const early = compacted ? undefined : this.bootstrap({ signal: scope.signal });
-      early?.catch(() => undefined); // it may never be awaited
-      const head = await asked;
-      if (head?.compactedOffset !== undefined && (compacted || (head.snapshotOffset === undefined && !isStart(head.retainedOffset ?? "0_")))) {
-        scope.abort();
-        return [head, (await this.#fold(head, signal)) ?? (await this.#start(head, signal))];
-      }
-      const start = await early;
-      // The bootstrap may be older than the HEAD, and lack the snapshot that makes the fold unnecessary.
-      const outdated = start?.truncated && head?.snapshotOffset !== undefined;
-      return [head, await this.#start(head, signal, outdated ? undefined : start)];
-    } finally {
-      scope.abort();
-    }
-  }
-
-  /** Returns the bootstrap, or else the fold. A bootstrap has only the written messages, and so lacks the rows before a trim. */
-  async #start(head: Head | undefined, signal: AbortSignal, loaded?: Bootstrap<T>): Promise<Bootstrap<T>> {
-    const start = loaded ?? (await this.bootstrap({ signal }));
-    const overtaken = start.truncated && start.retainedOffset !== head?.retainedOffset; // by a trim after the HEAD
-    return (overtaken ? await this.#fold(await this.head({ signal }), signal) : undefined) ?? start;
-  }
-
-  /** Returns the fold and the messages after it in the form of a bootstrap, if there is a fold. */
-  async #fold({ compactedOffset, retainedOffset, identity, createdAt }: Head, signal?: AbortSignal): Promise<Bootstrap<T> | undefined> {
-    if (compactedOffset === undefined) return undefined;
-    const response = await this.#connection.request(withQuery(this.url, { offset: "-1" }), { signal }).catch(unlessStatus(410));
-    if (!response?.headers.has("Stream-Compacted-Offset")) return undefined; // it was removed after the HEAD
-    return { ...((await readBatch(response)) as Batch<T>), snapshot: undefined, parts: [], truncated: false, retainedOffset, identity, createdAt };
-  }
-
-  /** Follows a text stream by long-polls, because SSE would change its line ends and encoding. */
-  async *#poll(from: string, signal?: AbortSignal): AsyncGenerator<Batch<T>> {
-    const query: Record<string, string> = { offset: from, live: "long-poll", timeout_ms: String(Math.ceil(this.#connection.timeoutMs / 3)) };
-    for (let closed = false; !closed; ) {
-      const response = await this.#connection.request(withQuery(this.url, query), { signal });
-      const [bytes, cursor] = [new Uint8Array(await response.arrayBuffer()), response.headers.get("Stream-Cursor")];
-      const offset = (query.offset = header(response, "Stream-Next-Offset"));
-      if (cursor !== null) query.cursor = cursor;
-      closed = response.headers.has("Stream-Closed");
-      if (bytes.length > 0 || closed) yield { messages: [], bytes, offset, upToDate: response.headers.has("Stream-Up-To-Date"), closed };
-    }
-  }
-
-  async *#tail(from: string, contentType: string, signal?: AbortSignal): AsyncGenerator<Batch<T>> {
-    let offset = from;
-    const events = this.#connection.events(() => [withQuery(this.url, { offset, live: "sse" }), {}], { signal });
-    for await (const batch of streamBatches<T>(events, contentType)) {
-      offset = batch.offset;
-      if (batch.messages.length > 0 || batch.bytes.length > 0 || batch.closed) yield batch;
-      if (batch.closed) return;
-    }
+  open({ compacted, maxBytes, signal }: OpenOptions & Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
+    if (maxBytes !== undefined && (!Number.isSafeInteger(maxBytes) || maxBytes < 1)) throw new TypeError("maxBytes is a positive integer");
+    return interruptible(signal, (stop) => new Opening(this, this.#connection, { compacted, maxBytes }, stop).events());
   }
 
   /**
@@ -407,8 +284,7 @@ export class Stream<T = unknown> {
    * must have that digest. If another client was first, the error has status 409.
    */
   async publishSnapshot(offset: string, data: string | Uint8Array, options: { contentType?: string; replaces?: string } & Cancel = {}): Promise<string> {
-    const headers = new Headers({ "Content-Type": options.contentType ?? binary });
-    if (options.replaces !== undefined) headers.set("Stream-Snapshot-Match", options.replaces);
+    const headers = headersOf({ "Content-Type": options.contentType ?? binary, "Stream-Snapshot-Match": options.replaces });
     const init = { method: "PUT", headers, body: toBytes(data), signal: options.signal, proof: statusIs(204) };
     return header(await this.#connection.request(extensionUrl(this.place, "snapshot", offset), init), "Stream-Snapshot-Digest");
   }

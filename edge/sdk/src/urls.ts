@@ -1,4 +1,5 @@
 import { encodeText } from "./bytes.js";
+import { withoutSecrets } from "./errors.js";
 
 /** The bucket that every server has. */
 export const builtIn = "v1";
@@ -20,6 +21,15 @@ export function escapeName(name: string): string {
 const isRoute = (name: string): boolean => /^streams$|^[^/]+\/(attrs|snapshot|retention|bootstrap|append-batch|\$transaction)$/.test(name);
 
 const hasShortUrl = (bucket: string, name: string): boolean => name.split("/").length <= 2 && !name.includes("..") && encodeText(`${bucket}/${name}`).length <= maxShortBytes;
+
+/** Warns if the URL of a server, without a final slash, is that of a root. Programs may rely on the result, so it is no error. */
+export function warnOfRoot(server: string): void {
+  const found = /\/v1\/(?:streams?|buckets\/([a-z0-9_-]+)\/stream)$/.exec(server);
+  if (!found) return;
+  const [given, right] = [withoutSecrets(server), withoutSecrets(server.slice(0, found.index))];
+  const option = found[1] === undefined || found[1] === builtIn ? "" : `, { bucket: "${found[1]}" }`;
+  console.warn(`ursula: ${given} is a protocol root, not the URL of a server, so requests will not reach the streams directly below it. Use new Bucket("${right}"${option}).`);
+}
 
 /** The URLs of one bucket on a server. */
 export class BucketUrls {

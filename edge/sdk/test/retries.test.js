@@ -53,7 +53,7 @@ for (const [name, call] of Object.entries(calls)) {
     const warnings = warningsOf(t);
     for (const row of table.answers) {
       const { error, causes, requests } = await outcome(call, () => answer(row));
-      assert.deepEqual([requests, error.status], [row.lasting ? 1 : 3, row.status], row.name);
+      assert.deepEqual([requests, error.status], [row.lasting && !(name === "a handle's create" && row.code === "bucket-full") ? 1 : 3, row.status], row.name);
       if (!row.lasting) assert.deepEqual(causes.map(({ status, code }) => [status, code]), Array(3).fill([row.status, row.code]), row.name);
     }
     assert.deepEqual(warnings(), []);

@@ -1,5 +1,5 @@
 // The published declarations, as a strict project sees them. This file is only compiled.
-import { Bucket, type Provider, signUrl, type WebhookNotification } from "@ursula/sdk";
+import { Bucket, type ConnectionOptions, type Provider, signUrl, type WebhookNotification } from "@ursula/sdk";
 import { writeAnswer } from "@ursula/sdk/ai";
 import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
@@ -35,3 +35,8 @@ await bucket.work<{ n: number }>("workers", { pattern: "jobs/*", onError: consol
 export const receive = async (request: Request): Promise<WebhookNotification> => bucket.verifyWebhook(await request.text(), request.headers.get("Webhook-Signature"));
 
 await writeAnswer(bucket.stream("d"), new ReadableStream<{ type: "start" }>(), { gatherMs: 0, signal: AbortSignal.abort() });
+
+// A backoff fits a handle's options, and its hook gets the cause.
+const options: ConnectionOptions = { backoff: { onFailedAttempt: (error) => error instanceof Error && error.message } };
+bucket.stream("a").handle({ backoffOptions: { initialDelay: 10, maxDelay: 100, multiplier: 2, ...options.backoff } });
+options.backoff = { onFailedAttempt: (error: unknown) => String(error) };

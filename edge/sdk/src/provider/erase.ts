@@ -1,8 +1,8 @@
 // Erases local copies. Tabs share a storage, so the copy in it may no longer be that of the provider which erases it.
+import { sameIncarnation } from "../offsets.js";
 import type { Pending, Storage, Stored } from "../storage.js";
 import type { Ledger } from "./ledger.js";
 import { type Checkpoint, decodeState } from "./mirror.js";
-import { sameIncarnation } from "./offsets.js";
 import { identityOf, keyOf } from "./outbox.js";
 import { replaceState } from "./replace.js";
 

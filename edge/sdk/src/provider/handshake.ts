@@ -3,13 +3,14 @@ import { concat } from "../bytes.js";
 import { hasStatus, isErrorPage } from "../errors.js";
 import { readBatch } from "../live.js";
 import { json, mediaType } from "../media.js";
+import { distance } from "../offsets.js";
+import { readWhole } from "../resume.js";
 import type { Head, Origin, Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import { refusal } from "./faults.js";
 import type { Format } from "./format.js";
 import type { Ledger } from "./ledger.js";
 import { baseOf, Mirror, mirrorType } from "./mirror.js";
-import { distance } from "./offsets.js";
 import { extend } from "./trail.js";
 
 export const replaced = (): Error => refusal(410, "stream-replaced", "the document was deleted, and another stream has its name");
@@ -70,7 +71,7 @@ export async function download(stream: Stream, format: Format, ledger: Ledger, r
  * setting `yjs`, a trimmed stream begins with its snapshot, as one more frame.
  */
 async function readAll(stream: Stream, until: string, signal: AbortSignal): Promise<{ messages: unknown[]; parts: Uint8Array[]; offset: string }> {
-  const read = (offset: string, more = {}): Promise<Response> => stream.client.connection.once(withQuery(stream.url, { offset, ...more }), { signal, cache: "no-store" });
+  const read = (offset: string, more = {}): Promise<Response> => readWhole(stream.client.connection.withoutRetries(), withQuery(stream.url, { offset, ...more }), { signal, cache: "no-store" });
   const pages = [];
   let offset = "-1";
   for (let upToDate = false; !upToDate; ) {

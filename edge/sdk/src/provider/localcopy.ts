@@ -1,5 +1,6 @@
 import { now, Timer, unref } from "../clock.js";
 import { asError } from "../errors.js";
+import { precedes } from "../offsets.js";
 import type { Pending, Storage, Stored } from "../storage.js";
 import { timeoutError, within } from "../wait.js";
 import { isClaim, nextClaim } from "./claims.js";
@@ -7,7 +8,6 @@ import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
 import { type Checkpoint, decodeState, type Mirror } from "./mirror.js";
-import { precedes } from "./offsets.js";
 import { byAge, byDependence, type Entry, identityOf, keyOf } from "./outbox.js";
 import { replaceState } from "./replace.js";
 

@@ -1,8 +1,8 @@
 import { concat, decodeText, encodeText, fromBase64, toBase64 } from "../bytes.js";
+import { distance, type Position } from "../offsets.js";
 import type { Snapshot } from "../stream.js";
 import type { Replica } from "./crdt.js";
 import { filler } from "./format.js";
-import { distance, type Position } from "./offsets.js";
 import { Ranges } from "./ranges.js";
 import { checksum, extend, type Step } from "./trail.js";
 

@@ -3,7 +3,8 @@ import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isErrorPage, UnknownOutcomeError } from "../errors.js";
 import type { Channel } from "../follower.js";
 import type { Batch } from "../live.js";
-import { type Head, isStart, type Stream } from "../stream.js";
+import { distance, hasPassed, isStart, sameIncarnation } from "../offsets.js";
+import type { Head, Stream } from "../stream.js";
 import { abortable, Condition, Scope, sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import { type Decoded, type Format, jsonFormat } from "./format.js";
@@ -11,7 +12,6 @@ import { checkIdentity, download, find, formatOf, replaced } from "./handshake.j
 import type { Ledger } from "./ledger.js";
 import type { LocalCopy } from "./localcopy.js";
 import type { Mirror } from "./mirror.js";
-import { distance, hasPassed, sameIncarnation } from "./offsets.js";
 import type { ProviderOptions } from "./options.js";
 import { Snapshots } from "./snapshots.js";
 import { Uploader } from "./uploader.js";

@@ -1,14 +1,14 @@
 import { now, Timer } from "../clock.js";
 import { hasStatus } from "../errors.js";
+import { distance, isStart } from "../offsets.js";
 import type { Outage } from "../outage.js";
 import { binary } from "../media.js";
-import { type Head, isStart, type Stream } from "../stream.js";
+import type { Head, Stream } from "../stream.js";
 import { extensionUrl } from "../urls.js";
 import { sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
 import { baseOf, type Mirror, snapshotType } from "./mirror.js";
-import { distance } from "./offsets.js";
 import type { ProviderOptions } from "./options.js";
 import { freshMs, type Verifier } from "./verify.js";
 

@@ -1,7 +1,7 @@
 // Checksums of a mirror's last messages. A server that starts on an older copy of its data gives old offsets to other messages.
 import { encodeText } from "../bytes.js";
 import { varUint } from "../frames.js";
-import { distance, rewind, sameIncarnation } from "./offsets.js";
+import { distance, rewind, sameIncarnation } from "../offsets.js";
 
 /** Consecutive messages, usually one: the offset before them, their number, and their checksum. */
 export type Step = readonly [from: string, count: number, checksum: number];

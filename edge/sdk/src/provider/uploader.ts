@@ -1,12 +1,12 @@
 import { now } from "../clock.js";
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isAnswer, UnknownOutcomeError } from "../errors.js";
+import { hasPassed } from "../offsets.js";
 import type { Stream } from "../stream.js";
 import { Condition } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
 import type { Ledger } from "./ledger.js";
-import { hasPassed } from "./offsets.js";
 import type { Entry } from "./outbox.js";
 
 /** The size of the updates in one request, unless a single one is larger. */

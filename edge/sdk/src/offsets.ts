@@ -1,5 +1,7 @@
-// What the provider knows about the form of Ursula's offsets.
-import { isStart } from "../stream.js";
+// What the SDK knows about the form of Ursula's offsets.
+
+/** Reports whether an offset is the one before a stream's first byte. */
+export const isStart = (offset: string): boolean => /^0+_/.test(offset);
 
 /** A position in one stream on one server. */
 export interface Position {

@@ -1,0 +1,111 @@
+// Sends the requests of a handle's read. By itself, the official client ends a read when a response breaks off, and takes no slot for a live one.
+import type { Connection } from "./connection.js";
+import { isAnswer } from "./errors.js";
+import { isJson } from "./media.js";
+import { isSse } from "./reframe.js";
+import { readWhole } from "./resume.js";
+import { longPoll, pollMs, takeSlot } from "./slots.js";
+import { Scope, sleep } from "./wait.js";
+
+/** Two responses to one URL have the same bytes if they agree in these. */
+const extentHeaders = ["Stream-Next-Offset", "Stream-Retained-Offset", "Stream-Snapshot-Digest"];
+
+/** Matches SSE that ends with a control event of a reader that is up to date. */
+const atTail = /(^|\n)event: ?control\n(.+\n)*data:.*"upToDate":true.*\n(.+\n)*\n$/;
+
+const cancelled = /* @__PURE__ */ new Error("the body was cancelled");
+
+/** Returns the response with another body, which is read on demand. The scope ends with the body. */
+function withBody(response: Response, scope: Scope, chunks: AsyncGenerator<Uint8Array>): Response {
+  return new Response(new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const next = await chunks.next().catch((error: unknown) => { scope.abort(); throw error; });
+      if (next.done) {
+        scope.abort();
+        controller.close();
+      } else {
+        controller.enqueue(next.value);
+      }
+    },
+    cancel() { scope.abort(cancelled); },
+  }, { highWaterMark: 0 }), response);
+}
+
+/** Yields the body of a catch-up read or long-poll, and completes it after a cut. JSON comes at the end, because joined pages differ in white space. */
+async function* completed(connection: Connection, url: URL, init: RequestInit, response: Response, scope: Scope): AsyncGenerator<Uint8Array> {
+  const { headers } = response;
+  const isHeld = isJson(headers.get("Content-Type") ?? "");
+  const held: Uint8Array[] = [];
+  let size = 0;
+  try {
+    for await (const chunk of connection.chunks(response, scope)) {
+      size += chunk.length;
+      if (isHeld) held.push(chunk);
+      else yield chunk;
+    }
+  } catch (error) {
+    if (scope.signal.reason === cancelled) return;
+    const whole = await readWhole(connection, url, init, { error, cut: { headers, size, chunks: [] } }).catch((thrown: unknown) => { throw isAnswer(thrown) ? error : thrown; });
+    if (extentHeaders.some((name) => whole.headers.get(name) !== headers.get(name))) throw error;
+    yield new Uint8Array(await whole.arrayBuffer()).subarray(isHeld ? 0 : size);
+    return;
+  }
+  yield* held;
+}
+
+/** Returns the `fetch` of one read. */
+export function resilient(connection: Connection): typeof fetch {
+  let broken: { error: unknown } | undefined;
+
+  /** Ends regularly at a failure, so that the official client reconnects. Without a slot it is a poll, which ends at the tail. */
+  async function* events(response: Response, scope: Scope, signal: AbortSignal | null | undefined, isPoll: boolean): AsyncGenerator<Uint8Array> {
+    const decoder = new TextDecoder();
+    let recent = "";
+    try {
+      for await (const chunk of connection.chunks(response, scope)) {
+        yield chunk;
+        if (!isPoll) continue;
+        recent = (recent + decoder.decode(chunk)).slice(-1000);
+        if (atTail.test(recent)) break;
+      }
+      if (!isPoll) return;
+      // The pause is part of the body, because the official client fails if it is cancelled or its page is hidden during a request.
+      scope.abort();
+      await sleep(pollMs, signal);
+      signal?.throwIfAborted();
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (error !== cancelled) broken = { error };
+    }
+  }
+
+  async function follow(url: string, init: RequestInit, scope: Scope): Promise<Response> {
+    const release = await takeSlot(url);
+    if (scope.signal.aborted) release?.();
+    else if (release) scope.signal.addEventListener("abort", release);
+    const response = await connection.fetch(url, { ...init, signal: scope.signal });
+    if (response.status === 200) return withBody(response, scope, events(response, scope, init.signal, !release));
+    return connection.whole(response, scope).finally(() => { scope.abort(); });
+  }
+
+  async function read(url: URL, init: RequestInit, scope: Scope): Promise<Response> {
+    const response = await connection.fetch(url.href, { ...init, signal: scope.signal });
+    if (response.status === 200) return withBody(response, scope, completed(connection, url, init, response, scope));
+    return connection.whole(response, scope).finally(() => { scope.abort(); });
+  }
+
+  return async (to, init = {}) => {
+    // The caller's retry loop reports the failure of the last SSE response, and decides whether the read goes on.
+    const failure = broken;
+    broken = undefined;
+    if (failure) throw failure.error;
+    const [url, scope] = [new URL(to as string), new Scope(init.signal)];
+    try {
+      if (isSse(to)) return await follow(to as string, init, scope);
+      return await (url.searchParams.has("live") ? longPoll(url, true, init.signal, (poll) => read(poll, init, scope)) : read(url, init, scope));
+    } catch (error) {
+      scope.abort();
+      throw error;
+    }
+  };
+}

@@ -1,0 +1,172 @@
+// Opens a document: finds where its history begins, downloads that, and follows the stream.
+import { fetchSnapshot } from "./bootstrap.js";
+import { type Cancel, type Connection, header } from "./connection.js";
+import { hasCode, hasStatus } from "./errors.js";
+import { type Batch, readBatch, streamBatches } from "./live.js";
+import { isStart } from "./offsets.js";
+import type { Bootstrap, DocumentEvent, Head } from "./results.js";
+import { readWhole } from "./resume.js";
+import { pauseAfter } from "./retries.js";
+import { longPoll } from "./slots.js";
+import { type Place, withQuery } from "./urls.js";
+import { Scope, sleep } from "./wait.js";
+
+export interface OpenOptions {
+  /** Begin with the fold of a State stream that has one, instead of its history or snapshot. */
+  compacted?: boolean;
+  /**
+   * The most stream bytes in a batch. The history then comes in several batches, each read when you ask for it, and only the first
+   * has `reset`. A snapshot or a JSON message that is larger comes whole. By default, the whole history is one batch.
+   */
+  maxBytes?: number;
+}
+
+/** What an `Opening` needs of its `Stream`. */
+interface Source<T> {
+  readonly url: string;
+  readonly place: Place;
+  head(cancel: Cancel): Promise<Head>;
+  load(signal: AbortSignal, needsParts: boolean): Promise<Bootstrap<T>>;
+}
+
+/** Returns a `catch` handler that turns some refusals into `undefined`. */
+const unlessStatus = (...statuses: number[]) => (error: unknown): undefined => {
+  if (!hasStatus(error, ...statuses)) throw error;
+};
+
+/** One call of `Stream.open`. */
+export class Opening<T> {
+  /** The parameter of every read. */
+  readonly #limit: Record<string, string>;
+
+  constructor(
+    private readonly stream: Source<T>,
+    private readonly connection: Connection,
+    private readonly options: OpenOptions,
+    private readonly signal: AbortSignal,
+  ) {
+    this.#limit = options.maxBytes === undefined ? {} : { max_bytes: String(options.maxBytes) };
+  }
+
+  async *events(): AsyncGenerator<DocumentEvent<T>> {
+    const { signal } = this;
+    const paged = this.options.maxBytes !== undefined;
+    for (;;) {
+      let following = false;
+      try {
+        const [head, start] = await (paged ? this.#firstPage() : this.#begin());
+        yield { ...start, reset: true };
+        if (start.closed) return;
+        const { contentType } = head && head.createdAt === start.createdAt ? head : await this.stream.head({ signal });
+        following = true;
+        let { offset, upToDate } = start;
+        while (paged && !upToDate) {
+          const page = (await readBatch(await this.#read(offset))) as Batch<T>;
+          ({ offset, upToDate } = page);
+          yield { ...page, reset: false };
+          if (page.closed) return;
+        }
+        for await (const batch of /^text\//i.test(contentType) ? this.#poll(offset) : this.#tail(offset, contentType)) yield { ...batch, reset: false };
+        return;
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!following || !hasStatus(error, 410)) throw error;
+      }
+    }
+  }
+
+  #read(offset: string): Promise<Response> {
+    return readWhole(this.connection, withQuery(this.stream.url, { offset, ...this.#limit }), { signal: this.signal });
+  }
+
+  #beginsWithFold({ compactedOffset, snapshotOffset, retainedOffset }: Head): boolean {
+    return compactedOffset !== undefined && (Boolean(this.options.compacted) || (snapshotOffset === undefined && !isStart(retainedOffset ?? "0_")));
+  }
+
+  /** Returns the stream's HEAD and the whole history. Few streams begin with a fold, so the bootstrap does not wait for the HEAD. */
+  async #begin(): Promise<[Head | undefined, Bootstrap<T>]> {
+    const scope = new Scope(this.signal);
+    try {
+      // The refusal of a HEAD has no code, so the bootstrap gets to report it.
+      const asked = this.stream.head({ signal: this.signal }).catch(unlessStatus(400, 401, 403, 404, 410));
+      const early = this.options.compacted ? undefined : this.stream.load(scope.signal, false);
+      early?.catch(() => undefined); // it may never be awaited
+      const head = await asked;
+      if (head && this.#beginsWithFold(head)) {
+        scope.abort();
+        return [head, (await this.#fold(head)) ?? (await this.#start(head))];
+      }
+      const start = await early;
+      // The bootstrap may be older than the HEAD, and lack the snapshot that makes the fold unnecessary.
+      const outdated = start?.truncated && head?.snapshotOffset !== undefined;
+      return [head, await this.#start(head, outdated ? undefined : start)];
+    } finally {
+      scope.abort();
+    }
+  }
+
+  /** Returns the bootstrap, or else the fold. A bootstrap has only the written messages, and so lacks the rows before a trim. */
+  async #start(head: Head | undefined, loaded?: Bootstrap<T>): Promise<Bootstrap<T>> {
+    const start = loaded ?? (await this.stream.load(this.signal, false));
+    const overtaken = start.truncated && start.retainedOffset !== head?.retainedOffset; // by a trim after the HEAD
+    return (overtaken ? await this.#fold(await this.stream.head({ signal: this.signal })) : undefined) ?? start;
+  }
+
+  /** Returns the fold and the messages after it in the form of a bootstrap, if there is a fold. */
+  async #fold({ compactedOffset, retainedOffset, identity, createdAt }: Head): Promise<Bootstrap<T> | undefined> {
+    if (compactedOffset === undefined) return undefined;
+    const response = await this.#read("-1").catch(unlessStatus(410));
+    if (!response?.headers.has("Stream-Compacted-Offset")) return undefined; // it was removed after the HEAD
+    return { ...((await readBatch(response)) as Batch<T>), snapshot: undefined, parts: [], truncated: false, retainedOffset, identity, createdAt };
+  }
+
+  /** Is `#begin` with only the first page of the history. It starts again if the stream changes between its requests. */
+  async #firstPage(): Promise<[Head, Bootstrap<T>]> {
+    const { stream, signal } = this;
+    const describe = (): Promise<Head> => stream.head({ signal }).catch(async (error: unknown) => {
+      if (hasStatus(error, 400, 404, 410)) await this.#read("now"); // the refusal of a HEAD has no code
+      throw error;
+    });
+    for (let restarts = 0; ; restarts++) {
+      const head = await describe();
+      try {
+        const start = (this.#beginsWithFold(head) ? await this.#fold(head) : undefined) ?? (await this.#afterSnapshot(head));
+        // Every stream accepts the first offset, so the page may be that of a new stream.
+        if ((await describe()).createdAt === head.createdAt) return [head, start];
+      } catch (error) {
+        if (!hasCode(error, "snapshot-not-found", "offset-not-retained", "offset-gone")) throw error;
+      }
+      await sleep(pauseAfter(restarts, this.connection.backoff), signal);
+    }
+  }
+
+  async #afterSnapshot({ snapshotOffset, retainedOffset, identity, createdAt }: Head): Promise<Bootstrap<T>> {
+    const snapshot = snapshotOffset === undefined ? undefined : await fetchSnapshot(this.stream.place, snapshotOffset, (url) => this.connection.request(url, { signal: this.signal }));
+    const page = (await readBatch(await this.#read(snapshotOffset ?? retainedOffset ?? "-1"))) as Batch<T>;
+    return { ...page, snapshot, parts: [], truncated: !snapshot && !isStart(retainedOffset ?? "0_"), retainedOffset, identity, createdAt };
+  }
+
+  /** Follows a text stream by long-polls, because SSE would change its line ends and encoding. */
+  async *#poll(from: string): AsyncGenerator<Batch<T>> {
+    const { connection, signal } = this;
+    const query: Record<string, string> = { offset: from, live: "long-poll", timeout_ms: String(Math.ceil(connection.timeoutMs / 3)), ...this.#limit };
+    for (let closed = false, upToDate = true; !closed; ) {
+      const response: Response = await longPoll(withQuery(this.stream.url, query), upToDate, signal, (url) => readWhole(connection, url, { signal }));
+      const [bytes, cursor] = [new Uint8Array(await response.arrayBuffer()), response.headers.get("Stream-Cursor")];
+      const offset = (query.offset = header(response, "Stream-Next-Offset"));
+      if (cursor !== null) query.cursor = cursor;
+      [closed, upToDate] = [response.headers.has("Stream-Closed"), response.headers.has("Stream-Up-To-Date")];
+      if (bytes.length > 0 || closed) yield { messages: [], bytes, offset, upToDate, closed };
+    }
+  }
+
+  async *#tail(from: string, contentType: string): AsyncGenerator<Batch<T>> {
+    let offset = from;
+    const events = this.connection.events(() => [withQuery(this.stream.url, { offset, live: "sse", ...this.#limit }), {}], { signal: this.signal });
+    for await (const batch of streamBatches<T>(events, contentType)) {
+      offset = batch.offset;
+      if (batch.messages.length > 0 || batch.bytes.length > 0 || batch.closed) yield batch;
+      if (batch.closed) return;
+    }
+  }
+}

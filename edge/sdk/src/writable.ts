@@ -1,0 +1,89 @@
+// A handle's `writable`. The official one would use the global `fetch`, take any 200 for an acknowledgement, and hide failures.
+import { type DurableStream, FetchError, IdempotentProducer } from "@durable-streams/client";
+import { toBytes } from "./bytes.js";
+import { Timer } from "./clock.js";
+import { asError, describe, withoutSecrets } from "./errors.js";
+
+export type WritableOptions = NonNullable<Parameters<DurableStream["writable"]>[0]>;
+
+/** The `close` of an errored `WritableStream` rejects with a `TypeError`. This one's writers reject with the cause. */
+class Writable extends WritableStream<Uint8Array | string> {
+  override getWriter(): WritableStreamDefaultWriter<Uint8Array | string> {
+    const writer = super.getWriter();
+    const close = writer.close.bind(writer);
+    writer.close = async () => (writer.desiredSize === null ? writer.closed : close());
+    return writer;
+  }
+}
+
+interface Process {
+  on?(event: "exit", listener: () => void): void;
+  off?(event: "exit", listener: () => void): void;
+}
+
+const { process } = globalThis as { process?: Process };
+
+/** The producers of this process that have had a write since they were last idle, with their URLs. They share one listener. */
+const busy = new Map<IdempotentProducer, string>();
+
+const isIdle = (producer: IdempotentProducer): boolean => producer.pendingCount + producer.inFlightCount === 0;
+
+/** Pending writes keep Node running, but nothing can delay `process.exit`. */
+function warnAtExit(): void {
+  for (const [producer, url] of busy) {
+    if (!isIdle(producer)) console.warn(`ursula: the process exits before the writes to ${withoutSecrets(url)} are acknowledged, so they may be lost. Await the writer's close() first.`);
+  }
+}
+
+function watch(producer: IdempotentProducer, url: string): void {
+  if (busy.size === 0) process?.on?.("exit", warnAtExit);
+  busy.set(producer, url);
+}
+
+/** The producer counts a request until some time after its response. */
+function unwatchIfIdle(producer: IdempotentProducer): void {
+  new Timer(0, () => {
+    if (isIdle(producer) && busy.delete(producer) && busy.size === 0) process?.off?.("exit", warnAtExit);
+  }, false);
+}
+
+/** Returns a stream whose writes `post` sends. The first failure errors it, because the server accepts no later sequence number. */
+export function writableOf(handle: DurableStream, post: typeof fetch, { producerId, onError, ...options }: WritableOptions): WritableStream<Uint8Array | string> {
+  let failure: Error | undefined;
+  let controller: WritableStreamDefaultController | undefined;
+  let acknowledged = -1;
+  const send: typeof fetch = async (to, init) => {
+    try {
+      if (failure) throw failure;
+      const before = acknowledged;
+      const response = await post(to, init);
+      const { ok, status, headers } = response;
+      if (ok) acknowledged = Math.max(acknowledged, Number(new Headers(init?.headers).get("Producer-Seq")));
+      // The producer takes every 403 for a stale epoch, and every 409 for a request that has overtaken another. It would repeat both without end.
+      if ((status === 403 && !headers.has("Producer-Epoch")) || (status === 409 && Number(headers.get("Producer-Expected-Seq")) <= before)) throw await FetchError.fromResponse(response, handle.url);
+      return response;
+    } finally {
+      unwatchIfIdle(producer);
+    }
+  };
+  const producer: IdempotentProducer = new IdempotentProducer(handle, producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`, {
+    ...options, autoClaim: true, fetch: send,
+    onError: (error) => {
+      // The writes have resolved already, and the application may never write again or close.
+      if (!failure && !onError) console.warn(`ursula: writes to ${withoutSecrets(handle.url)} are dropped after a failure: ${describe(error)}. To handle this yourself, pass onError to writable().`);
+      failure ??= error;
+      controller?.error(failure);
+      unwatchIfIdle(producer);
+      onError?.(error);
+    },
+  });
+  return new Writable({
+    start: (started) => { controller = started; },
+    write: (chunk) => {
+      producer.append(toBytes(chunk));
+      watch(producer, handle.url);
+    },
+    close: async () => { await producer.close(); }, // after a failure, `send` throws it, and the stream stays open
+    abort: () => { producer.detach().catch((error: unknown) => onError?.(asError(error))); },
+  });
+}
