@@ -17,7 +17,9 @@ const growth = 1.25;
 const endHeaders = ["Stream-Next-Offset", "Stream-Up-To-Date", "Stream-Closed", "Stream-Cursor", "Stream-Record-Next"];
 
 /** Smaller requests cannot complete the response, because the stream has changed or a relay refuses them. */
-export class Restart extends Error {}
+export class Restart extends Error {
+  override readonly message = "a response was cut, and smaller requests could not complete it";
+}
 
 /** A failed attempt, with what has arrived of its response. */
 export interface Failure {
@@ -77,8 +79,7 @@ export class Download {
    * Reads from an offset until `left` bytes remain before `to`, or further if a relay drops `max_bytes`. The first page has at
    * most `firstBytes`. The server checks each offset, so all pages are of one stream, and of one fold.
    */
-  async pages(from: string, to: string, { left = 0, firstBytes = Infinity } = {}): Promise<Page[]> {
-    const pages: Page[] = [];
+  async *eachPage(from: string, to: string, { left = 0, firstBytes = Infinity } = {}): AsyncGenerator<Page> {
     for (let offset = from, wanted = from === "-1" ? firstBytes : distance(from, to) - left; wanted > 0; wanted = distance(offset, to) - left) {
       const size = (): number => Math.min(this.#pageBytes, wanted);
       const response = await this.request(() => withQuery(this.url, { offset, max_bytes: String(size()) }), (): undefined => { this.#pageBytes = Math.ceil(size() / 2); });
@@ -86,10 +87,16 @@ export class Download {
       const next = header(response, "Stream-Next-Offset");
       // The stream has lost its tail, or a Yjs document answers a trimmed offset with its snapshot.
       if (next === offset || (offset !== "-1" && headers.has("Stream-Snapshot-Offset"))) throw new Restart();
-      pages.push({ headers, body: new Uint8Array(await response.arrayBuffer()) });
+      yield { headers, body: new Uint8Array(await response.arrayBuffer()) };
       if (this.#pageBytes <= wanted) this.#pageBytes = Math.ceil(this.#pageBytes * growth);
       [offset, this.#retries.failures] = [next, 0];
     }
+  }
+
+  /** Returns all pages of `eachPage`. */
+  async pages(...range: Parameters<Download["eachPage"]>): Promise<Page[]> {
+    const pages: Page[] = [];
+    for await (const page of this.eachPage(...range)) pages.push(page);
     return pages;
   }
 

@@ -443,3 +443,24 @@ test("chatTransport reads in a hidden tab, continues at its offset, and starts o
   model.close();
   assert.deepEqual([await all(page), await writing, reads], [[], undefined, ["start", "offset", "offset", "start"]]);
 });
+
+test("chatTransport reads a long answer over a link that breaks every 3 MB", async (t) => {
+  const [name, real] = [fresh(), fetch];
+  const chunks = Array.from({ length: 70 }, (_, n) => delta(String(n).padEnd(100_000)));
+  await writeAnswer(await create(name, json), streamOf(chunks));
+  const [limit, hopeless] = [3e6, new AbortController()];
+  let [bytes, breaks] = [0, 0];
+  function transform(part, to) {
+    const room = limit - bytes;
+    to.enqueue(part.subarray(0, room));
+    if ((bytes += part.length) < limit) return;
+    bytes = 0;
+    if (++breaks > 20) hopeless.abort(new Error("no progress"));
+    throw new TypeError("terminated");
+  }
+  t.mock.method(globalThis, "fetch", (url, init) => real(url, init).then((response) => new Response(response.body?.pipeThrough(new TransformStream({ transform })), response)));
+  const send = async () => new Response(null, { headers: { Location: await signUrl(server, secret, { name, seconds: 3600 }) } });
+  const transport = chatTransport({ fetch: send, merge: false, backoff: { onFailedAttempt() {} } });
+  assert.deepEqual(await all(await transport.reconnectToStream({ chatId: "c", abortSignal: hopeless.signal })), chunks);
+  assert.ok(breaks >= 2);
+});

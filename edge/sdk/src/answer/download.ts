@@ -3,11 +3,25 @@ import { Connection } from "../connection.js";
 import { hasCode } from "../errors.js";
 import { type Batch, readBatch, streamBatches } from "../live.js";
 import { json } from "../media.js";
+import { Download, Restart } from "../resume.js";
 import { withQuery } from "../urls.js";
 import { Scope } from "../wait.js";
 import { markType, type Position, type Stored } from "./format.js";
 
-/** Yields the chunks after an offset, with a `Position` after each batch that changes it. It ends with the stream, and throws at the first failure. */
+/** Yields the batch of a catch-up read. If the link cuts that, it yields pages as they arrive, so that each counts as progress and outlasts the URL. */
+async function* catchUp(connection: Connection, url: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch> {
+  const resuming = new Download(connection.withoutRetries().with({ onFailedAttempt: () => undefined }), url, { signal });
+  const result = await resuming.run(withQuery(url, { offset }), (cut) => Promise.resolve(cut));
+  if (result instanceof Response) {
+    yield await readBatch(result);
+    return;
+  }
+  const end = result.headers.get("Stream-Next-Offset");
+  if (end === null) throw new Restart();
+  for await (const { headers, body } of resuming.eachPage(offset, end)) yield await readBatch(new Response(body, { headers }));
+}
+
+/** Yields the chunks after an offset, with a `Position` after each batch that changes it. It ends with the stream, and throws at the first failure other than a cut download. */
 async function* read(connection: Connection, url: string, offset: string, signal: AbortSignal): AsyncGenerator<Stored> {
   const path = new URL(url).pathname;
   let caughtUp = false;
@@ -20,10 +34,11 @@ async function* read(connection: Connection, url: string, offset: string, signal
     yield { type: markType, position: { path, offset, upToDate, closed } };
   }
   for (let upToDate = false; !upToDate; ) {
-    const batch = await readBatch(await connection.once(withQuery(url, { offset }), { signal }));
-    yield* chunksIn(batch);
-    if (batch.closed) return;
-    upToDate = batch.upToDate;
+    for await (const batch of catchUp(connection, url, offset, signal)) {
+      yield* chunksIn(batch);
+      if (batch.closed) return;
+      upToDate = batch.upToDate;
+    }
   }
   for await (const batch of streamBatches(connection.events(() => [withQuery(url, { offset, live: "sse" }), {}], { signal }), json)) {
     yield* chunksIn(batch);
