@@ -106,7 +106,7 @@ class Connection:
             **(headers or {}),
         }
         try:
-            request = self.runtime.pool.http.build_request(
+            request: httpx.Request = self.runtime.pool.http.build_request(
                 method,
                 self.server + path,
                 params=query,

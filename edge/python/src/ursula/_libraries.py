@@ -21,6 +21,10 @@ def translated(request: httpx.Request) -> Iterator[None]:
 
     What the application raises in its auth, hooks or signal handlers passes unchanged.
     """
+    for name, value in request.headers.raw:  # h2 would send it, and get a reset
+        if re.search(rb"[\0\r\n]", value.strip()):
+            reason = f"the header {name.decode('latin-1')} has a line end or a NUL"
+            raise InvalidRequestError(reason, request=request)
     try:
         yield
     except InvalidRequestError:
@@ -28,7 +32,9 @@ def translated(request: httpx.Request) -> Iterator[None]:
     except httpx.TooManyRedirects as error:
         raise RedirectLoopError(str(error), request=request) from error
     except httpx.LocalProtocolError as error:
-        if reason := _why_unsendable(request, error):
+        if _is_refused_by_h11(error):
+            # The header's value may be a secret.
+            reason = re.sub(r" (bytearray\()?b['\"].*", "", str(error))
             raise InvalidRequestError(reason, request=request) from None
         raise  # as from an HTTP/2 connection that another request saw closed
     except Exception as error:
@@ -37,16 +43,10 @@ def translated(request: httpx.Request) -> Iterator[None]:
         raise httpx.TransportError(describe(error), request=request) from error
 
 
-def _why_unsendable(request: httpx.Request, error: Exception) -> str | None:
-    """The text omits the header's value, which may be a secret."""
-    for name, value in request.headers.raw:
-        if re.search(rb"[\0\r\n]", value.strip()):
-            return f"the header {name.decode('latin-1')} has a line end or a NUL"
-    # httpcore wraps only those errors of h11 that precede the first byte.
+def _is_refused_by_h11(error: Exception) -> bool:
+    """httpcore wraps only those errors of h11 that precede the first byte."""
     wrapped = error.__cause__.args if error.__cause__ else ()
-    if wrapped and _package(type(wrapped[0]).__module__) == "h11":
-        return re.sub(r" (bytearray\()?b['\"].*", "", str(error))
-    return None
+    return any(_package(type(each).__module__) == "h11" for each in wrapped)
 
 
 def _is_from_library(error: Exception) -> bool:

@@ -1,6 +1,7 @@
 """The bodies of requests and responses, in pieces that show a transfer's progress."""
 
 import socket
+import sys
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
@@ -9,6 +10,11 @@ from typing import Any
 import httpx
 
 PIECE_BYTES = 64 * 1024
+
+# Builds for old C libraries, such as conda-forge's, lack the name of Linux's option.
+NOTSENT_LOWAT = getattr(
+    socket, "TCP_NOTSENT_LOWAT", 25 if sys.platform == "linux" else 0
+)
 
 
 class Upload(httpx.SyncByteStream, httpx.AsyncByteStream):
@@ -35,10 +41,10 @@ def limit_unsent(event: str, info: dict[str, Any]) -> None:
 
     While megabytes drain from that buffer, an upload would look like silence.
     """
-    if event.endswith(".connect_tcp.complete"):
-        with suppress(AttributeError, OSError):  # not every system has the option
+    if NOTSENT_LOWAT and event.endswith(".connect_tcp.complete"):
+        with suppress(AttributeError, OSError):  # a custom backend may have no socket
             info["return_value"].get_extra_info("socket").setsockopt(
-                socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, 2 * PIECE_BYTES
+                socket.IPPROTO_TCP, NOTSENT_LOWAT, 2 * PIECE_BYTES
             )
 
 
