@@ -169,7 +169,7 @@ test: ## run the basic tests, which need only Go and Node: quick units, conforma
 # download, and no tflint, which limits the start of its plugin.
 .PHONY: test-rest
 test-rest: ## install further tools, and run all tests that `make test` leaves out
-	@MAKE=$(MAKE) integration/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules' -- \
+	@MAKE=$(MAKE) integration/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules python-newest' -- \
 	    'test-unit-slow test-race' test-modules test-production 'test-monitoring test-recovery test-dist lint-others' -- \
 	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'
 
@@ -238,7 +238,7 @@ test-e2e-race: s3-server
 	URSULA_TEST_BINARY=$(call absolute,$(BINARY))-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments $(REPORT)
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server helm-tools node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json minio)
+e2e-tools: build s3-server helm-tools node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json minio)
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too
@@ -462,6 +462,10 @@ $(TONBO):
 
 .PHONY: python-modules
 python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed ## install the pinned Python packages
+
+.PHONY: python-newest
+python-newest: ## install the pinned Python 3.14, on which the package's tests run too
+	@integration/client/install-python.sh bin/python-3.14
 
 $(PYTHON_DIR)/.installed: integration/client/requirements.txt
 	rm -rf $(PYTHON_DIR)

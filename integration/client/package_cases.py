@@ -4,8 +4,6 @@ The arguments are a server whose --max-body is 1 MiB, one with --url-key, and th
 """
 
 import asyncio
-import copy
-import faulthandler
 import gc
 import json
 import multiprocessing
@@ -14,7 +12,6 @@ import sys
 import threading
 import time
 import unittest
-import uuid
 import warnings
 from collections.abc import AsyncIterator, Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
@@ -25,10 +22,20 @@ from typing import Any
 from unittest import mock
 
 import httpx
+from case_setup import (
+    Case,
+    altered,
+    answer,
+    client,
+    fail,
+    forward,
+    lose,
+    messages,
+    server,
+)
 from ursula import (
     AsyncBucket,
     Bucket,
-    Stream,
     UnavailableError,
     UnknownOutcomeError,
     UrsulaError,
@@ -36,92 +43,8 @@ from ursula import (
     sign_url,
 )
 
-server, signed_server, secret = sys.argv[1:]
-network = httpx.HTTPTransport()
-client = httpx.Client(transport=network, timeout=None)
+signed_server, secret = sys.argv[2:]
 table = json.loads(Path("testdata/refusals.json").read_text())
-Fault = Callable[[httpx.Request], httpx.Response]
-
-
-def forward(request: httpx.Request) -> httpx.Response:
-    """Send a request's stream, as a transport does, but without its timeouts."""
-    untimed = copy.copy(request)
-    untimed.stream = request.stream
-    untimed.extensions = {**request.extensions, "timeout": {}}
-    response = network.handle_request(untimed)
-    response.read()
-    headers = [h for h in response.headers.items() if h[0] != "content-encoding"]
-    return httpx.Response(
-        response.status_code, headers=headers, content=response.content
-    )
-
-
-def lose(request: httpx.Request) -> httpx.Response:
-    forward(request)
-    raise httpx.ReadError("lost")
-
-
-def fail(error: Exception) -> Fault:
-    return mock.Mock(side_effect=error)
-
-
-def answer(status: int, code: str = "") -> Fault:
-    if not code:
-        return lambda _: httpx.Response(status, html="<p>A page</p>")
-    headers = {"Content-Type": "application/problem+json"}
-    return lambda _: httpx.Response(status, headers=headers, json={"code": code})
-
-
-def altered(without: str = "", cut: int = 0, accept: bool = True) -> Fault:
-    """Return a proxy that drops a header of the response, or the end of its body."""
-
-    def fault(request: httpx.Request) -> httpx.Response:
-        if not accept:
-            request.headers.pop("Accept", None)
-        response = forward(request)
-        dropped = without.lower(), "content-length"
-        headers = [h for h in response.headers.items() if h[0] not in dropped]
-        body = response.content[: -cut or None]
-        return httpx.Response(response.status_code, headers=headers, content=body)
-
-    return fault
-
-
-def messages(stream: Stream, **options: Any) -> list[Any]:
-    return [m for batch in stream.read(**options) for m in batch.messages]
-
-
-class Link(httpx.BaseTransport):
-    """Notes requests, and gives the next ones to its faults."""
-
-    def __init__(self) -> None:
-        self.faults: list[Fault] = []
-        self.requests: list[httpx.Request] = []
-
-    def handle_request(self, request: httpx.Request) -> httpx.Response:
-        self.requests.append(request)
-        return (self.faults.pop(0) if self.faults else forward)(request)
-
-
-class Case(unittest.TestCase):
-    def setUp(self) -> None:
-        faulthandler.dump_traceback_later(90, exit=True)  # shows where a test hangs
-        self.name, self.link = f"python-{uuid.uuid4()}", Link()
-        self.causes: list[Exception] = []
-        client.put(f"{server}/{self.name}").raise_for_status()
-        self.bucket = self.open(on_retry=self.causes.append)
-        self.stream = self.bucket.stream("a/b c%?")
-        self.stream.create()
-        self.link.requests.clear()
-
-    def open(self, **options: Any) -> Bucket:
-        http = httpx.Client(transport=self.link)
-        return Bucket(server, bucket=self.name, http=http, **options)
-
-    def refused(self, call: Callable[[], object]) -> UrsulaError:
-        with self.assertRaises(UrsulaError) as caught:
-            call()
-        return caught.exception
 
 
 class Retries(Case):
@@ -455,14 +378,14 @@ class Streams(Case):
                 list(self.bucket.streams(prefix, deleted=True))
 
     def test_signed_urls(self) -> None:
-        bucket = Bucket(signed_server, http=client)
-        url = sign_url(signed_server, secret, name="u/é 1", may=["create", "append"])
+        bucket, name = Bucket(signed_server, http=client), f"u/é {self.name}"
+        url = sign_url(signed_server, secret, name=name, may=["create", "append"])
         bucket.stream_at(url).create()
         bucket.stream_at(url).append(1)
         self.assertEqual(self.refused(bucket.stream_at(url).head).status, 403)
-        self.assertEqual(self.refused(bucket.stream("u/é 1").head).status, 401)
+        self.assertEqual(self.refused(bucket.stream(name).head).status, 401)
         self.assertEqual(
-            client.get(sign_url(signed_server, secret, name="u/é 1")).json(), [1]
+            client.get(sign_url(signed_server, secret, name=name)).json(), [1]
         )
         url = sign_url(signed_server, secret, prefix="u/", subject="ann")
         with client.stream("GET", url) as response:

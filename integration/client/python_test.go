@@ -104,7 +104,19 @@ func TestPythonPackage(t *testing.T) {
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	harness.Command(t, nil, "token", "new", "--file", tokens, "--subject", "other")
 	signed := harness.Start(t, harness.Config{Args: []string{"--auth=tokens", "--auth-tokens", tokens, "--url-key", key}})
-	python(t, "package_cases.py", open.URL(), signed.URL(), secret)
+	onEachPython(t, func(run func(...string)) {
+		run("package_cases.py", open.URL(), signed.URL(), secret)
+	})
+}
+
+func TestPythonPackageSubjects(t *testing.T) {
+	harness.Parallel(t)
+	server := harness.Start(t, harness.Config{})
+	onEachPython(t, func(run func(...string)) {
+		for _, subject := range []string{"argument", "exit", "read", "transport"} {
+			run(subject+"_cases.py", server.URL())
+		}
+	})
 }
 
 // TestPythonSessionGuide runs the files of the guide, as they stand in the page, against a cluster.
@@ -142,7 +154,29 @@ streams = ["**"]
 
 func TestPythonWorker(t *testing.T) {
 	harness.Parallel(t)
-	python(t, "worker_cases.py", harness.Start(t, harness.Config{}).URL())
+	server := harness.Start(t, harness.Config{})
+	onEachPython(t, func(run func(...string)) { run("worker_cases.py", server.URL()) })
+}
+
+// onEachPython runs scripts on the system's Python, and at the same time on the newest one with
+// eager tasks. The scripts mostly wait, so the second run adds little time.
+func onEachPython(t *testing.T, test func(run func(args ...string))) {
+	t.Run("system", func(t *testing.T) {
+		t.Parallel()
+		test(func(args ...string) { python(t, args...) })
+	})
+	t.Run("3.14 with eager tasks", func(t *testing.T) {
+		t.Parallel()
+		newest := harness.Path(t, "bin", "python-3.14", "bin", "python3")
+		if _, err := os.Stat(newest); err != nil {
+			t.Fatal("Python 3.14 is not installed: run `make python-newest`")
+		}
+		test(func(args ...string) {
+			cmd := pythonCommand(t, append([]string{"eager.py"}, args...)...)
+			cmd.Path, cmd.Args[0] = newest, newest
+			outputOf(t, cmd)
+		})
+	})
 }
 
 // runPython runs the Python client against a server.
@@ -165,7 +199,12 @@ func pythonCommand(t *testing.T, args ...string) *exec.Cmd {
 // python runs a pythonCommand, and returns its output.
 func python(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := pythonCommand(t, args...)
+	return outputOf(t, pythonCommand(t, args...))
+}
+
+// outputOf runs a command, which must succeed, and returns its output.
+func outputOf(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
 	cmd.Stderr = t.Output()
 	output, err := cmd.Output()
 	if err != nil {
