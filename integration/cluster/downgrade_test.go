@@ -17,9 +17,7 @@ import (
 // go back.
 func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 	t.Parallel()
-	const newest = 7 // the feature version of this build
-
-	for _, from := range harness.ReleasesFrom(1) { // 0.1 has no rolling upgrade
+	for _, from := range harness.Outdated(harness.ReleasesFrom(1)) { // 0.1 has no rolling upgrade
 		// conditional is the status of an append with an unmet If-Match.
 		conditional := http.StatusPreconditionFailed
 		if from.FeatureVersion < 2 {
@@ -41,7 +39,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			awaitVersion := func(id int, earlier string) {
 				awaitVerdict(t, c.Node(id), fmt.Sprintf(`"feature_version": %d`, from.FeatureVersion), "--json")
 				const verdict = "feature version %d; version %d waits for nodes that are down or not upgraded: %s\n"
-				awaitVerdict(t, c.Node(id), fmt.Sprintf(verdict, from.FeatureVersion, newest, earlier))
+				awaitVerdict(t, c.Node(id), fmt.Sprintf(verdict, from.FeatureVersion, harness.FeatureVersion, earlier))
 			}
 			current := os.Getenv(harness.BinaryVar)
 			step(current, 1)
@@ -55,7 +53,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			c.Node(1).Kill()
 			awaitConditional(t, c.Node(3), conditional)
 			step(current, 1)
-			awaitVerdict(t, c.Node(1), fmt.Sprintf(`"feature_version": %d`, newest), "--json")
+			awaitVerdict(t, c.Node(1), fmt.Sprintf(`"feature_version": %d`, harness.FeatureVersion), "--json")
 			awaitConditional(t, c.Node(3), http.StatusPreconditionFailed)
 			measure(t, writers, 3)
 			for _, w := range writers {
@@ -87,4 +85,33 @@ func awaitConditional(t *testing.T, node *Node, want int) {
 		}
 		return err
 	})
+}
+
+// TestAClusterReturnsToARelease upgrades all members and rolls them back, which works while the
+// feature version is the same.
+func TestAClusterReturnsToARelease(t *testing.T) {
+	t.Parallel()
+	for _, release := range harness.ReleasesFrom(harness.FeatureVersion) {
+		t.Run(release.Name, func(t *testing.T) { upgradeAndReturn(t, harness.Release(t, release.Commit)) })
+	}
+}
+
+func upgradeAndReturn(t *testing.T, release string) {
+	harness.Parallel(t)
+	c := Start(t, Config{Args: smallFlags(), Binary: release})
+	writers := scribes(t, c, 4, 100)
+	for _, program := range []string{os.Getenv(harness.BinaryVar), release} {
+		for _, node := range c.Nodes() {
+			node.Kill()
+			node.WithBinary(program)
+			node.Restart()
+			node.AwaitReady()
+			measure(t, writers, 3)
+		}
+		awaitVerdict(t, c.Node(1), "\nhealthy\n")
+	}
+	for _, w := range writers {
+		w.require(t, c)
+	}
+	requireEqualReplicas(t, c)
 }

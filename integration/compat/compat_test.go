@@ -1,11 +1,13 @@
 // Package compat tests that programs written for the last two releases keep working.
 //
 // It takes each release from git history, and runs that release's own tests, unchanged, with the
-// program under test as their server: those of the SDK, the examples, the official clients and the
-// Go client. The tests of the examples run a second time with the current SDK. Third-party packages
-// are those that make has installed in this checkout.
+// program under test as their server: those of the SDK, the examples, the official clients, the
+// Python package and the Go client. The tests of the examples run a second time with the current
+// SDK. Third-party packages are those that make has installed in this checkout.
 //
 // A long run has every test that leftOut does not name. All must pass, except those in exceptions.
+//
+// It also compares the public APIs of the clients with those of the last release.
 package compat
 
 import (
@@ -41,10 +43,22 @@ func TestReleases(t *testing.T) {
 			runGroup(t, release, "current-sdk", examples, "^Test(Examples|[A-Z][a-z]+Example)$")
 			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, own)), "^Test")
 			if harness.Long() {
-				runGroup(t, release, "manual", compile(t, filepath.Join(own, "integration/manual")), "^TestGoProgram")
+				manual := compile(t, filepath.Join(own, "integration/manual"))
+				t.Run("manual", func(t *testing.T) {
+					harness.ParallelBusy(t)
+					manual.mustPass(t, run{tests: []string{goProgramTest(release)}})
+				})
 			}
 		})
 	}
+}
+
+// goProgramTest returns the test that builds and runs the Go program in a release's manual.
+func goProgramTest(release harness.Released) string {
+	if release.Commit == harness.SeventhRelease {
+		return "TestGoProgramOutsideTheCheckout"
+	}
+	return "TestExamples/reading"
 }
 
 // runGroup runs the tests of a suite that match a pattern. Each has a process of its own, as has
@@ -97,17 +111,16 @@ func isSelected(group, test string) bool {
 	})
 }
 
-// usual returns the tests of a run that is not long, by group. Both releases must have them. From
-// 0.8 on, TestExamples/reading of integration/manual replaces TestPythonPage and TestGoProgram.
+// usual returns the tests of a run that is not long, by group. Such a run has only the last
+// release, so these are its names.
 func usual() map[string][]string {
 	return map[string][]string{
 		"clients": {
-			"TestSDK/cluster/appends", "TestSDK/cluster/client", "TestSDK/node/ai", "TestSDK/node/official", "TestSDK/node/providers",
-			"TestSDK/node/proxies", "TestSDK/node/roots", "TestSDK/node/signedout", "TestSDK/node/stored",
-			"TestSDKSubscriptions/webhook", "TestSDKSubscriptions/worker", "TestPythonPage",
+			"TestSDKBasics/cluster/appends", "TestSDKBasics/cluster/client", "TestSDKBasics/node/providers",
+			"TestSDK/node/ai", "TestSDK/node/official", "TestSDK/node/proxies", "TestSDK/node/roots", "TestSDK/node/signedout", "TestSDK/node/stored",
+			"TestSDKSubscriptions/webhook", "TestSDKSubscriptions/worker", "TestPythonPackage",
 		},
 		"current-sdk": {"TestExamples"},
-		"manual":      {},
 		"go": {
 			"TestTheGoClientUsesTheExtensions", "TestTheGoClientFollowsManyStreamsWithRenewedURLs", "TestTheGoClientListsAndWatchesAttributes",
 		},

@@ -23,13 +23,14 @@ func checkOut(t *testing.T, release harness.Released) string {
 	root := harness.Source(t, release.Commit)
 	for _, dir := range []string{
 		clientDir + "/node_modules", clientDir + "/python_modules", examplesDir + "/node_modules", sdkDir + "/node_modules", "integration/peer/node_modules",
+		"bin/python-relays",
 	} {
 		installed := harness.Path(t, dir)
 		entries, err := os.ReadDir(installed)
 		if err != nil {
 			t.Fatalf("%v: run `make node-modules python-modules`", err)
 		}
-		must(t, os.Mkdir(filepath.Join(root, dir), 0o700))
+		must(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
 		for _, entry := range entries {
 			// Vite's caches contain the SDK, so they are not shared either.
 			if name := entry.Name(); name != "@ursula" && !strings.HasPrefix(name, ".vite") {

@@ -5,10 +5,12 @@
 //	bucket/       the store of a cluster of four nodes, as files. Its groups were split, if that build splits groups
 //	data/         the data directory of a node that was restored from it, wrote more and was killed
 //	answers.json  that node's responses to reads of all its data
+//	damaged/      from release 0.8 on, the data directory of a node that has listed a damaged object
 //
 // From release 0.4 on, an archive also has folds, identities, the roots and subscriptions of
 // buckets, marks of finished streams, and the checkpoints of `ursula stream copy`. From 0.5 on, it
 // has a link that has skipped trimmed bytes, and from 0.6 on, the records of the worker extension.
+// From 0.8 on, it has the bookmark of a subscription.
 // What the SDK has stored is in edge/sdk/test/fixtures.
 //
 // testdata/migrated has the same for release 0.1, without bucket/. Its directory is migrated at the

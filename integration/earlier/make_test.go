@@ -5,10 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,18 +52,51 @@ func TestMake(t *testing.T) {
 	scrub(t, server)
 	client := wire.New(server.URL())
 	writer{t, client, onDisk}.fill(server.URL())
+	bookmarked := bookmark(t, server)
 	await(t, func() bool {
 		// Unlike a read, HEAD keeps no stream alive.
 		short, err := client.Head(t.Context(), onDisk+"short")
 		return err == nil && short.Status == http.StatusNotFound
 	})
-	answers, err := json.MarshalIndent(ask(t, client, inBucket, onDisk), "", "\t")
+	answers, err := json.MarshalIndent(append(ask(t, client, inBucket, onDisk), writer{t: t, client: client}.ask(bookmarked)), "", "\t")
 	server.Kill()
+	makeDamaged(t, all)
 	if err := errors.Join(err, os.CopyFS(data, os.DirFS(server.Dir())),
 		os.WriteFile(filepath.Join(all, "answers.json"), answers, 0o600),
 		archive.Pack(filepath.Join("testdata", *made+".tar.gz"), all)); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// bookmark subscribes to so many finished streams that, from release 0.8 on, the subscription
+// stores a bookmark. It returns the subscription. Only the data directory has one, because the
+// streams are a large part of an archive, and a restore deletes bookmarks.
+func bookmark(t *testing.T, server *harness.Server) string {
+	t.Helper()
+	w := writer{t, wire.New(server.URL()), strings.TrimSuffix(onDisk, "/") + "-many/"}
+	w.create("wakes", "", jsonType)
+	for i := range 1024 {
+		w.create(fmt.Sprint("done/", i), "x", wire.Closing())
+	}
+	subscription := w.subscription() + finishedSuffix
+	w.must(w.client.Create(t.Context(), subscription,
+		fmt.Appendf(nil, `{"type":"pull-wake","pattern":"%sdone/*","wake_stream":"%swakes"}`, w.folder, w.folder), jsonType))
+	if fileWith(server.Dir(), path.Base(subscription)+"/bookmark") == "" {
+		t.Fatal("the journal has no bookmark")
+	}
+	return subscription
+}
+
+// fileWith returns a file below a directory that contains a text, or "" if it finds none.
+func fileWith(dir, text string) (found string) {
+	// Errors are ignored, because a server may delete files meanwhile.
+	_ = filepath.WalkDir(dir, func(file string, _ fs.DirEntry, _ error) error {
+		if content, _ := os.ReadFile(file); bytes.Contains(content, []byte(text)) {
+			found = file
+		}
+		return nil
+	})
+	return found
 }
 
 // makeBucket returns the store of a cluster that is gone. Its groups have been split.

@@ -11,11 +11,11 @@ import (
 	"ursula/integration/wire"
 )
 
-// A release does not know the feature version of this build. It must say so, and neither call the
-// data damaged nor go on without a part of it.
+// An outdated release does not know the feature version of this build. It must say so, and neither
+// call the data damaged nor go on without a part of it.
 func TestReleasesRefuseUpgradedData(t *testing.T) {
 	t.Parallel()
-	for _, release := range harness.ReleasesFrom(5) {
+	for _, release := range harness.Outdated(harness.ReleasesFrom(5)) {
 		t.Run(release.Name, func(t *testing.T) { refuseUpgradedData(t, harness.Release(t, release.Commit)) })
 	}
 }

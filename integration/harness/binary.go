@@ -103,11 +103,13 @@ const (
 	// SixthRelease is 0.6, the last whose SDK calls itself 0.1.0, and whose Terraform modules do
 	// not label their secrets.
 	SixthRelease = "bf41286a296c77fd30331a42e426437cbf59da3e"
-	// SeventhRelease is 0.7.
+	// SeventhRelease is 0.7, the last without large groups, repairs and the Python package.
 	SeventhRelease = "73745766438f0570eb9a4dfbf4764854f66b0f29"
+	// EighthRelease is 0.8.
+	EighthRelease = "348822c982d13bcabee29dcc710126f8606f1be5"
 	// LastRelease moves with each release. A test that needs a release without some feature names
 	// that release instead.
-	LastRelease = SeventhRelease
+	LastRelease = EighthRelease
 )
 
 // Released describes a release.
@@ -120,7 +122,7 @@ type Released struct {
 func Releases() []Released {
 	return []Released{
 		{"0.1", FirstRelease, 0}, {"0.2", SecondRelease, 1}, {"0.3", ThirdRelease, 2}, {"0.4", FourthRelease, 4}, {"0.5", FifthRelease, 5},
-		{"0.6", SixthRelease, 6}, {"0.7", SeventhRelease, 6},
+		{"0.6", SixthRelease, 6}, {"0.7", SeventhRelease, 6}, {"0.8", EighthRelease, 7},
 	}
 }
 
@@ -140,6 +142,15 @@ func DistinctReleases() []Released {
 // Each costs a build, so only a long run has more than one of a feature version.
 func ReleasesFrom(featureVersion uint64) []Released {
 	return slices.DeleteFunc(Scale(DistinctReleases(), Releases()), func(r Released) bool { return r.FeatureVersion < featureVersion })
+}
+
+// FeatureVersion is the feature version of this build.
+const FeatureVersion = 7
+
+// Outdated returns those of some releases whose feature version is below that of this build. They
+// refuse its data.
+func Outdated(releases []Released) []Released {
+	return slices.DeleteFunc(slices.Clone(releases), func(r Released) bool { return r.FeatureVersion >= FeatureVersion })
 }
 
 // releasesDir caches the programs of releases, relative to the root of the module.

@@ -105,7 +105,7 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	p.Config.Hot.Bytes *= 4 // a burst of large appends must fit, or the server rightly refuses some
 	if p.Nodes > 1 && r.IntN(4) == 0 {
 		// Release 0.1 has no rolling upgrade.
-		p.FeatureVersion = pick(p.Rand("release"), harness.DistinctReleases()[1:]...).FeatureVersion
+		p.FeatureVersion = pick(p.Rand("release"), harness.Outdated(harness.DistinctReleases())[1:]...).FeatureVersion
 	}
 	if p.Edges > 0 && r.IntN(2) == 0 {
 		// Edges serve from checkpoints, so short-lived streams must get into one.

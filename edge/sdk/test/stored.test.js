@@ -30,13 +30,14 @@ for (const [name, crdt] of Object.entries(crdts)) {
   for (const [title, fixture] of storagesOf(name)) {
     const edits = fixture.pending.filter(({ producer }) => !producer.includes("~")); // the others came from the stream, or are claims
     const claims = fixture.pending.filter(({ producer }) => producer.startsWith("~"));
+    const counted = edits.filter(({ producer }) => !producer.startsWith("__ds-tmp-0")); // status.pending leaves out the mark of history, which has the time 0
 
     test(`${name}: ${title} opens whole, and is uploaded once`, { skip: thirdRelease && fixture.identity !== undefined }, async (t) => {
       const { stream, disk } = await load(fixture);
       let online = false;
       const tabs = [0, 1].map(() => open(t, stream, disk, (url, init) => (online ? fetch(url, init) : Promise.reject(new TypeError("offline")))));
       await until(() => tabs.every(({ provider }) => provider.status.localLoaded));
-      for (const { doc, provider } of tabs) assert.deepEqual([contentOf(doc), provider.status.pending >= edits.length], [fixture.content, true]);
+      for (const { doc, provider } of tabs) assert.deepEqual([contentOf(doc), provider.status.pending >= counted.length], [fixture.content, true]);
 
       online = true;
       await Promise.all(tabs.map(({ provider }) => provider.flush()));
