@@ -284,6 +284,7 @@ kubernetes-tools: helm-tools
 lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are not in Go
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-others.sh
 	cd $(SDK) && npm run --silent lint
+	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/chat && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
@@ -361,13 +362,14 @@ lint: ## check formatting, the width of comments, go vet and staticcheck
 	go vet ./core/base/buggify ./core/base/invariants
 	go -C infra/release vet ./...
 	go -C infra/monitoring vet ./...
+	go -C integration/compat/api vet ./...
 	go run honnef.co/go/tools/cmd/staticcheck -tags invariants ./...
 
 # This downloads the modules that `make lint` needs.
 .PHONY: lint-tools
 lint-tools:
 	@go list -deps -test -tags invariants tool ./... >/dev/null
-	@for module in infra/release infra/monitoring; do go -C $$module list -deps -test ./... >/dev/null; done
+	@for module in infra/release infra/monitoring integration/compat/api; do go -C $$module list -deps -test ./... >/dev/null; done
 
 FUZZ ?= 1000x
 
