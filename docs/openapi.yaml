@@ -756,6 +756,7 @@ paths:
                     description: Has `worker-v1` from feature version 6 on. Without that, the fields of the worker extension have no effect.
                     type: array
                     items: { type: string }
+                  expired: { $ref: "#/components/schemas/expiredStreams" }
         "409":
           description: There is no work, another worker has it, or `wake_id` is not the worker's lease.
           content: *problem
@@ -1647,9 +1648,20 @@ components:
                 type: array
                 maxItems: 1000
                 items: { $ref: "#/components/schemas/claimedStream" }
+              expired: { $ref: "#/components/schemas/expiredStreams" }
               failure: { $ref: "#/components/schemas/subscriptionFailure" }
 
   schemas:
+    expiredStreams:
+      description: With the worker extension. Streams that have expired with unacknowledged data and were not running. Only the request that finds an expiry names it.
+      type: array
+      maxItems: 1000
+      items:
+        type: object
+        required: [path, skipped_bytes]
+        properties:
+          path: { type: string }
+          skipped_bytes: { type: integer }
     identity: { type: string, pattern: "^[A-Za-z0-9_-]{1,64}$" }
     offset:
       description: A position in a stream. Compare offsets as text, and send them back as they came.
@@ -1739,7 +1751,7 @@ components:
         failure: { $ref: "#/components/schemas/subscriptionFailure" }
         description: { type: string }
         holder: { type: string, description: The worker that has the lease. }
-        skipped_bytes: { type: integer, description: How many bytes were ever trimmed before they were acknowledged. Absent if none. }
+        skipped_bytes: { type: integer, description: How many bytes were ever trimmed or expired before they were acknowledged. Absent if none. }
         backlog:
           description: The pending work, in at most 10,000 streams. Absent if their tails cannot be read within a second.
           type: object

@@ -44,7 +44,18 @@ func (d *draft) read(ctx context.Context, in state.Dirty) (links []wake.Link, er
 	for _, link := range links {
 		paths = append(paths, link.Path)
 	}
-	return links, d.readTails(ctx, paths)
+	if err := d.readTails(ctx, paths); err != nil {
+		return nil, err
+	}
+	for _, link := range links {
+		if d.Tails[link.Path].ID == link.Stream {
+			continue
+		}
+		if tail, expired := d.store.expiries.gone(link.Stream, d.store.options.now()); expired {
+			d.ExpiredTails[link.Stream] = tail
+		}
+	}
+	return links, nil
 }
 
 // readLinks reads the links of paths that the draft lacks. For more than a batch that may be most
@@ -135,6 +146,7 @@ func (d *draft) readTails(ctx context.Context, paths []string) error {
 	infos, err := d.store.streams.Tails(ctx, names)
 	for i, info := range infos {
 		d.Tails[names[i].Path()] = info
+		d.store.expiries.note(info)
 	}
 	return wrap("read tails", err)
 }

@@ -52,6 +52,7 @@ type Claim struct {
 	Streams    []StreamView `json:"streams"`
 	LeaseTTL   int64        `json:"lease_ttl_ms"`
 	Extensions []string     `json:"extensions,omitempty"`
+	Expired    []Loss       `json:"expired,omitempty"` // needs the Extension
 }
 
 // Claim gives the lease of a pull-wake subscription to a worker. Errors wrap
@@ -109,6 +110,7 @@ func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms)
 	claim := Claim{WakeID: head.WakeID, Generation: head.Generation, LeaseTTL: head.LeaseTTL()}
 	if head.Extended() {
 		claim.Streams, claim.Extensions = presentExtended(views, l.options.now()), []string{Extension}
+		claim.Expired = presentLosses(d)
 	} else {
 		claim.Streams = present(views)
 	}
@@ -149,6 +151,7 @@ type Progress struct {
 	NextWake bool     // another wake follows
 	Stale    []string // streams whose attempts were not recorded
 	List     *List    // nil unless the report has asked for a list
+	Expired  []Loss   // streams whose expiry this report has found; needs the Extension
 }
 
 // Ack is the offset up to which a stream is processed.
@@ -199,7 +202,10 @@ func (l leases) report(ctx context.Context, id string, kind wake.Kind, r Report,
 			}
 		}
 		wait = 0
-		p, committed, err = l.apply(ctx, d, r)
+		extended := d.Head.Extended()
+		if p, committed, err = l.apply(ctx, d, r); extended {
+			p.Expired = presentLosses(d)
+		}
 		return err
 	}
 	for {

@@ -5,8 +5,9 @@
 // subscription, one for each of its cursors, and bitmaps of its finished streams. Every change is
 // one compare-and-set that checks and writes the subscription's record. So its changes are serial,
 // whichever node or request makes them, and an outdated lease changes nothing. The Manager keeps in
-// memory only which streams changed, the timers, and the deliveries under way. One goroutine owns
-// that. After a crash the next process reads the metadata entries and continues.
+// memory only which streams changed, the timers, and the deliveries under way, which one goroutine
+// owns, and when streams will expire. After a crash the next process reads the metadata entries and
+// continues.
 //
 // Invariants:
 //   - no wake is lost: a stream that changed is dirty until it was checked, and all
@@ -132,7 +133,7 @@ func (m *Manager) patrol() {
 type Stats struct {
 	Driven  int64
 	Failed  int64 // subscriptions that cannot do their work
-	Skipped int64 // bytes that were trimmed before they were acknowledged, since the start
+	Skipped int64 // bytes that were trimmed or expired before their ack, since the start
 }
 
 // Stats returns the current numbers. It does not wait.

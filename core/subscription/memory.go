@@ -158,6 +158,9 @@ func (s *scheduler) limitWaiting(e *entry) {
 	if e.dirty.Bytes > fewWaiting {
 		e.dirty = state.Dirty{Scope: state.Selected}
 	}
+	if e.uninspected.Bytes > fewWaiting {
+		e.uninspected = state.Dirty{Scope: state.Linked}
+	}
 	if e.shortlist.memory() > fewWaiting {
 		e.shortlist = nil
 	}
@@ -171,7 +174,7 @@ func (s *scheduler) countWaiting(e *entry) {
 	s.waiting -= e.waiting
 	e.waiting = 0
 	if !e.dropped {
-		e.waiting = e.dirty.Bytes + e.checking.Bytes + e.backlog.Bytes + e.shortlist.memory()
+		e.waiting = e.dirty.Bytes + e.checking.Bytes + e.uninspected.Bytes + e.backlog.Bytes + e.shortlist.memory()
 	}
 	s.waiting += e.waiting
 }

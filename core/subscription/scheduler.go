@@ -53,8 +53,11 @@ type entry struct {
 	dirty     state.Dirty // streams for the next reconciliation
 	checking  state.Dirty // streams of the reconciliation under way
 	backlog   state.Backlog
-	waiting   int64 // memory of these three and of the shortlist, as scheduler.waiting counts it
+	waiting   int64 // memory of all its paths, as scheduler.waiting counts it
 	freeLinks int   // room for further links at the last reconciliation
+
+	uninspected state.Dirty // streams that have changed during a wake; see scheduler.inspectLater
+	inspecting  bool        // their inspection is scheduled or under way
 
 	reported int       // changes of its streams since it was last made to list them
 	listedAt time.Time // when a listing of the streams was last requested
@@ -235,6 +238,10 @@ func (s *scheduler) collect() {
 			e.reported++
 			e.dirty.Add(name.Path())
 			s.shortlist(e, name.Path())
+			if !e.idle {
+				e.uninspected.Add(name.Path())
+				s.inspectLater(e, inspectDelay)
+			}
 			s.limitWaiting(e)
 			if e.idle || e.wantsLinks() && !e.busy && !e.stalled {
 				due[e], wanted = struct{}{}, wanted || e.idle
@@ -267,6 +274,8 @@ func (s *scheduler) enqueueThrottled(e *entry) {
 func (s *scheduler) markAllDirty() {
 	for _, e := range s.entries {
 		e.dirty.Widen(state.Selected)
+		e.uninspected.Widen(state.Linked)
+		s.inspectLater(e, inspectDelay)
 		e.shortlist = nil
 		if !e.busy && !e.stalled {
 			s.enqueue(e)
@@ -387,6 +396,8 @@ func (s *scheduler) leads(e *entry) bool {
 	if term != e.term {
 		e.term, e.shortlist = term, nil
 		e.dirty.Widen(state.Selected)
+		e.uninspected.Widen(state.Linked)
+		s.inspectLater(e, inspectDelay)
 	}
 	return term != 0
 }
@@ -398,6 +409,8 @@ func (s *scheduler) reconciled(e *entry, o outcome, err error) {
 		e.dirty.Merge(e.checking)
 	case o.step.Do != wake.Examine:
 		e.dirty.Widen(state.Linked)
+	default:
+		e.examined()
 	}
 	e.stalled = err != nil && !errors.Is(err, ErrNotFound)
 	if err == nil {

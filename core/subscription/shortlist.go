@@ -153,6 +153,7 @@ func (x *inbox) endSurvey(id string, v survey, keep map[string]state.Rank, waiti
 				}
 				if !waiting {
 					e.dirty.Remove(path)
+					e.uninspected.Remove(path)
 				}
 				if t, kept := keep[path]; kept {
 					l.paths[path] = candidate{c.change, t}
@@ -168,6 +169,7 @@ func (x *inbox) endSurvey(id string, v survey, keep map[string]state.Rank, waiti
 				}
 			}
 			if v.all {
+				e.uninspected.Scope = state.Named
 				l.rescan = time.Now().Add(rescanAfter(time.Since(v.began)))
 			}
 			s.limitWaiting(e)

@@ -22,6 +22,7 @@ type store struct {
 	memory   *memory
 	buckets  *buckets
 	inbox    *inbox
+	expiries expiries
 	skipped  atomic.Int64 // see Stats
 }
 
@@ -110,9 +111,8 @@ func (st *store) commit(ctx context.Context, d *draft) error {
 	switch err = st.metadata.Commit(ctx, Home(d.Head.ID), batch); {
 	case err != nil && !errors.Is(err, stream.ErrMetadataConflict) && !errors.Is(err, ErrNotCommitted):
 		st.inbox.markUnsettled(d.Head.ID)
-	case err == nil && d.Skipped > 0:
-		st.skipped.Add(int64(d.Skipped))
-		st.options.Log.Warn("subscription skips data that was trimmed before it was acknowledged", "id", d.Head.ID, "bytes", d.Skipped)
+	case err == nil:
+		st.reportSkipped(d)
 	}
 	if err == nil && d.Head.Listed && len(d.Links.Staged) > 0 {
 		st.inbox.call(func(s *scheduler) { s.shortlistLinks(d.Head.ID, d.Links.Staged) })

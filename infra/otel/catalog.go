@@ -107,7 +107,7 @@ func stateMetrics() []metricDef {
 			func(s *Snapshot) int64 { return int64(s.Subscriptions.Driven) }},
 		{"ursula.subscriptions.failed", "{subscription}", false, "Subscriptions that this server drives and that cannot do their work.",
 			func(s *Snapshot) int64 { return int64(s.Subscriptions.Failed) }},
-		{"ursula.subscription.skipped", bytes, true, "Bytes that were trimmed before a subscription had acknowledged them.",
+		{"ursula.subscription.skipped", bytes, true, "Bytes that were trimmed or expired before a subscription had acknowledged them.",
 			func(s *Snapshot) int64 { return s.Subscriptions.Skipped }},
 		{"ursula.hot", bytes, false, "Memory that holds recent bytes of streams.",
 			func(s *Snapshot) int64 { return s.Node.Hot }},

@@ -77,6 +77,7 @@ type progress struct {
 
 	Stale   []string                  `json:"stale,omitempty"`
 	Streams []subscription.StreamView `json:"streams,omitzero"`
+	Expired []subscription.Loss       `json:"expired,omitempty"`
 	Failure *failureDocument          `json:"failure,omitempty"`
 }
 
@@ -90,6 +91,7 @@ func (h *handler) ack(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	doc := progress{OK: true, NextWake: p.NextWake, Stale: p.Stale}
+	doc.Expired = p.Expired
 	if l := p.List; l != nil {
 		doc.Streams = l.Streams
 		if l.Failure != "" {

@@ -239,8 +239,7 @@ func (m *Machine) skip(view wake.View) wake.View {
 	return next
 }
 
-// view stages the change of a link whose stream was deleted or replaced; ok is false if it was
-// dropped.
+// view stages the change of a link whose stream is gone or replaced; ok is false if it was dropped.
 func (m *Machine) view(link wake.Link) (view wake.View, ok bool) {
 	view, ok = m.follow(link)
 	switch {
@@ -248,7 +247,10 @@ func (m *Machine) view(link wake.Link) (view wake.View, ok bool) {
 		m.drop(link.Path)
 	case view.Link != link:
 		m.put(view.Link)
+	default:
+		return view, ok
 	}
+	m.countExpired(link)
 	return view, ok
 }
 

@@ -30,11 +30,14 @@ type Machine struct {
 	Links   Links
 	Marks   Marks
 	Tails   map[string]stream.Info // by path; zero for a stream that clients cannot read
+	// ExpiredTails has the last known tails of linked streams that have expired, by Link.Stream.
+	ExpiredTails map[uint64]uint64
 
 	Requested bool   // a client asks for the links that are added
 	Deferring bool   // new links are left to the worker's next request for work
 	Changed   bool   // there is something to commit
-	Skipped   uint64 // bytes that the staged links skip
+	Skipped   uint64 // trimmed bytes that the staged links skip
+	Losses    []Loss // expired streams that the staged links leave
 
 	node     Node
 	bookmark []byte // staged; nil for none
@@ -57,8 +60,9 @@ type Node struct {
 func New(head wake.Subscription, version uint64, node Node) Machine {
 	return Machine{
 		Head: head, Version: version, Changed: version == 0, node: node, Tails: make(map[string]stream.Info),
-		Links: Links{complete: version == 0, some: make(map[string]*wake.Link), Staged: make(map[string]*wake.Link)},
-		Marks: Marks{stored: make(wake.Blocks), blocks: make(wake.Blocks)},
+		ExpiredTails: make(map[uint64]uint64),
+		Links:        Links{complete: version == 0, some: make(map[string]*wake.Link), Staged: make(map[string]*wake.Link)},
+		Marks:        Marks{stored: make(wake.Blocks), blocks: make(wake.Blocks)},
 	}
 }
 

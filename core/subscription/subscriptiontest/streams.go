@@ -58,7 +58,7 @@ func (s *Streams) Create(path string) {
 	name := nameOf(path)
 	s.mu.Lock()
 	s.lastID += stream.MaxGroups
-	info := stream.Info{Name: name, ID: s.lastID, ContentType: "application/json", JSON: true}
+	info := stream.Info{Name: name, ID: s.lastID, ContentType: "application/json", JSON: true, Expiry: stream.Forever()}
 	s.set(name, info)
 	s.mu.Unlock()
 	s.report(stream.Event{Name: name, ID: info.ID})
@@ -72,7 +72,7 @@ func (s *Streams) write(name stream.Name, message string) (end stream.Offset) {
 	info, ok := s.live[name]
 	if !ok {
 		s.lastID += stream.MaxGroups
-		info = stream.Info{Name: name, ID: s.lastID}
+		info = stream.Info{Name: name, ID: s.lastID, Expiry: stream.Forever()}
 	}
 	event := stream.Event{Name: name, ID: info.CurrentIncarnation(), From: info.Tail}
 	info.Tail += uint64(len(message))
