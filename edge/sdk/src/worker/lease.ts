@@ -10,12 +10,19 @@ import type { Failure } from "./subscribe.js";
 
 export type ClaimedStream = Wake["streams"][number] & { attempt?: AttemptsJson };
 
+/** A stream that has expired before its turn. Only the response to the request that finds it names it. */
+export interface Expired {
+  path: string;
+  skipped_bytes: number;
+}
+
 export interface Claim extends Wake {
   streams: ClaimedStream[];
   /** The worker replaces it during a long lease. */
   token: string;
   lease_ttl_ms: number;
   extensions?: string[];
+  expired?: Expired[];
 }
 
 export const isExtended = ({ extensions }: Claim): boolean => extensions?.includes("worker-v1") ?? false;
@@ -24,6 +31,7 @@ export const isExtended = ({ extensions }: Claim): boolean => extensions?.includ
 export interface Reply {
   stale?: string[];
   streams?: ClaimedStream[];
+  expired?: Expired[];
   failure?: Failure;
 }
 
@@ -48,7 +56,7 @@ export interface Holder {
   /** Returns how long after the answer to a list of the pending streams it wants the next. */
   listEveryMs(): number;
   onList(reply: Reply): void;
-  /** Gets the loss of the lease, each refused ack with its stream, and the errors of a request that keeps failing while the lease is held. */
+  /** Gets the loss of the lease, each refused ack and expiry with its stream, and the errors of a request that keeps failing while the lease is held. */
   onError(error: unknown, name?: string): void;
   /** Reports whether a handler is running. */
   isCalling(): boolean;
@@ -103,6 +111,7 @@ export class Lease {
     this.#timeoutMs = Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000));
     this.extended = isExtended(claim);
     this.#renewed(sentAt);
+    this.#reportExpired(claim);
     this.#keeping = this.#keep().catch((error: unknown) => { this.#lose(error); });
   }
 
@@ -214,7 +223,16 @@ export class Lease {
     const response = await connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") })
       .finally(() => { if (stop) this.#listMs = stop(); });
     this.#renewed(sentAt);
-    return (await response.json()) as Reply;
+    const reply = (await response.json()) as Reply;
+    this.#reportExpired(reply);
+    return reply;
+  }
+
+  #reportExpired({ expired = [] }: { expired?: Expired[] }): void {
+    for (const { path, skipped_bytes: skippedBytes } of expired) {
+      const error = new Error(`the stream ${path} has expired before ${String(skippedBytes)} bytes were handled`);
+      this.holder.onError(Object.assign(error, { code: "stream-expired", skippedBytes }), path);
+    }
   }
 
   /** A request fails while the server cannot read one of its streams. A bare renewal reads none, so running handlers need not be aborted. */
