@@ -3,10 +3,11 @@
 from ._blocking import Bucket, Stream, Worker, Writer
 from ._bucket import AsyncBucket
 from ._errors import UnavailableError, UnknownOutcomeError, UrsulaError
+from ._job import Job
 from ._responses import Batch, Head
 from ._sign import sign_url
 from ._stream import AsyncStream
-from ._worker import AsyncWorker, Job
+from ._worker import AsyncWorker
 from ._writer import AsyncWriter
 
 __all__ = [

@@ -7,11 +7,12 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 import httpx
 
 from ._bucket import AsyncBucket
+from ._job import Job
 from ._runtime import Blocking, finish
 from ._steps import Steps
 from ._stream import AsyncStream
 from ._urls import BUILT_IN
-from ._worker import AsyncWorker, Job
+from ._worker import AsyncWorker
 from ._writer import AsyncWriter
 
 P = ParamSpec("P")
@@ -126,8 +127,22 @@ class Worker:
         handler: Callable[[Any, Job], object],
         lanes: int = AsyncWorker.lanes,
         lease: float = AsyncWorker.lease,
+        *,
+        cancel_on_delete: bool = AsyncWorker.cancel_on_delete,
+        wake_events: bool = AsyncWorker.wake_events,
+        wake_stream: str | None = None,
     ) -> None:
-        self._async = AsyncWorker(bucket._async, name, pattern, handler, lanes, lease)
+        self._async = AsyncWorker(
+            bucket._async,
+            name,
+            pattern,
+            handler,
+            lanes,
+            lease,
+            cancel_on_delete=cancel_on_delete,
+            wake_events=wake_events,
+            wake_stream=wake_stream,
+        )
 
     run = _method(AsyncWorker.run, finish)
 

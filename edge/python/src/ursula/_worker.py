@@ -6,7 +6,8 @@ import socket
 import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import KW_ONLY, dataclass
 from typing import Any
 from urllib.parse import quote
 
@@ -15,35 +16,26 @@ import httpx
 from ._bucket import AsyncBucket
 from ._connection import Proof, Retries, has_fields, has_offset, limit_waits, log
 from ._errors import FAILURES, UrsulaError, describe, is_lasting
+from ._job import Job, Record, crashed, excused, is_suspect
 from ._json import JSON, encode
 from ._responses import Batch
-from ._urls import stream_path
+from ._subscription import Subscription, is_wake_event
+
+_STREAM_CHANGED = (
+    "stream-not-found",
+    "stream-gone",
+    "offset-gone",
+    "offset-not-retained",
+)
+"""The codes of a read after which the next list has other offsets, or no stream."""
 
 
-@dataclass
-class Job:
-    """The next message of a stream. Once it is cancelled, it will be repeated."""
-
-    stream: str
-    attempt: int
-    record: dict[str, Any]  # for the server: the attempt, or finally the ack
-    cancelled: threading.Event = field(default_factory=threading.Event)
-    started: bool = False
-    took: float = 0  # the seconds until the handler raised
-    unread: Exception | None = None  # why the message could not be read
-    task: asyncio.Task[Any] | None = None  # while a cancellation may interrupt it
-
-    def cancel(self) -> None:
-        """Tell the handler to end. With asyncio, this also cancels its task."""
-        self.cancelled.set()
-        task, self.task = self.task, None
-        if task:
-            task.cancel()
-
-
-def _excused(attempt: dict[str, Any]) -> dict[str, Any]:
-    """Take back an attempt whose end is not the job's fault."""
-    return attempt | {"count": max(attempt.get("count", 0) - 1, 0), "running": False}
+def _may_pass(error: Exception) -> bool:
+    """Report whether a refusal is a full bucket or a proxy's error page."""
+    return isinstance(error, UrsulaError) and (
+        error.code == "bucket-full"
+        or (not error.code and error.status not in (401, 403, 413))
+    )
 
 
 @dataclass
@@ -51,6 +43,10 @@ class AsyncWorker:
     """Calls handler(message, job) for the streams that match the pattern.
 
     Of the workers with one name, one works and the others stand by.
+
+    With cancel_on_delete=False, a handler goes on when its stream is deleted. With
+    wake_events=False, the wake events in streams that a wildcard selects are skipped.
+    The worker trims the default wake_stream, wakes-NAME, but not one that is named.
     """
 
     bucket: AsyncBucket
@@ -59,15 +55,23 @@ class AsyncWorker:
     handler: Callable[[Any, Job], object]
     lanes: int = 8
     lease: float = 30
+    _: KW_ONLY
+    cancel_on_delete: bool = True
+    wake_events: bool = True
+    wake_stream: str | None = None
 
     def __post_init__(self) -> None:
         if self.lanes < 1 or not 0 < self.lease < math.inf:
             raise ValueError("lanes and lease are positive numbers")
         self._connection, self._root = self.bucket._connection, self.bucket._root
         self._runtime = self._connection.runtime
-        self._url = stream_path(f"{self._root}/__ds/subscriptions", self.name)
+        self._subscription = Subscription(
+            self._send, self._root, self.name, self.pattern, self.wake_stream
+        )
+        self._url = self._subscription.url
         self._running = threading.Lock()  # never waited for
         self._outage: Retries | None = None
+        self._refused = math.inf  # since when all answers are refusals that may pass
         self._jobs: dict[str, Job] = {}
         self._claim: dict[str, Any] = {}
         self._changed = self._runtime.event()
@@ -89,6 +93,7 @@ class AsyncWorker:
             raise RuntimeError("the worker already runs, here or in a parent process")
         try:
             self._changed = self._runtime.event()  # for this loop
+            self._refused = math.inf
             await self._work()
         finally:
             self._running.release()
@@ -115,10 +120,11 @@ class AsyncWorker:
             if self._claim or await self._take_lease():
                 return await self._report(done)
         except FAILURES as error:
-            if not is_lasting(error):
+            if self._is_retried(error):
                 self._away = time.monotonic()
                 self._outage = self._outage or Retries(self._connection, math.inf)
                 self._outage.report(error)
+                await self._keep_lease()
                 return False
             held, self._claim = self._claim, {}
             if not (
@@ -132,13 +138,32 @@ class AsyncWorker:
                 self._jobs = {s: j for s, j in jobs if j.record.get("running")}
         return False
 
+    def _is_retried(self, error: Exception) -> bool:
+        """A refusal that may pass is retried for the bucket's retry_for seconds."""
+        if not is_lasting(error):
+            self._refused = math.inf
+            return True
+        self._refused = min(self._refused, now := time.monotonic())
+        return _may_pass(error) and now - self._refused < self._connection.retry_for
+
+    async def _keep_lease(self) -> None:
+        """A bare renewal reads no stream, so it works while one is unavailable."""
+        jobs = self._jobs.values()
+        if self._claim and any(j.called and not j.cancelled.is_set() for j in jobs):
+            with suppress(*FAILURES):  # the next report meets the same failure
+                await self._ack({"acks": [], "done": False})
+
+    async def _ack(self, fields: dict[str, Any]) -> Any:
+        lease = {name: self._claim[name] for name in ("wake_id", "generation")}
+        sent, token = time.monotonic(), self._claim["token"]
+        url = f"{self._url}/ack"
+        response = await self._send("POST", url, lease | fields, token=token)
+        self._renewed = sent
+        return response.json()
+
     async def _take_lease(self) -> bool:
         if not self._subscribed:
-            wakes = f"wakes-{self.name}"
-            await self._send("PUT", stream_path(self._root, wakes), [], has_offset)
-            kind = {"type": "pull-wake", "wake_stream": wakes, "start": "beginning"}
-            config = kind | {"pattern": self.pattern}
-            await self._send("PUT", self._url, config)
+            await self._subscription.create()
             self._subscribed = True
         terms = {"worker": socket.gethostname(), "lease_ttl_ms": int(self.lease * 1000)}
         self._renewed = time.monotonic()
@@ -147,12 +172,14 @@ class AsyncWorker:
         except UrsulaError as error:
             if error.status != 409 or not error.code:
                 raise
-            self._outage = None
+            self._outage, self._refused = None, math.inf
             return False  # there is no work, or another worker has it
         self._claim = response.json()
         self._claimed, self._listed, self._failed = time.monotonic(), [], set()
         if "worker-v1" not in self._claim.get("extensions", []):
             raise RuntimeError("the server lacks the worker extension")
+        self._log_expired(self._claim)
+        await self._subscription.claimed()
         return True
 
     async def _renew_token(self) -> None:
@@ -168,26 +195,27 @@ class AsyncWorker:
         attempts = [r for r in records if "count" in r]
         lists = not self._listed or time.monotonic() >= self._next_list
         body = {
-            "wake_id": self._claim["wake_id"],
-            "generation": self._claim["generation"],
             "acks": [r for r in records if "count" not in r],
-            "attempts": [_excused(r) if done and r["running"] else r for r in attempts],
+            "attempts": [excused(r) if done and r["running"] else r for r in attempts],
             "done": done,
+            "keep_skipped": done,  # for the worker that reaches these streams
             "list": lists and not done,
         }
-        sent, token = time.monotonic(), self._claim["token"]
-        response = await self._send("POST", f"{self._url}/ack", body, token=token)
-        reply, self._outage = response.json(), None
+        sent = time.monotonic()
+        reply = await self._ack(body)
+        self._outage, self._refused = None, math.inf
+        self._log_expired(reply)
         if done:
             self._claim = {}
             return False
-        self._renewed = sent
         if lists:
             self._take_list(reply, sent)
         for record in records:
             job = self._jobs[record["stream"]]
-            if job.stream in reply.get("stale", []):  # the stream is gone
-                job.cancel()
+            if job.stream in reply.get("stale", []):
+                job.gone = True
+                if self.cancel_on_delete or not job.called:
+                    job.cancel()
             if not record.get("running"):
                 self._end(job)
             elif not job.started:  # the attempt is stored, so a crash will count
@@ -204,6 +232,11 @@ class AsyncWorker:
         late = time.monotonic() > sent + self.lease / 3
         return late or not all(job.started for job in self._jobs.values())
 
+    def _log_expired(self, reply: dict[str, Any]) -> None:
+        for stream in reply.get("expired", []):
+            path, skipped = stream["path"], stream["skipped_bytes"]
+            log.error("%s: %d bytes expired before their turn", path, skipped)
+
     def _end(self, job: Job) -> None:
         """A failure holds back retries, so that a broken worker becomes idle."""
         del self._jobs[job.stream]
@@ -211,7 +244,7 @@ class AsyncWorker:
             self._connection.on_retry(job.unread)
         if "count" not in job.record:
             self._failed.clear()
-        elif "error" in job.record:
+        elif "error" in job.record and job.started and not job.cancelled.is_set():
             seconds = 2 * job.took + (0 if job.stream in self._failed else 1)
             until = time.monotonic() + min(seconds, 60)
             self._hold = max(self._hold, until) if self._failed else until
@@ -229,19 +262,23 @@ class AsyncWorker:
         path, before = stream["path"], stream.get("attempt", {})
         if path in self._failed and time.monotonic() < self._hold:
             return
-        if before.get("running") and self._after_outage():
-            before = _excused(before)
-        count = before.get("count", 0) + 1
-        crashes = before.get("crashes", 0) + before.get("running", False)
-        # A job that has seen two crashes may be their cause, so these run one by one.
-        others = (job.record.get("crashes", 0) for job in self._jobs.values())
-        if crashes >= 2 and any(n >= 2 for n in others):
-            return
-        if skipped := stream.get("skipped_bytes"):
-            log.error("%s: %d bytes were trimmed before their turn", path, skipped)
         at = {"stream": path, "offset": stream["acked_offset"]}
+        if before.get("running") and self._after_outage():
+            before = excused(before)
+        elif before.get("running"):
+            before = crashed(before, self.lease)
+            if before["retry_in_ms"]:  # only the pause is recorded
+                self._jobs[path] = Job(path, 0, {"count": 0} | before | at)
+                return
+        if is_suspect(before) and any(
+            is_suspect(job.record) for job in self._jobs.values()
+        ):
+            return
+        if skipped := stream.get("skipped_bytes", 0):
+            log.error("%s: %d bytes were trimmed before their turn", path, skipped)
+        count, crashes = before.get("count", 0) + 1, before.get("crashes", 0)
         record = at | {"count": count, "crashes": crashes, "running": True}
-        self._jobs[path] = Job(path, count, record)
+        self._jobs[path] = Job(path, count, record, skipped_bytes=skipped)
 
     def _start(self, job: Job) -> None:
         async def work() -> None:
@@ -253,7 +290,7 @@ class AsyncWorker:
         self._runtime.spawn(work())
 
     async def _handle(self, job: Job) -> None:
-        record = _excused(job.record)  # until the handler is called
+        record = excused(job.record)  # until the handler is called
         called = 0.0
         try:
             path = f"{self._root}/{quote(job.stream)}"
@@ -263,30 +300,40 @@ class AsyncWorker:
             if (kind := Batch.of(response).content_type).lower() != JSON:
                 raise TypeError(f"a worker handles streams of JSON, not of {kind}")
             for message in response.json():
-                if job.cancelled.is_set():
+                if self._deadline < math.inf:  # a stop starts no more handlers
+                    job.cancelled.set()
+                if job.cancelled.is_set() or self._skips(job, message):
                     break
+                job.called = True
                 record, called = job.record | {"running": False}, time.monotonic()
                 result = await self._runtime.complete(self.handler(message, job))
                 if isinstance(result, Awaitable | Generator | AsyncGenerator):
-                    record = _excused(job.record)
+                    record = excused(job.record)
                     raise TypeError(f"the handler returned {result!r} unfinished")
             if not job.cancelled.is_set():
                 offset = response.headers["Stream-Next-Offset"]
                 record, self._misses = {"stream": job.stream, "offset": offset}, 0
         except BaseException as error:  # noqa: BLE001 - _failure logs it
-            if not (
-                job.cancelled.is_set() and isinstance(error, asyncio.CancelledError)
-            ):
+            if job.cancelled.is_set():
+                log.debug("%s: the cancelled job has ended with %r", job.stream, error)
+            else:
                 record = record | self._failure(job, record, called, error)
-        blameless = time.monotonic() >= self._deadline or self._after_outage()
-        if "count" in record and job.cancelled.is_set() and blameless:
-            record = _excused(job.record)
+        if "count" in record and job.cancelled.is_set():
+            stopped = time.monotonic() >= self._deadline
+            if job.called and not (job.gone or stopped or self._after_outage()):
+                record = crashed(job.record, self.lease)
+            else:
+                record = excused(job.record)
         job.record = record
         self._changed.set()
 
+    def _skips(self, job: Job, message: object) -> bool:
+        wanted = self.wake_events or self.pattern == job.stream
+        return not wanted and is_wake_event(message)
+
     def _failure(
-        self, job: Job, record: dict[str, Any], called: float, error: BaseException
-    ) -> dict[str, Any]:
+        self, job: Job, record: Record, called: float, error: BaseException
+    ) -> Record:
         """Log a job's failure, and return the fields that tell the server of it."""
         if record["count"] == job.attempt:
             job.took = time.monotonic() - called
@@ -294,6 +341,8 @@ class AsyncWorker:
                 "%s: attempt %d has failed", job.stream, job.attempt, exc_info=error
             )
             pause = min(100 * 2 ** (job.attempt - 1), 60_000)
+        elif isinstance(error, UrsulaError) and error.code in _STREAM_CHANGED:
+            return {"retry_in_ms": 100}
         else:
             if isinstance(error, FAILURES):
                 job.unread = error
@@ -325,13 +374,17 @@ class AsyncWorker:
         self,
         method: str,
         path: str,
-        body: object,
+        body: object = None,
         proof: Proof | None = None,
+        *,
+        query: dict[str, str] | None = None,
         token: str | None = None,
     ) -> httpx.Response:
         headers = {"Content-Type": JSON}
         if token:
             headers["Authorization"] = f"Bearer {token}"
-        request = self._connection.build(method, path, headers, body=encode(body))
-        limit_waits(request, self._within_lease(self.lease / 4))
+        content = None if body is None else encode(body)
+        request = self._connection.build(method, path, headers, query, content)
+        # A request that hangs must leave time for another.
+        limit_waits(request, self._within_lease(max(self.lease / 4, 2)))
         return await self._connection.once(request, proof or has_fields())
