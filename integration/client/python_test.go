@@ -158,6 +158,12 @@ func TestPythonWorker(t *testing.T) {
 	onEachPython(t, func(run func(...string)) { run("worker_cases.py", server.URL()) })
 }
 
+func TestPythonWorkersPassTheSharedCases(t *testing.T) {
+	harness.Parallel(t)
+	t.Run("sync", func(t *testing.T) { runWorkerCases(t, pythonCommand(t, "worker_driver.py", "sync")) })
+	t.Run("asyncio on 3.14 with eager tasks", func(t *testing.T) { runWorkerCases(t, eagerCommand(t, "worker_driver.py", "asyncio")) })
+}
+
 // onEachPython runs scripts on the system's Python, and at the same time on the newest one with
 // eager tasks. The scripts mostly wait, so the second run adds little time.
 func onEachPython(t *testing.T, test func(run func(args ...string))) {
@@ -167,16 +173,20 @@ func onEachPython(t *testing.T, test func(run func(args ...string))) {
 	})
 	t.Run("3.14 with eager tasks", func(t *testing.T) {
 		t.Parallel()
-		newest := harness.Path(t, "bin", "python-3.14", "bin", "python3")
-		if _, err := os.Stat(newest); err != nil {
-			t.Fatal("Python 3.14 is not installed: run `make python-newest`")
-		}
-		test(func(args ...string) {
-			cmd := pythonCommand(t, append([]string{"eager.py"}, args...)...)
-			cmd.Path, cmd.Args[0] = newest, newest
-			outputOf(t, cmd)
-		})
+		test(func(args ...string) { outputOf(t, eagerCommand(t, args...)) })
 	})
+}
+
+// eagerCommand is pythonCommand for a script on the newest Python, with eager tasks.
+func eagerCommand(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	newest := harness.Path(t, "bin", "python-3.14", "bin", "python3")
+	if _, err := os.Stat(newest); err != nil {
+		t.Fatal("Python 3.14 is not installed: run `make python-newest`")
+	}
+	cmd := pythonCommand(t, append([]string{"eager.py"}, args...)...)
+	cmd.Path, cmd.Args[0] = newest, newest
+	return cmd
 }
 
 // runPython runs the Python client against a server.

@@ -3,6 +3,7 @@ package client
 import (
 	"net/http"
 	"os"
+	"os/exec"
 	"slices"
 	"testing"
 
@@ -33,6 +34,11 @@ func TestSDKSubscriptions(t *testing.T) {
 	project := installPacked(t, "")
 	t.Run("worker", func(t *testing.T) { runSubscribers(t, project, "", "worker.js") })
 	t.Run("manual of workers", func(t *testing.T) { runSubscribers(t, project, "", "worker-manual.js") })
+	t.Run("shared cases of workers", func(t *testing.T) {
+		driver := exec.CommandContext(t.Context(), "node", "worker-driver.js")
+		driver.Dir = project
+		runWorkerCases(t, driver)
+	})
 	t.Run("worker model", func(t *testing.T) { runSubscribers(t, project, "", "worker-model.js", modelSeeds("1-8", "1-80")) })
 	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "", "webhook.js") })
 	// Release 0.4 neither repeats a wake nor reports skipped data.

@@ -1,5 +1,6 @@
-"""Tests the worker of docs/use/workers.md. A server's address is the only argument.
+"""Tests what only Python's worker does; testdata/workers.json has the shared cases.
 
+A server's address is the only argument.
 Leases outlast the tests, so that a slow machine causes no retries.
 """
 
@@ -50,13 +51,14 @@ class Link(httpx.BaseTransport):
 
     def __init__(self) -> None:
         self.acks: queue.Queue[httpx.Request] = queue.Queue()
-        self.faults: list[str] = []
         self.read_faults: list[str] = []
+        self.on_read: Callable[[], object] = lambda: None
         self.down, self.refused = False, threading.Event()
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         faults = self.read_faults if request.method == "GET" else []
-        faults = faults or self.faults
+        if request.method == "GET":
+            self.on_read()
         fault = faults.pop() if faults else None
         if self.down or fault == "refuse":
             self.refused.set()
@@ -119,27 +121,6 @@ class Cases(unittest.TestCase):
     def pending(self) -> dict[str, Any]:
         streams = client.get(self.url).json()["streams"]
         return {s["path"]: s for s in streams if "pending_since" in s}
-
-    def test_earlier_messages_come_singly_and_streams_take_turns(self) -> None:
-        self.add("a", [1, 2], None, "a3")
-        self.add("b%20%25%3F", "b1")
-        self.start(lanes=1)
-        messages = []
-        for _ in range(4):
-            messages.append((call := self.calls.get()).message)
-            call.finish()
-        self.assertEqual([m for m in messages if m != "b1"], [[1, 2], None, "a3"])
-        self.assertIn("b1", messages[:3])
-
-    def test_a_long_job_keeps_the_lease_and_blocks_no_new_work(self) -> None:
-        self.add("a", "long", "next")
-        self.start()
-        long = self.expect("long")
-        self.link.renewals(2)
-        self.add("b", "new")
-        self.expect("new").finish()
-        long.finish()
-        self.expect("next")
 
     def test_one_list_serves_many_jobs(self) -> None:
         for n in range(12):
@@ -264,6 +245,43 @@ class Cases(unittest.TestCase):
         self.assertEqual([type(cause) for cause in self.causes], [httpx.ReadError])
         self.assertEqual(log.mock_calls, [])
 
+    def test_a_refusal_that_may_pass_is_raised_after_retry_for(self) -> None:
+        full = httpx.Response(
+            429,
+            headers={"Content-Type": "application/problem+json"},
+            json={"code": "bucket-full"},
+        )
+        for answer in full, httpx.Response(404):
+            transport = httpx.MockTransport(mock.Mock(return_value=answer))
+            with mock.patch("ursula._worker.time") as clock:
+                clock.monotonic.return_value = 0
+                hook = mock.Mock(
+                    side_effect=lambda _: setattr(clock.monotonic, "return_value", 60)
+                )
+                http = httpx.Client(transport=transport)
+                bucket = Bucket(server, http=http, on_retry=hook)
+                with self.assertRaises(UrsulaError) as raised:
+                    Worker(bucket, "w", "jobs/*", self.handler).run()
+            self.assertEqual(raised.exception.status, answer.status_code)
+            hook.assert_called_once()
+
+    def test_wake_events_are_handled_by_default(self) -> None:
+        event = {"type": "wake", "subscription_id": "s", "stream": "a"}
+        self.add("a", message := event | {"generation": 1, "ts": 1})
+        self.start()
+        self.expect(message)
+
+    def test_a_stop_during_the_read_calls_no_handler(self) -> None:
+        self.add("a", 1)
+        self.handler = handler = mock.Mock()
+        started: Future[Worker] = Future()
+        self.link.on_read = lambda: started.result().stop(600)
+        worker, running = self.start()
+        started.set_result(worker)
+        running.result()
+        handler.assert_not_called()
+        self.assertNotIn("attempt", self.pending()["jobs/a"])
+
     def test_a_worker_runs_only_once_at_a_time(self) -> None:
         self.add("a", 1)
         worker, _ = self.start()
@@ -303,77 +321,6 @@ class Cases(unittest.TestCase):
         self.add("a", 1, 2, 3, 4)
         self.expect(1)
 
-    def test_a_stop_acknowledges_what_finishes_and_starts_nothing(self) -> None:
-        self.add("a", 1, 2)
-        worker, running = self.start()
-        call = self.expect(1)
-        worker.stop(600)
-        self.link.renewals(1)
-        call.finish()
-        running.result()
-        self.assertTrue(self.calls.empty())
-        self.start()
-        self.expect(2)
-
-    def test_a_stop_cancels_what_outlasts_the_grace(self) -> None:
-        self.add("a", 1)
-        worker, running = self.start()
-        call = self.expect(1)
-        worker.stop(0)
-        running.result()
-        self.assertTrue(call.job.cancelled.is_set())
-        self.assertNotIn("attempt", self.pending()["jobs/a"])
-        call.finish()
-        self.start()
-        self.expect(1)
-
-    def test_an_outage_is_no_crash_for_a_standby(self) -> None:
-        self.add("a", 1)
-        worker, running = self.start()
-        self.expect(1)
-        ack = self.link.renewals(1)
-        self.link.down = True
-        worker.stop(0)
-        running.result()
-        self.release(ack)
-        self.link = Link()
-        self.link.faults.append("refuse")
-        self.start()
-        self.expect(1)
-        attempt = self.pending()["jobs/a"]["attempt"]
-        self.assertEqual(attempt, {"count": 1, "running": True})
-
-    def test_jobs_that_saw_two_crashes_run_one_by_one(self) -> None:
-        self.add("a", "suspect")
-        self.add("b", "suspect")
-        for attempt in (1, 2):
-            worker, running = self.start()
-            self.expect("suspect", attempt)
-            self.expect("suspect", attempt)
-            ack = self.link.renewals(1)
-            self.link.down = True
-            worker.stop(0)
-            running.result()
-            self.release(ack)
-            self.link = Link()
-        self.start()
-        first = self.expect("suspect", 3)
-        self.add("c", "healthy")
-        self.expect("healthy")
-        first.finish()
-        self.expect("suspect", 3)
-
-    def test_failed_requests_repeat_no_job(self) -> None:
-        self.add("a", 1, 2)
-        self.link.faults += ["lose", "refuse"]
-        self.start()
-        call = self.expect(1)
-        self.link.faults += ["lose", "503"]
-        call.finish()
-        self.expect(2)
-        kinds = [httpx.ConnectError, httpx.ReadError, UrsulaError, httpx.ReadError]
-        self.assertEqual([type(cause) for cause in self.causes], kinds)
-
     def test_a_long_outage_cancels_running_jobs_and_keeps_finished_ones(self) -> None:
         self.add("a", "finished", "next")
         self.start()
@@ -394,15 +341,6 @@ class Cases(unittest.TestCase):
         self.expect("next")
         running.finish()
         self.expect("running")
-
-    def test_a_lost_lease_cancels_jobs(self) -> None:
-        self.add("a", 1)
-        self.start()
-        call = self.expect(1)
-        self.release(self.link.renewals(1))
-        call.job.cancelled.wait()
-        call.finish()
-        self.expect(1, 2)
 
     def test_the_token_is_renewed_after_an_hour(self) -> None:
         self.add("a", 1)
@@ -426,15 +364,6 @@ class Cases(unittest.TestCase):
         self.release(ack)
         self.expect(1, 2)
 
-    def test_deletions_cancel_a_job_and_end_the_worker(self) -> None:
-        self.add("a", 1)
-        _, running = self.start()
-        call = self.expect(1)
-        client.delete(f"{self.root}/jobs/a").raise_for_status()
-        call.job.cancelled.wait()
-        client.delete(self.url).raise_for_status()
-        self.assertIsInstance(running.exception(), UrsulaError)
-
     def test_with_asyncio_jobs_share_the_loop_and_end_with_run(self) -> None:
         self.add("a", "fails once", "hangs")
         seen, hanging, ended = [], asyncio.Event(), asyncio.Event()
@@ -451,8 +380,6 @@ class Cases(unittest.TestCase):
                     ended.set()
 
         async def main() -> None:
-            eager = getattr(asyncio, "eager_task_factory", None)  # from Python 3.12 on
-            asyncio.get_running_loop().set_task_factory(eager)
             async with AsyncBucket(server, bucket=self.bucket) as bucket:
                 worker = AsyncWorker(bucket, "w", "jobs/*", handle, lease=600)
                 running = asyncio.create_task(worker.run())

@@ -1,4 +1,5 @@
-// The sentences of docs/use/workers.md that worker.js does not test. They need the worker extension.
+// The sentences of docs/use/workers.md that neither worker.js nor the shared cases in integration/client/testdata/workers.json test.
+// They need the worker extension.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -59,20 +60,6 @@ test("the manual's job of a queue writes an answer for each attempt", async () =
   }
 });
 
-test("a free lane takes new work at the holder's next lists, and the other worker stands by", async (t) => {
-  const [id, fetch] = [await subscribe(), recorder()];
-  await create(`${id}/slow`, json, "0");
-  const known = await create(`${id}/known`, json);
-  let began;
-  const holder = start(t, id, { fetch, handler: ({ name, signal }) => name.endsWith("slow") && ((began = true), aborted(signal)) });
-  await until(() => began);
-  const standby = start(t, id);
-  await create(`${id}/new`, json, "1");
-  await append(known, 2);
-  await until(() => holder.batches.length === 2);
-  assert.deepEqual([holder.batches.flatMap((b) => b.messages).sort(), fetch.claims, standby.batches], [[1, 2], 1, []]);
-});
-
 test("a worker runs eight streams at once, and streams with a backlog take turns", async (t) => {
   const id = await subscribe();
   for (const n of range(9)) await create(`${id}/${n}`, json, "[0, 1, 2]");
@@ -101,24 +88,6 @@ test("a stop repeats no finished message, and a handler may finish within graceM
   await acknowledged(id, `${id}/a`);
   assert.deepEqual([first, second, third, last].map((worker) => worker.messages(`${id}/a`)), [range(21), range(21, 20), [41], range(19, 41)]);
   assert.deepEqual([second.batches[0].attempt, second.batches[1].attempt, last.batches[0].attempt], [1, 1, 1], "a call that a stop has aborted is no attempt");
-});
-
-test("a worker keeps the lease during its grace", async (t) => {
-  const [id, fetch] = [await subscribe(), recorder()];
-  await create(`${id}/a`, json, "1");
-  let refusal;
-  const worker = start(t, id, {
-    fetch, graceMs: 600_000,
-    async handler() {
-      worker.stop();
-      await create(`${id}/b`, json, "2");
-      const sent = fetch.acks.length;
-      await until(() => fetch.acks.length > sent + 1);
-      refusal = (await (await call("POST", `__ds/subscriptions/${id}/claim`, { worker: "other" })).json()).code;
-    },
-  });
-  await worker.done;
-  assert.deepEqual([refusal, worker.batches.map((b) => b.name)], ["already-claimed", [`${id}/a`]]);
 });
 
 test("a batch that blocks the process for longer than the lease is not repeated", async (t) => {
@@ -163,17 +132,6 @@ test("attempts and pauses are shared by all workers, and the status shows them",
   for (const n of range(4)) assert.ok(calls[n + 1].at - calls[n].at >= 90 * 2 ** n, `pause ${n}`);
   const { count, error } = await attemptOf(id, `${id}/bad`);
   assert.deepEqual([count, error], [calls.length, "x".repeat(256)]);
-});
-
-test("a broken worker leaves a failed job to a standby", async (t) => {
-  const [id, fetch] = [await subscribe(), recorder()];
-  await create(`${id}/a`, json, "1");
-  let began;
-  start(t, id, { handler: () => ((began = true), until(() => fetch.claims > 0).then(() => assert.fail("no database"))) });
-  await until(() => began);
-  const standby = start(t, id, { fetch });
-  await acknowledged(id, `${id}/a`);
-  assert.deepEqual(standby.messages(`${id}/a`), [1]);
 });
 
 test("a failure costs one claim, and none while a call or a pause runs", async (t) => {
@@ -250,14 +208,6 @@ test("a job that kills the process interrupts another at most twice, and is give
   // A slow claim is taken for an outage, after which an attempt is repeated.
   const attemptsOfLong = new Set(calls.filter(([job]) => job === "long").map(([, attempt]) => attempt));
   assert.ok(last("fatal") >= 4 && last("long") >= 3 && attemptsOfLong.size <= 3, JSON.stringify(calls));
-});
-
-test("a stream that cannot be read is retried, and that is no attempt", async (t) => {
-  const id = await subscribe();
-  await create(`${id}/a`, json, "1");
-  const worker = start(t, id, { fetch: (url, init) => (String(url).includes("max_bytes") && worker.errors.length < 3 ? Promise.reject(new TypeError("down")) : fetch(url, init)) });
-  await acknowledged(id, `${id}/a`);
-  assert.deepEqual([worker.batches[0].attempt, worker.errors.map(({ name }) => name)], [1, Array(3).fill(`${id}/a`)]);
 });
 
 test("a new subscription starts at the tail, with a warning, or at the beginning; ready says when", async (t) => {
@@ -355,7 +305,8 @@ test("deleting, replacing or expiring a stream aborts its handler, also when no 
   const [began, ended] = [[], []];
   const worker = start(t, id, { concurrency: 3, handler: async ({ messages: [job], signal }) => job !== "new" && (began.push(job), await aborted(signal), ended.push(signal.reason.code)) });
   for (const name of ["deleted", "replaced"]) await create(`${id}/${name}`, json, JSON.stringify(name));
-  while (!began.includes("expired")) { // a slow machine may let it expire before its turn
+  let tries = 0;
+  for (; !began.includes("expired"); tries++) { // a slow machine may let it expire before its turn
     const stream = bucket.stream(`${id}/expired`);
     await stream.handle().create({ contentType: json, body: '"expired"', expiresAt: new Date(Date.now() + 2000).toISOString() });
     await until(async () => began.includes("expired") || !(await call("HEAD", `${id}/expired`)).ok);
@@ -364,25 +315,8 @@ test("deleting, replacing or expiring a stream aborts its handler, also when no 
   for (const name of ["deleted", "replaced"]) await call("DELETE", `${id}/${name}`);
   await create(`${id}/replaced`, json, '"new"');
   await until(() => ended.length === 3 && worker.messages(`${id}/replaced`).includes("new"));
-  assert.deepEqual([worker.batches.at(-1).attempt, worker.errors, ended], [1, [], Array(3).fill("stream-deleted")]);
-});
-
-test("with abortOnDelete: false, a handler outlasts its stream, and acknowledges nothing of the next one", async (t) => {
-  const [id, fetch] = [await subscribe(), recorder()];
-  const worker = start(t, id, {
-    fetch, abortOnDelete: false,
-    async handler({ name, messages: [job], signal }) {
-      if (job === "new") return;
-      await call("DELETE", name);
-      if (job === "old") await create(name, json, '"new"');
-      const lists = fetch.lists();
-      await until(() => fetch.lists() >= lists + 2);
-      signal.throwIfAborted();
-    },
-  });
-  for (const job of ["old", "only"]) await create(`${id}/${job}`, json, JSON.stringify(job));
-  await until(() => worker.batches.length === 3);
-  assert.deepEqual([worker.messages(`${id}/old`), worker.messages(`${id}/only`), worker.errors], [["old", "new"], ["only"], []]);
+  const errors = worker.errors.filter(({ error }) => error.code !== "stream-expired" || tries === 1); // only a stream that missed its turn
+  assert.deepEqual([worker.batches.at(-1).attempt, errors, ended], [1, [], Array(3).fill("stream-deleted")]);
 });
 
 test("wakeEvents, or a pattern without a wildcard, passes wake events on", async (t) => {
@@ -517,23 +451,4 @@ test("a fork that is made again has the offset of its predecessor, but not its a
     await until(() => worker.batches.length > 0);
     assert.deepEqual([worker.batches[0].messages, worker.batches[0].attempt], [["good"], 1]);
   }
-});
-
-test("a running handler keeps its lease while the server cannot read the subscription's streams", async (t) => {
-  const id = await subscribe();
-  await create(`${id}/a`, json, "1");
-  let [outage, refused, renewed] = [false, 0, 0];
-  const worker = start(t, id, {
-    handler: async () => ((outage = true), await until(() => refused >= 3), (outage = false)),
-    fetch(url, init) {
-      if (!outage || !String(url).endsWith("/ack")) return fetch(url, init);
-      const { acks = [], attempts = [], list } = JSON.parse(init.body);
-      if (!list && acks.length + attempts.length === 0) return renewed++, fetch(url, init);
-      refused++;
-      return Response.json({ code: "unavailable" }, { status: 503, headers: { "Content-Type": "application/problem+json" } });
-    },
-  });
-  await acknowledged(id, `${id}/a`);
-  assert.ok(renewed >= 2, `${renewed} renewals`);
-  assert.deepEqual(worker.batches.map(({ attempt }) => attempt), [1]);
 });
