@@ -182,8 +182,8 @@ func breach(pkg, imported string) string {
 		imported == "ursula/core/base/invariants" || (imported == "ursula/core/base/buggify" || imported == "ursula/core/base/pacer") && !matches("ursula/core/stream/...", pkg)) {
 		return ""
 	}
-	// There the client is itself under test: it must follow the function's redirects.
-	if pkg == "ursula/integration/lambda" && imported == "ursula/core/client" {
+	// In these packages the client is itself under test.
+	if (pkg == "ursula/integration/lambda" || pkg == "ursula/integration/contract") && imported == "ursula/core/client" {
 		return ""
 	}
 	for _, r := range rules() {

@@ -1,0 +1,87 @@
+// The driver of the TypeScript SDK, or with the argument "handle" of the official client's handle that the SDK returns.
+import { createInterface } from "node:readline";
+import { Bucket, UnknownOutcomeError } from "../../../edge/sdk/dist/index.js";
+
+const json = "application/json";
+
+// Each reader is an async iterable of arrays of messages.
+const own = {
+  create: (stream, { contentType = json, ttlSeconds }) => stream.create({ contentType, ttlSeconds }),
+  head: (stream) => stream.head(),
+  append: (stream, data) => stream.append(data, { contentType: json }),
+  async *read(stream, { maxBytes }, live, signal) {
+    for await (const batch of stream.open({ maxBytes, signal })) {
+      yield batch.messages;
+      if (batch.upToDate && !live) return;
+    }
+  },
+};
+
+const handle = {
+  create: (stream, { contentType = json, ttlSeconds }) => stream.handle().create({ contentType, ttlSeconds }),
+  head: (stream) => stream.handle().head(),
+  close: (stream) => stream.handle().close(),
+  append: (stream, data) => stream.handle({ contentType: json }).append(data),
+  async *read(stream, _, live, signal) {
+    for await (const message of (await stream.handle().stream({ offset: "-1", live, signal })).jsonStream()) yield [message];
+  },
+};
+
+const client = process.argv[2] === "handle" ? handle : own;
+
+// Resolves at the first batch, and reads on until the signal aborts.
+const startReader = (stream, signal) => new Promise((resolve, reject) => {
+  (async () => {
+    for await (const messages of client.read(stream, {}, true, signal)) resolve(messages);
+  })().catch(reject);
+});
+
+async function perform({ call, server, token, stream: name, idle, messages, options }, signal) {
+  const bucket = new Bucket(server, { token, timeoutMs: options.timeoutMs, backoff: options.giveUp ? { maxRetries: 1 } : undefined });
+  const [stream, batches] = [bucket.stream(name), []];
+  switch (call) {
+    case "read":
+    case "follow":
+      for await (const batch of client.read(stream, options, call === "follow", signal)) batches.push(batch);
+      break;
+    case "list":
+      for await (const entry of bucket.list(name)) batches.push([entry.name]);
+      break;
+    case "append":
+    case "append-beside-readers":
+      await Promise.all(Array.from({ length: options.readers ?? 0 }, () => startReader(bucket.stream(idle), signal)));
+      for (const message of messages) await client.append(stream, JSON.stringify(message));
+      break;
+    case "append-buffer":
+      for (const message of messages) {
+        const buffer = Buffer.from(JSON.stringify(message));
+        const appended = client.append(stream, buffer);
+        buffer.fill("x", 1, buffer.length - 1);
+        await appended;
+      }
+      break;
+    case "write": {
+      const writer = stream.handle({ contentType: json }).writable({ maxBatchBytes: 64 }).getWriter();
+      for (const message of messages) await writer.write(JSON.stringify(message));
+      await writer.ready;
+      await writer.close();
+      break;
+    }
+    default:
+      await client[call](stream, options);
+  }
+  return { batches };
+}
+
+function failure(error) {
+  let text = String(error);
+  for (let { cause } = error; cause; { cause } = cause) text += `: ${cause.code ?? ""} ${cause}`;
+  // The errors of the official client have codes of their own.
+  return { text, status: error.status, code: client === own ? error.code : undefined, unknownOutcome: error instanceof UnknownOutcomeError };
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const end = new AbortController();
+  console.log(JSON.stringify(await perform(JSON.parse(line), end.signal).catch((error) => ({ error: failure(error) }))));
+  end.abort();
+}
