@@ -216,6 +216,18 @@ export class Connection {
     }
   }
 
+  /** Is `once` for the official client, which also takes a refusal as a response. */
+  async exchange(url: string | URL | Request, init: Call): Promise<Response> {
+    const scope = new Scope(init.signal);
+    try {
+      const sent = this.fetch(url, { ...init, signal: scope.signal });
+      await this.#upload(init.body, sent, scope);
+      return await this.whole(await sent, scope);
+    } finally {
+      scope.abort();
+    }
+  }
+
   /** Is `once` with retries. */
   request(url: string | URL, init: Call): Promise<Response> {
     return this.retry(url, init.signal, () => this.once(url, init));
@@ -339,7 +351,7 @@ export class Connection {
 
   /** Waits for the beginning of a response, for as long as the request's body may take. */
   async #upload(body: Call["body"], answered: Promise<unknown>, scope: Scope): Promise<void> {
-    const size = typeof body === "string" ? body.length : body instanceof Uint8Array || body instanceof ArrayBuffer ? body.byteLength : 0;
+    const size = typeof body === "string" ? body.length : ArrayBuffer.isView(body) || body instanceof ArrayBuffer ? body.byteLength : body instanceof Blob ? body.size : 0;
     const [began, allowedMs] = [now(), this.shared.uploads.allow(size)];
     try {
       await scope.limit(this.timeoutMs + allowedMs, answered);

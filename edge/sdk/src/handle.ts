@@ -79,7 +79,7 @@ export class Handle extends DurableStream {
 
   constructor(url: string, client: Client, options: HandleOptions) {
     const connection = withBackoff(client.connection, options.backoffOptions);
-    const send = withRetries(connection, (to, init) => connection.fetch(to, { ...init, proof: proofs[init?.method ?? "GET"] }));
+    const send = withRetries(connection, (to, init) => connection.exchange(to, { ...init, proof: proofs[init?.method ?? "GET"] }));
     super({ ...options, url, fetch: send, backoffOptions: noBackoff });
     this.#client = client;
     this.#connection = connection;

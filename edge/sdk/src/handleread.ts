@@ -83,13 +83,15 @@ export function resilient(connection: Connection): typeof fetch {
     const release = await takeSlot(url);
     if (scope.signal.aborted) release?.();
     else if (release) scope.signal.addEventListener("abort", release);
-    const response = await connection.fetch(url, { ...init, signal: scope.signal });
+    const response = await scope.limit(connection.timeoutMs, connection.fetch(url, { ...init, signal: scope.signal }));
     if (response.status === 200) return withBody(response, scope, events(response, scope, init.signal, !release));
     return connection.whole(response, scope).finally(() => { scope.abort(); });
   }
 
   async function read(url: URL, init: RequestInit, scope: Scope): Promise<Response> {
-    const response = await connection.fetch(url.href, { ...init, signal: scope.signal });
+    const sent = connection.fetch(url.href, { ...init, signal: scope.signal });
+    // The server decides how long it holds a long-poll.
+    const response = await (url.searchParams.has("live") ? sent : scope.limit(connection.timeoutMs, sent));
     if (response.status === 200) return withBody(response, scope, completed(connection, url, init, response, scope));
     return connection.whole(response, scope).finally(() => { scope.abort(); });
   }
