@@ -157,7 +157,7 @@ func (s *sender) encode(batch []item) (body []byte, n int) {
 func (s *sender) adapt(batch []item, n, size int, err error) ([]item, error) {
 	refused, ok := errors.AsType[*client.Error](err)
 	if !ok {
-		return nil, err
+		return nil, s.withOutcome(n, err)
 	}
 	expected, _ := strconv.ParseUint(refused.Expected, 10, 64) // 0 unless there is a gap
 	tooLarge, invalid := refused.Status == http.StatusRequestEntityTooLarge, refused.Status == http.StatusBadRequest
@@ -173,11 +173,19 @@ func (s *sender) adapt(batch []item, n, size int, err error) ([]item, error) {
 		s.limit = min(s.limit, size/2)
 		return append(first.pieces(s.limit), batch[1:]...), nil
 	case first.line > 0:
-		return nil, fmt.Errorf("line %d: %w", first.line, err)
+		return nil, fmt.Errorf("line %d: %w", first.line, s.withOutcome(n, err))
 	default:
-		return nil, err
+		return nil, s.withOutcome(n, err)
 	}
 	return batch, nil
+}
+
+// withOutcome adds to the error that ends a batch of n items whether the batch may be stored.
+func (s *sender) withOutcome(n int, err error) error {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status < 500 && !s.inDoubt {
+		return err
+	}
+	return fmt.Errorf("%w; the last %s may have been stored", err, s.count(uint64(n)))
 }
 
 // skipTo notes that the server has all sequence numbers below stored. It says so at once, because
