@@ -35,7 +35,7 @@ PYTHON_BUILD_DIR := bin/python-build
 LONG_MODULES := integration/relays/long/node_modules
 
 # Packages below integration that start real processes, the slowest first.
-E2E := cluster client compat crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays peers earlier front helm
+E2E := cluster client compat contract crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays peers earlier front helm
 UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist kubernetes recovery terraform sim),$(shell go list ./...))
 
 # The tests of those packages that `make test` runs: they need no program but Node. `make test-rest` runs the others.
@@ -284,6 +284,7 @@ kubernetes-tools: helm-tools
 lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are not in Go
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-others.sh
 	cd $(SDK) && npm run --silent lint
+	cd integration/contract/drivers && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .

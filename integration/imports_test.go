@@ -183,7 +183,8 @@ func breach(pkg, imported string) string {
 		return ""
 	}
 	// In these packages the client is itself under test.
-	if (pkg == "ursula/integration/lambda" || pkg == "ursula/integration/contract") && imported == "ursula/core/client" {
+	if slices.Contains([]string{"ursula/integration/contract", "ursula/integration/lambda", "ursula/integration/relays"}, pkg) &&
+		imported == "ursula/core/client" {
 		return ""
 	}
 	for _, r := range rules() {

@@ -95,7 +95,7 @@ func (e *Error) Is(target error) bool {
 const codeBucketFull = "bucket-full"
 
 // temporary says whether the same request may succeed a moment later. All clients agree on this, by
-// the cases in integration/client/testdata/refusals.json.
+// the cases in integration/contract/scenarios.json.
 func (e *Error) temporary() bool {
 	switch e.Status {
 	case http.StatusRequestTimeout:

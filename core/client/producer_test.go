@@ -55,8 +55,8 @@ func TestProducerStopsAfterAnUnknownOutcome(t *testing.T) {
 }
 
 func TestProducerAcknowledgesOnlyWhatIsStored(t *testing.T) {
-	for _, refusal := range refusalTable(t).Answers {
-		if !refusal.Lasting {
+	for _, refusal := range refusalTable(t) {
+		if refusal.Retryable {
 			continue
 		}
 		// Each letter of answers is one request: served, refused, expired, unavailable, or stored
@@ -98,11 +98,11 @@ func TestProducerAcknowledgesOnlyWhatIsStored(t *testing.T) {
 			for _, letter := range c.bodies {
 				_, err := p.Append(t.Context(), []byte{byte(unicode.ToLower(letter))})
 				if (err != nil) != unicode.IsUpper(letter) {
-					t.Errorf("%s, %v: append of %c: %v", refusal.Name, c, letter, err)
+					t.Errorf("%v, %v: append of %c: %v", refusal, c, letter, err)
 				}
 			}
 			if f.stored() != c.stored {
-				t.Errorf("%s, %v: stored %q", refusal.Name, c, f.stored())
+				t.Errorf("%v, %v: stored %q", refusal, c, f.stored())
 			}
 		}
 	}

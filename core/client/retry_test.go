@@ -10,27 +10,34 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"testing"
 	"time"
 )
 
 // refusalCase is a row of the table that all clients are tested against.
 type refusalCase struct {
-	Name, Code string
-	Status     int
-	Lasting    bool
-	Awaited    bool
+	Status    int
+	Code      string
+	Retryable bool
+	RetriedBy []string
 }
 
-func refusalTable(t *testing.T) (table struct{ Answers, Transport []refusalCase }) {
-	text, err := os.ReadFile("../../integration/client/testdata/refusals.json")
+// awaited reports whether this client retries the answer although others do not.
+func (c refusalCase) awaited() bool { return slices.Contains(c.RetriedBy, "go/append") }
+
+func (c refusalCase) endsCalls() bool { return !c.Retryable && !c.awaited() }
+
+func refusalTable(t *testing.T) []refusalCase {
+	var table struct{ Answers []refusalCase }
+	text, err := os.ReadFile("../../integration/contract/scenarios.json")
 	if err == nil {
 		err = json.Unmarshal(text, &table)
 	}
-	if err != nil || len(table.Answers) == 0 || len(table.Transport) == 0 {
-		t.Fatalf("the table has %d answers and %d transport failures: %v", len(table.Answers), len(table.Transport), err)
+	if err != nil || len(table.Answers) == 0 {
+		t.Fatalf("the table has %d answers: %v", len(table.Answers), err)
 	}
-	return table
+	return table.Answers
 }
 
 func (c refusalCase) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
@@ -43,8 +50,8 @@ func (c refusalCase) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write([]byte(body))
 }
 
-// checkCase requires that calls make one attempt if the case is lasting and not awaited, and
-// otherwise all three, with the cause for the hook.
+// checkCase requires that calls make one attempt if the case ends them, and otherwise all three,
+// with the cause for the hook.
 func checkCase(t *testing.T, c refusalCase, url string, transport http.RoundTripper) {
 	t.Helper()
 	for name, call := range map[string]func(*Stream) error{
@@ -62,31 +69,31 @@ func checkCase(t *testing.T, c refusalCase, url string, transport http.RoundTrip
 		retries := 0
 		s.pause = func(context.Context, time.Duration) error { retries++; return nil }
 		err = call(s)
-		ends := c.Lasting && !c.Awaited
+		ends := c.endsCalls()
 		if err == nil || ends && retries+len(causes) > 0 || !ends && (retries != 2 || len(causes) != 1) {
-			t.Errorf("%s, %s: %v after %d retries, and the hook got %v", c.Name, name, err, retries, causes)
+			t.Errorf("%v, %s: %v after %d retries, and the hook got %v", c, name, err, retries, causes)
 		}
 		for _, err := range append(causes, err) {
 			if refused, ok := errors.AsType[*Error](err); ok != (c.Status != 0) || ok && (refused.Status != c.Status || refused.Code != c.Code) {
-				t.Errorf("%s, %s: got %v", c.Name, name, err)
+				t.Errorf("%v, %s: got %v", c, name, err)
 			}
 		}
 	}
 }
 
-func TestOnlyTheLastingAnswersOfTheTableEndACall(t *testing.T) {
-	for _, c := range refusalTable(t).Answers {
+func TestOnlyTheNonRetryableAnswersOfTheTableEndACall(t *testing.T) {
+	for _, c := range refusalTable(t) {
 		server := httptest.NewServer(c)
 		checkCase(t, c, server.URL, server.Client().Transport)
 		server.Close()
 	}
 }
 
-func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
-	for _, c := range refusalTable(t).Transport {
+func TestTransportFailuresAreRetriedAndReported(t *testing.T) {
+	for _, name := range []string{"connection-refused", "connection-reset", "body-cut", "untrusted-certificate", "timeout"} {
 		transport := &http.Transport{DisableKeepAlives: true}
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch c.Name {
+			switch name {
 			case "timeout":
 				// The server notices that the client has left only after it has read the body.
 				_, _ = new(bytes.Buffer).ReadFrom(r.Body)
@@ -100,7 +107,7 @@ func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		}))
 		server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
-		switch c.Name {
+		switch name {
 		case "untrusted-certificate":
 			server.StartTLS()
 		case "connection-refused":
@@ -111,26 +118,24 @@ func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
 			fallthrough
 		case "connection-reset", "body-cut":
 			server.Start()
-		default:
-			t.Fatalf("no server for %s", c.Name)
 		}
-		checkCase(t, c, server.URL, transport)
+		t.Run(name, func(t *testing.T) { checkCase(t, refusalCase{Retryable: true}, server.URL, transport) })
 		server.Close()
 	}
 }
 
 func TestUnlimitedAttemptsOutlastOnlyTheAwaitedRefusals(t *testing.T) {
-	for _, c := range refusalTable(t).Answers {
+	for _, c := range refusalTable(t) {
 		f := &fake{mediaType: "text/plain", refuse: []http.Handler{refusalCase{Status: 503}, c, c, c}}
 		s := serve(t, f)
 		var causes []error
 		s.retry.Attempts, s.retry.OnFailure = -1, func(err error) { causes = append(causes, err) }
 		_, err := s.Producer("p", 0, "text/plain").Append(t.Context(), []byte("a"))
-		if ends := c.Lasting && !c.Awaited; (err != nil) != ends || (f.stored() == "") != ends {
-			t.Errorf("%s: %v, stored %q", c.Name, err, f.stored())
+		if ends := c.endsCalls(); (err != nil) != ends || (f.stored() == "") != ends {
+			t.Errorf("%v: %v, stored %q", c, err, f.stored())
 		}
-		if c.Awaited && (len(causes) != 2 || !isBucketFull(causes[1])) || !c.Awaited && len(causes) != 1 {
-			t.Errorf("%s: the hook got %v", c.Name, causes)
+		if c.awaited() && (len(causes) != 2 || !isBucketFull(causes[1])) || !c.awaited() && len(causes) != 1 {
+			t.Errorf("%v: the hook got %v", c, causes)
 		}
 	}
 }

@@ -44,7 +44,7 @@ from ursula import (
 )
 
 signed_server, secret = sys.argv[2:]
-table = json.loads(Path("testdata/refusals.json").read_text())
+table = json.loads(Path("../contract/scenarios.json").read_text())
 
 
 class Retries(Case):
@@ -70,31 +70,31 @@ class Retries(Case):
         ]
         for case in table["answers"]:
             for number, call in enumerate(calls):
-                with self.subTest(case["name"], call=number):
+                with self.subTest(case, call=number):
                     self.link.faults = [answer(case["status"], case["code"])]
                     self.link.requests.clear()
                     self.causes.clear()
-                    if case["lasting"]:
-                        self.causes.append(self.refused(call))
-                    else:
+                    if case["retryable"]:
                         call()
+                    else:
+                        self.causes.append(self.refused(call))
                     (cause,) = self.causes
                     assert isinstance(cause, UrsulaError)
                     self.assertEqual(cause.status, case["status"])
                     self.assertEqual(cause.code, case["code"])
-                    self.assertEqual(len(self.link.requests), 2 - case["lasting"])
+                    self.assertEqual(len(self.link.requests), 1 + case["retryable"])
 
     def test_the_worker_follows_the_table(self) -> None:
         for case in table["answers"]:
-            with self.subTest(case["name"]):
+            with self.subTest(case):
                 self.link.faults = [answer(case["status"], case["code"])]
                 bucket = self.open(on_retry=mock.Mock(side_effect=InterruptedError))
                 with self.assertRaises(
-                    UrsulaError if case["lasting"] else InterruptedError
+                    InterruptedError if case["retryable"] else UrsulaError
                 ):
                     Worker(bucket, "w", "*", print).run()
 
-    def test_transport_failures_follow_the_table(self) -> None:
+    def test_the_hook_gets_transport_failures(self) -> None:
         errors = {
             "connection-refused": httpx.ConnectError("refused"),
             "connection-reset": httpx.ReadError("reset"),
@@ -102,11 +102,10 @@ class Retries(Case):
             "untrusted-certificate": httpx.ConnectError("CERTIFICATE_VERIFY_FAILED"),
             "timeout": httpx.ReadTimeout(""),
         }
-        for case in table["transport"]:
-            self.assertFalse(case["lasting"])
-            self.link.faults = [fail(errors[case["name"]])]
-            self.stream.append(case["name"])
-            self.assertIs(self.causes.pop(), errors[case["name"]])
+        for name, error in errors.items():
+            self.link.faults = [fail(error)]
+            self.stream.append(name)
+            self.assertIs(self.causes.pop(), error)
 
     def test_without_a_hook_it_warns_once_and_names_the_cause(self) -> None:
         stream = self.open().stream("s")

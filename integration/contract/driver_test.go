@@ -66,8 +66,8 @@ func clients() []client {
 		python = common + "close list write append-buffer append-beside-readers write-and-exit"
 	)
 	return []client{
-		{"sdk", common + "list append-buffer append-beside-readers", program("node", "drivers/sdk.mjs")},
-		{"handle", common + "close write append-buffer append-beside-readers", program("node", "drivers/sdk.mjs", "handle")},
+		{"sdk", common + "list append-buffer append-beside-readers", program("node", "drivers/sdk.js")},
+		{"handle", common + "close write append-buffer append-beside-readers", program("node", "drivers/sdk.js", "handle")},
 		{"go", common + "close list append-beside-readers", program(os.Args[0], goDriverArgument)},
 		{"python", python, program("python3", "drivers/python.py")},
 		{"asyncio", python, program("python3", "drivers/python.py", "asyncio")},

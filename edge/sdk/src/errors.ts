@@ -111,7 +111,7 @@ export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].inc
 
 /**
  * Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself.
- * All clients agree on this, by the cases in integration/client/testdata/refusals.json.
+ * All clients agree on this, by the cases in integration/contract/scenarios.json.
  */
 export function isTemporary(error: unknown): boolean {
   if (!isAnswer(error)) return true;

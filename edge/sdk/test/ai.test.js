@@ -394,19 +394,19 @@ test("chatTransport honours the options of the default transport", async () => {
   await assert.rejects(chatTransport({ prepareSendMessagesRequest: () => ({ headers: { [answerHeader]: "b" } }) }).sendMessages(request), /must not change/);
 });
 
-test("a lasting refusal ends a resume with its status, and any other is reported, retried and named", async (t) => {
-  const { answers } = JSON.parse(readFileSync(`${process.env.URSULA_TEST_SDK}/../../integration/client/testdata/refusals.json`));
+test("a non-retryable refusal ends a resume with its status, and any other is reported, retried and named", async (t) => {
+  const { answers } = JSON.parse(readFileSync(`${process.env.URSULA_TEST_SDK}/../../integration/contract/scenarios.json`));
   const refusal = ({ status, code }) => new Response(code ? JSON.stringify({ code }) : "page", { status, headers: { "Content-Type": code ? "application/problem+json" : "text/html" } });
   t.mock.method(globalThis, "fetch", async (url) => refusal(answers[new URL(url).pathname.slice(1)]));
   await Promise.all(answers.flatMap((answer, index) => ["backend", "Ursula"].map(async (from) => {
-    const [{ name, status, code, lasting }, causes] = [answer, []];
+    const [{ status, code, retryable }, causes] = [answer, []];
     let requests = 0;
     const send = async () => (requests++, from === "backend" ? refusal(answer) : new Response(null, { headers: { Location: `${server}/${index}` } }));
     const error = await chatTransport({ fetch: send, giveUpMs: 0, backoff: { onFailedAttempt: (cause) => causes.push(cause.status) } }).reconnectToStream({ chatId: "c" }).catch((thrown) => thrown);
     // A stream may be yet to be created, and a URL may have expired on its way.
-    const [retried, renewed] = [!lasting || (from === "Ursula" && code === "stream-not-found"), from === "Ursula" && status === 401];
+    const [retried, renewed] = [retryable || (from === "Ursula" && code === "stream-not-found"), from === "Ursula" && status === 401];
     const want = retried ? [status, 2, [status, status]] : renewed ? [status, 2, [status]] : [status, 1, []];
-    assert.deepEqual([retried ? error.cause.status : error.status, requests, causes], want, `${name} from ${from}`);
+    assert.deepEqual([retried ? error.cause.status : error.status, requests, causes], want, `${status} ${code} from ${from}`);
     if (retried) assert.match(error.message, new RegExp(`incomplete.*${status}`));
   })));
   const warn = t.mock.method(console, "warn", () => {});

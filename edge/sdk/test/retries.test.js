@@ -7,7 +7,7 @@ import { Bucket, UrsulaError } from "@ursula/sdk";
 import { connectYjs } from "@ursula/sdk/yjs";
 import * as Y from "yjs";
 
-const table = JSON.parse(readFileSync(`${process.env.URSULA_TEST_SDK}/../../integration/client/testdata/refusals.json`, "utf8"));
+const table = JSON.parse(readFileSync(`${process.env.URSULA_TEST_SDK}/../../integration/contract/scenarios.json`, "utf8"));
 const [server, contentType, quick] = ["https://ursula.test", "application/json", { initialDelay: 0, maxDelay: 0 }];
 
 const answer = ({ status, code }) => (code
@@ -49,12 +49,12 @@ async function outcome(call, respond, more = {}) {
 }
 
 for (const [name, call] of Object.entries(calls)) {
-  test(`${name} ends at the table's lasting answers, and retries the others`, async (t) => {
+  test(`${name} ends at the table's non-retryable answers, and retries the others`, async (t) => {
     const warnings = warningsOf(t);
     for (const row of table.answers) {
       const { error, causes, requests } = await outcome(call, () => answer(row));
-      assert.deepEqual([requests, error.status], [row.lasting && !(name === "a handle's create" && row.code === "bucket-full") ? 1 : 3, row.status], row.name);
-      if (!row.lasting) assert.deepEqual(causes.map(({ status, code }) => [status, code]), Array(3).fill([row.status, row.code]), row.name);
+      assert.deepEqual([requests, error.status], [row.retryable || (name === "a handle's create" && row.retriedBy?.includes("handle/create")) ? 3 : 1, row.status], JSON.stringify(row));
+      if (row.retryable) assert.deepEqual(causes.map(({ status, code }) => [status, code]), Array(3).fill([row.status, row.code]), JSON.stringify(row));
     }
     assert.deepEqual(warnings(), []);
   });
@@ -76,12 +76,12 @@ for (const [name, call] of Object.entries(calls)) {
   });
 }
 
-test("the table's transport failures are retried, and an append that gives up names them", async () => {
+test("transport failures are retried, and an append that gives up names them", async () => {
   const named = { "connection-refused": /ECONNREFUSED/, "connection-reset": /ECONNRESET/, "untrusted-certificate": /self-signed/, "body-cut": /terminated/, "timeout": /timed out/ };
-  for (const { name, lasting } of table.transport) {
+  for (const name of Object.keys(transports)) {
     for (const call of [calls.create, calls.append]) {
       const { error, causes, requests } = await outcome(call, transports[name], name === "timeout" ? { timeoutMs: 1 } : {});
-      assert.deepEqual([requests, causes.length], lasting ? [1, 1] : [3, 3], name);
+      assert.deepEqual([requests, causes.length], [3, 3], name);
       if (call === calls.create) assert.equal(error, causes[2], name);
       else assert.match(error.message, named[name]);
     }
