@@ -71,14 +71,14 @@ func forEachClient(t *testing.T, test func(*testing.T, *rig)) {
 			r := &rig{client: c, certificates: map[string]*tls.Certificate{}, owner: t}
 			// A long-poll that ends would free a connection for a starved append.
 			r.server = harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "10m", "--sse-rotate", "10m"}})
-			for _, kind := range []string{"untrusted", "https"} {
+			for _, kind := range []string{"untrusted", "https"} { // clients trust the last
 				path, _ := certificate.Write(t, t.TempDir())
 				pair, err := tls.LoadX509KeyPair(path, path)
 				if err != nil {
 					t.Fatal(err)
 				}
 				r.certificates[kind] = &pair
-				r.trust = []string{"SSL_CERT_FILE=" + path, "NODE_EXTRA_CA_CERTS=" + path} // the last one
+				r.trust = []string{"SSL_CERT_FILE=" + path, "NODE_EXTRA_CA_CERTS=" + path}
 			}
 			test(t, r)
 		})
