@@ -52,8 +52,8 @@ func (s *Stream) bootstrap(ctx context.Context, query url.Values) (Document, err
 	}
 }
 
-// errMoved means that a read does not have the updates of a cut bootstrap, so that it cannot be
-// continued.
+// errMoved means that a response does not have the updates that a cut bootstrap needs, so that the
+// bootstrap cannot be continued.
 var errMoved = errors.New("bootstrap: the stream has changed")
 
 // bootstrapper reads a bootstrap, and continues it after the complete parts of a cut response.
@@ -86,6 +86,9 @@ func (b *bootstrapper) try(ctx context.Context) error {
 		err = cutOff(resp, body, io.ErrUnexpectedEOF)
 	}
 	got, invalid := parseBootstrap(resp.Header, body)
+	if b.at != "" && (got.Snapshot != nil || err == nil && invalid == nil && !got.beginsAt(b.at)) {
+		return errMoved // the server has ignored the parameter
+	}
 	if _, cut := errors.AsType[*cutError](err); cut && b.resumable && got.begun && len(body) >= 2*smallestPiece {
 		start := Offset(query.Get("after"))
 		if start == "" && got.Snapshot != nil {
@@ -192,6 +195,20 @@ type parsed struct {
 	Document
 	begun       bool   // the first part, which is the snapshot or empty, is complete
 	contentType string // the stream's; empty if no update has begun
+}
+
+// beginsAt reports whether the updates of a complete response are those after an offset. Ursula's
+// offsets begin with a byte position. That does not count the bytes of JSON messages as they are
+// served, but a JSON bootstrap is continued only from its first message.
+func (p parsed) beginsAt(at Offset) bool {
+	var from, to int64
+	if _, err := fmt.Sscanf(string(at), "%d", &from); err == nil {
+		_, _ = fmt.Sscanf(string(p.Next), "%d", &to) // 0 if it has no position
+	}
+	for _, update := range p.Updates {
+		from += int64(len(update))
+	}
+	return IsJSON(p.contentType) || from == to
 }
 
 // parseBootstrap returns the complete parts of a response, also with an error.

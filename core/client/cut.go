@@ -75,13 +75,12 @@ func (s *Stream) retryPage(ctx context.Context, attempts *retries, from Offset, 
 		link     link
 		page     Batch  // the pieces so far
 		end      Offset // where the whole page would have ended
-		isJSON   bool
 		restarts int
 	)
 	for {
 		if err != nil {
 			if cut, ok := errors.AsType[*cutError](err); ok && link.limit == 0 {
-				end, isJSON = nextOffset(cut.header), IsJSON(cut.header.Get(headerContentType))
+				end = nextOffset(cut.header)
 			}
 			link.failed(err)
 			if errors.Is(err, ErrGone) && page.Next != "" && restarts < maxRestarts {
@@ -95,7 +94,8 @@ func (s *Stream) retryPage(ctx context.Context, attempts *retries, from Offset, 
 			room -= int64(len(page.Data))
 		}
 		var piece Batch
-		if piece, err = s.page(ctx, cmp.Or(page.Next, from), link.atMost(room)); err != nil {
+		var isJSON bool // not that of the cut response: the stream may have been replaced since
+		if piece, isJSON, err = s.typedPage(ctx, cmp.Or(page.Next, from), link.atMost(room)); err != nil {
 			continue
 		}
 		attempts.worked()

@@ -128,3 +128,67 @@ func TestAMessageThatTheLinkDoesNotCarryEndsTheRead(t *testing.T) {
 		t.Errorf("bootstrap: %v", err)
 	}
 }
+
+// intercept is a transport that calls before ahead of each request.
+type intercept struct {
+	http.RoundTripper
+	before func(*http.Request)
+}
+
+func (i intercept) RoundTrip(r *http.Request) (*http.Response, error) {
+	i.before(r)
+	return i.RoundTripper.RoundTrip(r)
+}
+
+func TestAStreamThatIsReplacedBetweenPiecesIsReadAsTheNewOne(t *testing.T) {
+	types := []string{"application/json", "application/octet-stream"}
+	for i, contentType := range types {
+		for _, replacedAt := range []int{3, 4} { // before the first piece, and after it
+			link, requests := &badLink{size: 30_000}, 0
+			good, bad := history(t, contentType, link)
+			link.RoundTripper = intercept{link.RoundTripper, func(*http.Request) {
+				if requests++; requests != replacedAt {
+					return
+				}
+				body := strings.Repeat("[1]", 30_000)
+				if IsJSON(types[1-i]) {
+					body = "[" + strings.Repeat("1234567,", 10_000) + "1]"
+				}
+				deleted := good.Delete(t.Context())
+				if _, _, err := good.Create(t.Context(), CreateOptions{ContentType: types[1-i], Body: []byte(body)}); err != nil || deleted != nil {
+					t.Error(deleted, err)
+				}
+			}}
+			var got []byte
+			for page, err := range bad.Pages(t.Context(), Start) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				got = join(got, page.Data, IsJSON(types[1-i]))
+			}
+			want, err := good.Page(t.Context(), Start, 0)
+			if err != nil || !bytes.Equal(bytes.Join(bytes.Fields(got), nil), bytes.Join(bytes.Fields(want.Data), nil)) {
+				t.Errorf("%s, replaced at request %d: %d bytes, want %d; %v", contentType, replacedAt, len(got), len(want.Data), err)
+			}
+		}
+	}
+}
+
+// A relay may drop the parameter.
+func TestABootstrapRepeatsNothingIfAfterIsIgnored(t *testing.T) {
+	link, requests := &badLink{size: 30_000}, 0
+	good, bad := history(t, "application/octet-stream", link)
+	link.RoundTripper = intercept{link.RoundTripper, func(r *http.Request) {
+		if requests++; requests > 1 {
+			link.size = 1 << 20
+		}
+		if r.URL.Query().Has("after") {
+			r.URL.RawQuery = ""
+		}
+	}}
+	want, err := good.Bootstrap(t.Context())
+	got, failure := bad.Bootstrap(t.Context())
+	if err != nil || failure != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%d updates, want %d; errors %v and %v", len(got.Updates), len(want.Updates), err, failure)
+	}
+}

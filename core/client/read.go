@@ -81,12 +81,18 @@ func (s *Stream) AddReason(ctx context.Context, err error) {
 
 // page makes one attempt at the page at from.
 func (s *Stream) page(ctx context.Context, from Offset, maxBytes int64) (Batch, error) {
+	page, _, err := s.typedPage(ctx, from, maxBytes)
+	return page, err
+}
+
+// typedPage is page, and also reports whether the page holds JSON messages.
+func (s *Stream) typedPage(ctx context.Context, from Offset, maxBytes int64) (page Batch, isJSON bool, err error) {
 	resp, err := s.send(ctx, request{op: "read", method: http.MethodGet, query: readQuery(from, maxBytes)})
 	if err != nil {
-		return Batch{}, err
+		return Batch{}, false, err
 	}
 	defer resp.Body.Close()
-	page, err := s.dataBatch(resp)
+	page, err = s.dataBatch(resp)
 	if err == nil {
 		page.First, err = firstOffset(from, resp.Header), checkNotRewound(from, page.Next)
 		page.Offsets, page.Snapshot = hasExtension(resp.Header, "message-offsets-v1"), Offset(resp.Header.Get("Stream-Snapshot-Offset"))
@@ -94,7 +100,7 @@ func (s *Stream) page(ctx context.Context, from Offset, maxBytes int64) (Batch, 
 	if err == nil && page.Next == from && !page.UpToDate && !page.Closed {
 		err = fmt.Errorf("%w: a page at %s neither moves on nor is the last", ErrProtocol, from)
 	}
-	return page, err
+	return page, IsJSON(resp.Header.Get(headerContentType)), err
 }
 
 // hasExtension reports whether a response names a token in Stream-Extensions.
