@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 )
 
 // AppendOptions adjusts a plain append.
@@ -51,6 +52,7 @@ type Producer struct {
 	stream      *Stream
 	id          string
 	contentType string
+	reporting   atomic.Bool   // Retry.OnFailure is running for the call that has the turn
 	turn        chan struct{} // holds a value during Append, and guards the fields below
 	epoch, seq  uint64
 	unsettled   error // an append whose outcome will never be known; nothing may follow it
@@ -73,8 +75,23 @@ func (d doubt) hasOther(body []byte) bool {
 // share an id and an epoch. A restarted producer that reuses its id must use the next epoch, which
 // fences its predecessor (ErrFenced).
 func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer {
-	return &Producer{stream: s, id: id, epoch: epoch, contentType: contentType, turn: make(chan struct{}, 1)}
+	own := *s
+	p := &Producer{stream: &own, id: id, epoch: epoch, contentType: contentType, turn: make(chan struct{}, 1)}
+	if notify := s.retry.OnFailure; notify != nil {
+		own.retry.OnFailure = func(err error) { p.report(notify, err) }
+	}
+	return p
 }
+
+// report calls Retry.OnFailure.
+func (p *Producer) report(notify func(error), err error) {
+	p.reporting.Store(true)
+	defer p.reporting.Store(false)
+	notify(err)
+}
+
+// errInOnFailure is the error of a call that would wait for its own caller.
+var errInOnFailure = errors.New("append: nothing was sent, because Retry.OnFailure cannot use the Producer that has failed")
 
 // Append stores body once and returns the tail after it. If retries run out or ctx ends with the
 // outcome unknown, this and all later calls fail, because the sequence number may have been used.
@@ -85,6 +102,9 @@ func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer
 func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err error) {
 	if err := ctx.Err(); err != nil {
 		return "", err
+	}
+	if p.reporting.Load() && calledBy((*Producer).report) {
+		return "", errInOnFailure
 	}
 	// Even a program with one goroutine needs this if its logger appends: see warner.
 	select {

@@ -38,6 +38,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/redirect"
@@ -89,6 +90,7 @@ type Stream struct {
 	http      *http.Client
 	retry     Retry
 	warner    *warner
+	stalled   *atomic.Bool // an exchange has stalled since the last one began
 	maxBatch  int64
 	pageBytes int64
 	pause     func(context.Context, time.Duration) error // replaced by tests
@@ -109,7 +111,7 @@ func Open(rawURL string, opts Options) (*Stream, error) {
 	query.Del("token")
 	u.RawQuery = query.Encode()
 	s := &Stream{url: u, token: token, retry: opts.Retry.orDefault(), maxBatch: opts.MaxBatch, pageBytes: opts.PageBytes, pause: pause}
-	s.warner = &warner{hook: opts.OnWarning}
+	s.warner, s.stalled = &warner{hook: opts.OnWarning}, new(atomic.Bool)
 	s.http = redirect.Confine(cmp.Or(opts.HTTP, &http.Client{}))
 	if s.maxBatch == 0 {
 		s.maxBatch = DefaultMaxBatch

@@ -22,8 +22,8 @@ type Retry struct {
 	First, Max time.Duration
 	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. A
 	// wait for room in a full bucket is reported even if other failures came first. The call waits
-	// for OnFailure, so it must not use the Producer that has failed. It may be called
-	// concurrently.
+	// for OnFailure, so an Append from it to the Producer that has failed returns an error. It may
+	// be called concurrently.
 	//
 	// Without it, such failures cause a warning in slog's default logger, unless a live read
 	// reconnects at its first attempt. No call waits for the logger, which may write to a stream. A

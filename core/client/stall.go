@@ -36,8 +36,17 @@ var (
 func (s *Stream) exchange(req *http.Request) (*http.Response, error) {
 	var route route
 	ctx, cancel := context.WithCancelCause(route.trace(req.Context()))
-	body := &watchedBody{ctx: ctx, cancel: cancel, timer: time.AfterFunc(stallTimeout, func() { cancel(errStalled) })}
+	body := &watchedBody{ctx: ctx, cancel: cancel, timer: time.AfterFunc(stallTimeout, func() {
+		s.stalled.Store(true)
+		cancel(errStalled)
+	})}
 	req = req.WithContext(ctx)
+	if s.stalled.Swap(false) {
+		// An HTTP/2 connection outlives an aborted request, and may be dead. If other requests keep
+		// it open, this one is the last that it gets.
+		s.http.CloseIdleConnections()
+		req.Close = true
+	}
 	sending := &upload{timer: body.timer}
 	if req.URL.Query().Has("live") {
 		body.timer.Stop()

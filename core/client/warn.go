@@ -58,7 +58,7 @@ func (w *warner) advise(t topic, message string) {
 func (w *warner) log(ctx context.Context, t topic, message string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.logging[t] || !w.logged[t].IsZero() && time.Since(w.logged[t]) < warnInterval || calledByWarning() {
+	if w.logging[t] || !w.logged[t].IsZero() && time.Since(w.logged[t]) < warnInterval || calledBy(emit) {
 		return
 	}
 	w.logging[t] = true
@@ -75,10 +75,10 @@ func emit(ctx context.Context, logger *slog.Logger, message string, args []any) 
 	logger.WarnContext(ctx, "ursula: "+message, args...)
 }
 
-// calledByWarning reports whether emit is on the stack. Nothing else shows that if the logger's
-// writer opens a new client for each line, because an io.Writer gets no context.
-func calledByWarning() bool {
-	name := runtime.FuncForPC(reflect.ValueOf(emit).Pointer()).Name()
+// calledBy reports whether a function is on the stack. Nothing else shows that a call comes from a
+// logger's writer, because an io.Writer gets no context.
+func calledBy(function any) bool {
+	name := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
 	var callers [256]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for {
