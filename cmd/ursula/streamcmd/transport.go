@@ -17,6 +17,8 @@ type transport struct{ events, others *http.Transport }
 func newTransport(timeout time.Duration) transport {
 	others := http.DefaultTransport.(*http.Transport).Clone()
 	others.MaxIdleConnsPerHost = 2 * streamcopy.Concurrency
+	// Only a ping finds a dead HTTP/2 connection while a long-poll waits on it.
+	others.HTTP2 = &http.HTTP2Config{SendPingTimeout: responseTimeout / 2, PingTimeout: responseTimeout / 2}
 	events := others.Clone()
 	events.ResponseHeaderTimeout = timeout
 	return transport{events, others}

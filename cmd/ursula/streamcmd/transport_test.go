@@ -1,10 +1,14 @@
 package streamcmd
 
 import (
+	"context"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -35,4 +39,20 @@ func TestOnlyTheHeaderOfEventsIsLimited(t *testing.T) {
 	if err := <-polled; err != nil {
 		t.Errorf("the long-poll: %v", err)
 	}
+}
+
+func TestALongPollNoticesADeadHTTP2Connection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer far.Close()
+		go func() { _, _ = io.Copy(io.Discard, far) }()
+		dead := newTransport(responseTimeout)
+		dead.others.Protocols = new(http.Protocols)
+		dead.others.Protocols.SetUnencryptedHTTP2(true)
+		dead.others.DialContext = func(context.Context, string, string) (net.Conn, error) { return near, nil }
+		_, err := (&http.Client{Transport: dead, Timeout: time.Hour}).Get("http://127.0.0.1/s?live=long-poll")
+		if err == nil || os.IsTimeout(err) {
+			t.Errorf("the long-poll: %v", err)
+		}
+	})
 }
