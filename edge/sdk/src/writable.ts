@@ -51,14 +51,16 @@ function unwatchIfIdle(producer: IdempotentProducer): void {
 export function writableOf(handle: DurableStream, post: typeof fetch, { producerId, onError, ...options }: WritableOptions): WritableStream<Uint8Array | string> {
   let failure: Error | undefined;
   let controller: WritableStreamDefaultController | undefined;
-  let acknowledged = -1;
+  let acknowledged = { epoch: -1, seq: -1 };
   const send: typeof fetch = async (to, init) => {
     try {
       if (failure) throw failure;
-      const before = acknowledged;
+      const sent = new Headers(init?.headers);
+      const [epoch, seq] = [Number(sent.get("Producer-Epoch")), Number(sent.get("Producer-Seq"))];
+      const before = acknowledged.epoch === epoch ? acknowledged.seq : -1; // each epoch counts from 0
       const response = await post(to, init);
       const { ok, status, headers } = response;
-      if (ok) acknowledged = Math.max(acknowledged, Number(new Headers(init?.headers).get("Producer-Seq")));
+      if (ok && (epoch > acknowledged.epoch || (epoch === acknowledged.epoch && seq > acknowledged.seq))) acknowledged = { epoch, seq };
       // The producer takes every 403 for a stale epoch, and every 409 for a request that has overtaken another. It would repeat both without end.
       if ((status === 403 && !headers.has("Producer-Epoch")) || (status === 409 && Number(headers.get("Producer-Expected-Seq")) <= before)) throw await FetchError.fromResponse(response, handle.url);
       return response;

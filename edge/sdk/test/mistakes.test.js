@@ -90,6 +90,27 @@ for (const [what, change] of Object.entries({ closed: (handle) => handle.close()
   });
 }
 
+test("a writable repeats a request that has overtaken another, also in a later epoch", async () => {
+  const name = fresh();
+  const stream = await create(name, json);
+  let [answers, release] = [0];
+  const overtaken = new Promise((resolve) => (release = resolve));
+  const send = async (url, init) => {
+    if (init.headers.get("Producer-Epoch") === "2" && init.headers.get("Producer-Seq") === "1") await overtaken;
+    const response = await fetch(url, init);
+    if (response.status === 409) release();
+    answers += response.ok;
+    return response;
+  };
+  const writer = new Bucket(server, { token, fetch: send }).stream(name).handle({ contentType: json }).writable({ producerId: "p", maxBatchBytes: 1 }).getWriter();
+  for (const n of [1, 2]) await writer.write(String(n)).then(() => until(() => answers === n));
+  await stream.append("3", { contentType: json, producer: { id: "p", epoch: 1, seq: 0 } });
+  await writer.write("4").then(() => until(() => answers === 3));
+  await Promise.all([writer.write("5"), writer.write("6")]);
+  await writer.close();
+  assert.deepEqual((await stream.bootstrap()).messages, [1, 2, 3, 4, 5, 6]);
+});
+
 test("a writable's writes are stored before a program ends, and process.exit warns of them", async () => {
   for (const [end, stored, warned] of [["", "a", false], ["await writer.close(); process.exit();", "a", false], ["process.exit();", "", true]]) {
     const stream = await create(fresh(), text);
