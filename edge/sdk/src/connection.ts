@@ -66,6 +66,9 @@ class Shared {
   readonly reports = new Reports();
 }
 
+/** Three heartbeats of an idle SSE response. */
+export const defaultTimeoutMs = 45_000;
+
 /** How long a poll by SSE waits for another event. */
 const pollIdleMs = 500;
 
@@ -141,7 +144,7 @@ export class Connection {
   constructor(options: ConnectionOptions, credential?: Credential, private readonly shared = new Shared()) {
     this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
     this.#options = options;
-    this.timeoutMs = options.timeoutMs ?? 45_000;
+    this.timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
     this.credential = credential ?? new Credential(options.token ?? "", options.renew, this.timeoutMs);
   }
 
@@ -375,8 +378,8 @@ export class Connection {
   }
 
   /** Yields a response's body, and aborts the scope if that pauses for `timeoutMs`. */
-  async *chunks(response: Response, scope: Scope): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+  async *chunks(response: Response, scope: Scope, timeoutMs = this.timeoutMs): AsyncGenerator<Uint8Array<ArrayBuffer>> {
     const reader = response.body?.getReader();
-    for (let chunk; reader && !(chunk = await scope.limit(this.timeoutMs, reader.read())).done; ) yield chunk.value;
+    for (let chunk; reader && !(chunk = await scope.limit(timeoutMs, reader.read())).done; ) yield chunk.value;
   }
 }

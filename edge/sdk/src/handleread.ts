@@ -1,5 +1,5 @@
 // Sends the requests of a handle's read. By itself, the official client ends a read when a response breaks off, and takes no slot for a live one.
-import type { Connection } from "./connection.js";
+import { type Connection, defaultTimeoutMs } from "./connection.js";
 import { isAnswer } from "./errors.js";
 import { isJson } from "./media.js";
 import { isSse } from "./reframe.js";
@@ -62,7 +62,8 @@ export function resilient(connection: Connection): typeof fetch {
     const decoder = new TextDecoder();
     let recent = "";
     try {
-      for await (const chunk of connection.chunks(response, scope)) {
+      // A `timeoutMs` that is meant for appends may be shorter than the pause between heartbeats.
+      for await (const chunk of connection.chunks(response, scope, Math.max(connection.timeoutMs, defaultTimeoutMs))) {
         yield chunk;
         if (!isPoll) continue;
         recent = (recent + decoder.decode(chunk)).slice(-1000);

@@ -416,3 +416,18 @@ test("a large presence state arrives", async (t) => {
   awareness.setLocalState({ selection: "x".repeat(50_000) });
   await run(until(() => arrived > 50_000));
 });
+
+test("a handle's SSE outlasts the pause between heartbeats whatever timeoutMs is, and notices a dead connection", async () => {
+  const follow = async (pause) => {
+    const events = [event("control", { streamNextOffset: "1", upToDate: true }), event("data", [1]) + event("control", { streamNextOffset: "2", upToDate: true, streamClosed: true })];
+    const pull = async (to) => (events.length > 0 ? to.enqueue(new TextEncoder().encode(await (events.length > 1 ? events.shift() : pause(events.shift())))) : to.close());
+    const send = async (url) =>
+      (new URL(url).searchParams.has("live") ? new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), { headers: sse }) : Response.json([], { headers: { "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true" } }));
+    const [live, seen] = [await bucketOf(send, { timeoutMs: 2000, backoff: { maxRetries: 0 } }).stream("a").handle().stream({ live: "sse" }), []];
+    live.closed.catch(() => {});
+    for await (const message of live.jsonStream()) seen.push(message);
+    return seen;
+  };
+  assert.deepEqual(await run(follow((next) => sleep(15_000, next))), [1]);
+  await assert.rejects(run(follow(never)), { name: "TimeoutError" });
+});
