@@ -106,9 +106,10 @@ function appendsOf(body: Bytes): { appends: Bytes[]; begun: number } {
  */
 async function pagesWithAppends(download: Download, stream: Place, from: string, to: string): Promise<[Page[], Bytes[]]> {
   const [pages, ends, size]: [Page[], number[], number] = [[], [], distance(from, to)];
+  let dividesAppends = true;
   const salvage = ({ chunks }: Cut): ReturnType<typeof appendsOf> | undefined => {
     const found = appendsOf(concat(chunks));
-    return found.appends.length + found.begun > 0 ? found : undefined;
+    return found.appends.length > 0 || (dividesAppends && found.begun > 0) ? found : undefined;
   };
   for (let after = from, done = 0; done < size; ) {
     const arrived = await download.request(() => withQuery(extensionUrl(stream, "bootstrap").href, { after }), salvage);
@@ -117,6 +118,10 @@ async function pagesWithAppends(download: Download, stream: Place, from: string,
     const length = wanted?.length ?? Math.min(begun, size - done);
     const section = await download.pages(after, to, { left: size - done - length });
     const bytes = concat(section.map(({ body }) => body));
+    if (!wanted && bytes.length > length) {
+      dividesAppends = false; // the pages of a Yjs document end between appends
+      continue;
+    }
     if (length === 0 || bytes.length !== length || (wanted && !hasAt(bytes, wanted, 0))) throw new Restart(); // a relay may drop a parameter
     let end = done;
     for (const append of appends) if ((end += append.length) < size) ends.push(end);

@@ -8,7 +8,7 @@ import { longPoll, pollMs, takeSlot } from "./slots.js";
 import { Scope, sleep } from "./wait.js";
 
 /** Two responses to one URL have the same bytes if they agree in these. */
-const extentHeaders = ["Stream-Next-Offset", "Stream-Retained-Offset", "Stream-Snapshot-Digest"];
+const extentHeaders = ["Stream-Next-Offset", "Stream-Retained-Offset", "Stream-Snapshot-Offset", "Stream-Snapshot-Digest"];
 
 /** Matches SSE that ends with a control event of a reader that is up to date. */
 const atTail = /(^|\n)event: ?control\n(.+\n)*data:.*"upToDate":true.*\n(.+\n)*\n$/;

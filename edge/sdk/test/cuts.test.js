@@ -214,3 +214,42 @@ test("open with maxBytes reads each batch when it is asked for, and limits live 
   await assert.rejects(bucket.stream(fresh()).open({ maxBytes: 1 }).next(), { status: 404, code: "stream-not-found" });
   for (const maxBytes of [0, 1.5, "1"]) assert.throws(() => stream.open({ maxBytes }), TypeError);
 });
+
+async function yjsDocument(t, options) {
+  const good = new Bucket(server, { bucket: fresh(), token });
+  await good.create({ yjs: true });
+  return [await create("doc", binary, undefined, good), (await overBadLink(t, { bucket: good.name, ...options })).stream("doc"), good.name];
+}
+
+// An update of 2 to 16 KiB, with its length.
+const update = (size) => Buffer.concat([Buffer.from([(size & 127) | 128, size >> 7]), randomBytes(size)]);
+
+test("a handle does not complete the read of a Yjs document whose snapshot has moved", async (t) => {
+  const [stream, , name] = await yjsDocument(t);
+  await stream.append(update(9000), { contentType: binary });
+  const [{ offset }, snapshot] = [await stream.head(), randomBytes(100)];
+  await stream.publishSnapshot(offset, snapshot);
+  await stream.trim(offset);
+  await stream.append(update(9000), { contentType: binary });
+  let cut = false;
+  const send = async (url, init) => {
+    const response = await fetch(url, init);
+    if (cut) return response;
+    cut = true;
+    const chunks = [new Uint8Array(await response.arrayBuffer()).subarray(0, 5000)];
+    await stream.publishSnapshot((await stream.head()).offset, snapshot);
+    return new Response(new ReadableStream({ pull: (body) => (chunks.length > 0 ? body.enqueue(chunks.shift()) : body.error(new TypeError("terminated"))) }, { highWaterMark: 0 }), response);
+  };
+  const handle = new Bucket(server, { bucket: name, token, fetch: send, backoff: { onFailedAttempt: () => undefined } }).stream("doc").handle();
+  await assert.rejects((await handle.stream({ live: false })).body(), { message: "terminated" });
+});
+
+test("the bootstrap of a Yjs document goes on after a cut inside an update, also with initial content", async (t) => {
+  for (const initial of [false, true]) {
+    let starts = 0;
+    const [stream, bad] = await yjsDocument(t, { before: ({ searchParams }) => void (starts += searchParams.has("bootstrap_messages")) });
+    if (initial) await stream.publishSnapshot((await stream.head()).offset, randomBytes(100));
+    for (let n = 0; n < 20; n++) await stream.append(update(16_000), { contentType: binary });
+    assert.deepEqual([await bad.bootstrap(), starts], [await stream.bootstrap(), 1]);
+  }
+});
