@@ -66,7 +66,8 @@ func (r *retries) failed(ctx context.Context, err error) error {
 	}
 	next, most := r.Next(), r.stream.retry.Attempts
 	full := isBucketFull(err)
-	if !temporary(err) && !full || (most > 0 && r.Failures >= most) {
+	again := temporary(err) || full && backoff.WaitsForRoom(ctx)
+	if !again || (most > 0 && r.Failures >= most) {
 		return err
 	}
 	next = max(requestedDelay(err), next)

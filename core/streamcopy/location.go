@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"ursula/core/client"
 	"ursula/core/stream"
@@ -22,7 +23,8 @@ type Location struct {
 	URL     *url.URL
 	Options client.Options // client options, including the HTTP client
 
-	linking sync.Mutex // listings by subscription share its id
+	linking sync.Mutex  // listings by subscription share its id
+	full    atomic.Bool // a wait for room has failed, so other streams do not wait
 }
 
 // Path returns the URL's path as it was spelled.

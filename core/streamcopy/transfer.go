@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"ursula/core/base/backoff"
 	"ursula/core/client"
 )
 
@@ -57,9 +58,15 @@ type transfer struct {
 // reconcile brings the destination up to date. Without an error the copy is synced with a version
 // that the source had during the call, or gone.
 func (t *transfer) reconcile(ctx context.Context, d depth) (err error) {
+	if t.to.location.full.Load() {
+		ctx = backoff.WithoutWaitForRoom(ctx)
+	}
 	for range maxRestarts {
 		if err = t.step(ctx, d); err == nil {
 			return nil
+		}
+		if hasCode(err, "bucket-full") {
+			t.to.location.full.Store(true)
 		}
 		failed := is[failure](err)
 		invalidated := !failed && isInvalidated(err)
