@@ -141,6 +141,11 @@ class Reads(Case):
             self.link.faults = faults * 999
             self.assertRaisesRegex(UnavailableError, "cut", messages, self.stream)
 
+    def test_a_page_that_is_read_again_is_no_progress(self) -> None:
+        self.link.faults = [carrying(30_000), forward, answer(400)] * 99
+        with self.assertRaisesRegex(UnavailableError, "cut"):
+            messages(self.stream, record=0)
+
     def test_max_bytes_limits_each_batch(self) -> None:
         self.stream.close()
         starts: list[dict[str, Any]] = [{}, {"record": 3}, {"record": 3, "live": True}]

@@ -77,7 +77,7 @@ class Reader:
 
     async def _batch(self) -> Batch:
         limit = math.inf if self._live else self._connection.retry_for
-        retries = Retries(self._connection, limit)
+        retries, furthest = Retries(self._connection, limit), ""
         while True:
             response = await self._page(retries)
             page = Batch.of(response)
@@ -91,7 +91,9 @@ class Reader:
             at_tail = page.up_to_date or page.closed
             if at_tail or self._end is None or page.offset >= self._end:
                 break
-            retries.restart()
+            if page.offset > furthest:  # a batch that starts over must get further
+                furthest = page.offset
+                retries.restart()
         batch, page_bytes = join(self._pages), self._page_bytes
         self._begin(self._query)
         if self._max_bytes:
