@@ -8,6 +8,7 @@ import sys
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from unittest import mock
@@ -90,6 +91,44 @@ class Exceptions(Case):
             self.link.faults = [lambda _: httpx.Response(307, headers=redirect)] * 21
             self.assertRaises(kind, self.stream.head)
         self.assertEqual(self.causes, [])
+
+
+class Wrappers(Case):
+    def test_an_override_of_send_gets_whole_responses(self) -> None:
+        bodies: list[bytes] = []
+
+        class Logged(httpx.Client):
+            def send(self, *args: Any, **options: Any) -> httpx.Response:
+                response = super().send(*args, **options)
+                bodies.append(response.content)
+                return response
+
+        class AsyncLogged(httpx.AsyncClient):
+            async def send(self, *args: Any, **options: Any) -> httpx.Response:
+                response = await super().send(*args, **options)
+                bodies.append(response.content)
+                return response
+
+        async def main() -> None:
+            async with AsyncLogged(timeout=None) as http:
+                bucket = AsyncBucket(server, bucket=self.name, http=http)
+                await anext(bucket.stream(self.stream.name).read())
+
+        self.stream.append(1)
+        with Logged(timeout=None) as http:
+            next(Bucket(server, http=http).stream_at(self.stream.url).read())
+        asyncio.run(main())
+        self.assertEqual(bodies, [b"1\n"] * 2)
+
+    def test_a_program_may_patch_the_classes_of_httpx(self) -> None:
+        with (
+            mock.patch.dict(os.environ, clear=True),
+            mock.patch("httpx.AsyncClient"),
+            mock.patch("httpx.Client", partial(httpx.Client, transport=self.link)),
+            Bucket(server, bucket=self.name) as bucket,
+        ):
+            bucket.stream(self.stream.name).head()
+        self.assertEqual(len(self.link.requests), 1)
 
 
 class Uploads(Case):

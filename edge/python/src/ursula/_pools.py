@@ -48,10 +48,12 @@ class OwnPool(Generic[C]):
         self.http: C = self._new()
 
     def _new(self) -> C:
-        asynchronous = issubclass(self._make, httpx.AsyncClient)
-        router = Router(asynchronous, self._proxies, self._tls, OPTIONS["limits"])
+        options = OPTIONS.copy()
+        # Otherwise the transport is httpx's choice, which a program's tests may patch.
+        if self._proxies.keys() & {"http", "https", "all"}:
+            options["transport"] = Router(self._proxies, self._tls, OPTIONS["limits"])
         client = self._make(
-            transport=router, cookies=self._cookies, timeout=OPTIONS["timeout"]
+            **options, cookies=self._cookies, verify=self._tls, trust_env=False
         )
         self._open.add(client)
         return client

@@ -3,7 +3,7 @@
 import ipaddress
 import re
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import httpx
@@ -61,22 +61,17 @@ class Router(httpx.BaseTransport, httpx.AsyncBaseTransport):
     """Has a transport for each proxy in use, so an unused proxy cannot fail a call."""
 
     def __init__(
-        self,
-        asynchronous: bool,
-        proxies: Mapping[str, str],
-        tls: ssl.SSLContext,
-        limits: httpx.Limits,
+        self, proxies: Mapping[str, str], tls: ssl.SSLContext, limits: httpx.Limits
     ) -> None:
-        self._make = httpx.AsyncHTTPTransport if asynchronous else httpx.HTTPTransport
         self._proxies, self._tls, self._limits = proxies, tls, limits
         self._transports: dict[str | None, Any] = {}
 
-    def _transport(self, url: httpx.URL) -> Any:
+    def _transport(self, url: httpx.URL, make: Callable[..., Any]) -> Any:
         proxy = proxy_for(url, self._proxies)
         if transport := self._transports.get(proxy):
             return transport
         try:
-            made = self._make(verify=self._tls, limits=self._limits, proxy=proxy)
+            made = make(verify=self._tls, limits=self._limits, proxy=proxy)
         except ImportError:
             reason = "SOCKS needs `pip install 'httpx[socks]'`"
         except (httpx.InvalidURL, ValueError):  # its text may have the password
@@ -89,11 +84,13 @@ class Router(httpx.BaseTransport, httpx.AsyncBaseTransport):
         )
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        transport: httpx.BaseTransport = self._transport(request.url)
+        make = httpx.HTTPTransport
+        transport: httpx.BaseTransport = self._transport(request.url, make)
         return transport.handle_request(request)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        transport: httpx.AsyncBaseTransport = self._transport(request.url)
+        make = httpx.AsyncHTTPTransport
+        transport: httpx.AsyncBaseTransport = self._transport(request.url, make)
         return await transport.handle_async_request(request)
 
     def close(self) -> None:

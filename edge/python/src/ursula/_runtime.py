@@ -29,6 +29,14 @@ _TRANSFERS = (
 )
 
 
+def _streams(http: httpx.Client | httpx.AsyncClient) -> bool:
+    """A subclass that overrides send may use the body, or drop a response unclosed."""
+    return not any(
+        "send" in vars(kind) and not kind.__module__.startswith("httpx")
+        for kind in type(http).__mro__
+    )
+
+
 class Event(Protocol):
     def set(self) -> None: ...
     def clear(self) -> None: ...
@@ -120,7 +128,7 @@ class Asyncio:
         for idle in pool.expired():
             await idle.aclose()
         with pool.client(request) as http:
-            response = await http.send(request, stream=True, **options)
+            response = await http.send(request, stream=_streams(http), **options)
             try:
                 download.watch(response)
                 await response.aread()
@@ -208,7 +216,7 @@ class Blocking:
             idle.close()
         with (
             pool.client(request) as http,
-            closing(http.send(request, stream=True, **options)) as response,
+            closing(http.send(request, stream=_streams(http), **options)) as response,
         ):
             download.watch(response)
             response.read()
