@@ -56,8 +56,9 @@ class Link(httpx.BaseTransport):
         self.down, self.refused = False, threading.Event()
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        faults = self.read_faults if request.method == "GET" else []
-        if request.method == "GET":
+        reads_job = request.method == "GET" and "/jobs/" in request.url.path
+        faults = self.read_faults if reads_job else []
+        if reads_job:
             self.on_read()
         fault = faults.pop() if faults else None
         if self.down or fault == "refuse":
@@ -270,6 +271,61 @@ class Cases(unittest.TestCase):
         self.add("a", message := event | {"generation": 1, "ts": 1})
         self.start()
         self.expect(message)
+
+    def test_a_trim_spares_what_is_not_a_wake_of_this_subscription(self) -> None:
+        wakes = f"{self.root}/wakes-w"
+        event = {"type": "wake", "stream": "a", "generation": 1, "ts": 1}
+        for number, foreign in enumerate(["data", event | {"subscription_id": "x"}]):
+            client.delete(wakes)
+            client.put(wakes, json=[foreign]).raise_for_status()
+            self.add(str(number), number)
+            worker, running = self.start()
+            self.expect(number).finish()
+            worker.stop(600)
+            running.result()
+            self.assertEqual(client.get(wakes).raise_for_status().json()[0], foreign)
+
+    def test_a_response_that_trickles_in_does_not_delay_a_cancellation(self) -> None:
+        self.add("a", 1)
+        self.start()
+        call = self.expect(1)
+        held, over = threading.Event(), threading.Event()
+        self.addCleanup(over.set)
+
+        def hold(_: httpx.Request) -> None:
+            held.set()
+            over.wait()
+
+        with mock.patch.object(self.link.acks, "put", hold):
+            held.wait()
+        later = mock.Mock(monotonic=lambda: time.monotonic() + 600)
+        with mock.patch("ursula._worker.time", later):
+            call.job.cancelled.wait()
+        call.finish()
+
+    def test_a_retry_waits_for_retry_after(self) -> None:
+        times: list[float] = []
+
+        def refuse(_: httpx.Request) -> httpx.Response:
+            times.append(clock.monotonic())
+            if len(times) == 2:
+                worker.stop(0)
+            return httpx.Response(503, headers={"Retry-After": "20"})
+
+        async def wait(*_: object) -> None:
+            if threading.current_thread() is threading.main_thread():
+                clock.monotonic.return_value += 1
+            threading.Event().wait(0.001)
+
+        http = httpx.Client(transport=httpx.MockTransport(refuse))
+        worker = Worker(Bucket(server, http=http), "w", "jobs/*", self.handler)
+        with (
+            mock.patch("ursula._worker.time") as clock,
+            mock.patch("ursula._runtime._ThreadEvent.wait", wait),
+        ):
+            clock.monotonic.return_value = 0
+            worker.run()
+        self.assertEqual(times, [0, 20])
 
     def test_a_stop_during_the_read_calls_no_handler(self) -> None:
         self.add("a", 1)

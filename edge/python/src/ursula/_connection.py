@@ -17,11 +17,11 @@ from ._errors import (
     ForeignAnswerError,
     InvalidRequestError,
     UnavailableError,
-    UrsulaError,
     describe,
     is_lasting,
     name_proxy,
     refusal,
+    retry_after,
 )
 from ._libraries import translated
 from ._runtime import Runtime
@@ -205,7 +205,7 @@ class Retries:
     async def pause(self, error: Exception) -> bool:
         """Wait for the next attempt, or return False if there will be none."""
         runtime = self._connection.runtime
-        seconds = max(self._pause * random.uniform(0.5, 1), _retry_after(error))
+        seconds = max(self._pause * random.uniform(0.5, 1), retry_after(error))
         self._pause = min(2 * self._pause, 5)
         if runtime.closed or seconds >= self._left():
             return False
@@ -220,11 +220,3 @@ class Retries:
         return UnavailableError(
             f"gave up on {server} after {seconds:.0f} s: {describe(error)}"
         )
-
-
-def _retry_after(error: Exception) -> float:
-    """A maintenance page may ask for a pause that outlasts the outage."""
-    text = (
-        error.headers.get("Retry-After", "") if isinstance(error, UrsulaError) else ""
-    )
-    return min(float(text), 30) if text.isdecimal() else 0

@@ -62,6 +62,14 @@ def is_lasting(error: Exception) -> bool:
     return error.status == 501 or (error.status < 500 and error.status != 408)
 
 
+def retry_after(error: Exception) -> float:
+    """A maintenance page may ask for a pause that outlasts the outage."""
+    text = (
+        error.headers.get("Retry-After", "") if isinstance(error, UrsulaError) else ""
+    )
+    return min(float(text), 30) if text.isdecimal() else 0
+
+
 def may_be_applied(error: Exception) -> bool:
     """A proxy may send its own answer after it has forwarded the request."""
     if isinstance(error, UrsulaError):

@@ -8,9 +8,13 @@ import httpx
 
 from ._connection import Proof, has_offset, log
 from ._errors import FAILURES, UrsulaError
+from ._json import JSON
+from ._reader import read_proof
+from ._responses import Batch
 from ._urls import stream_path
 
 _TRIM_EVERY = 16  # claims
+_TRIM_BYTES = 256 * 1024  # the most that one trim checks and deletes
 _WAKE_FIELDS = {"type", "subscription_id", "stream", "generation", "ts"}
 
 
@@ -46,6 +50,7 @@ class Subscription:
     ) -> None:
         self.url = stream_path(f"{root}/__ds/subscriptions", name)
         self._send, self._root, self._pattern = send, root, pattern
+        self._name = name
         self._wakes = f"wakes-{name}" if wake_stream is None else wake_stream
         self._wakes_url = stream_path(root, self._wakes)
         # A stream that the application has named may have other readers.
@@ -92,10 +97,20 @@ class Subscription:
             await self._trim()
         except FAILURES as error:
             if isinstance(error, UrsulaError) and error.status == 403:
-                self._trims = False
-                log.warning("%s grows, and cannot be trimmed: %s", self._wakes, error)
+                self._stop_trimming(error)
+
+    def _stop_trimming(self, reason: object) -> None:
+        self._trims = False
+        log.warning("%s grows, and cannot be trimmed: %s", self._wakes, reason)
+
+    def _has_only_own_wakes(self, page: Batch) -> bool:
+        return page.content_type == JSON and all(
+            is_wake_event(message) and message["subscription_id"] == self._name
+            for message in page.messages
+        )
 
     async def _trim(self) -> None:
+        """The application or another subscription may write to a stream of this name."""
         try:
             head = await self._send("HEAD", self._wakes_url, None, has_offset)
         except UrsulaError as error:
@@ -103,7 +118,16 @@ class Subscription:
                 raise
             await self._create_wakes()
             return
-        query = {"offset": head.headers["Stream-Next-Offset"]}
+        start = head.headers.get("Stream-Retained-Offset", "-1")
+        query = {"offset": start, "max_bytes": str(_TRIM_BYTES)}
+        proof = read_proof(self._wakes_url, query)
+        page = Batch.of(
+            await self._send("GET", self._wakes_url, None, proof, query=query)
+        )
+        if not self._has_only_own_wakes(page):
+            self._stop_trimming("it has other data than this subscription's wakes")
+            return
+        query = {"offset": page.offset}
         for step, body in ("snapshot", {}), ("retention", None):
             path = f"{self._root}/__ds/{step}/{quote(self._wakes)}"
             await self._send("PUT", path, body, _has_no_content, query=query)

@@ -15,7 +15,7 @@ import httpx
 
 from ._bucket import AsyncBucket
 from ._connection import Proof, Retries, has_fields, has_offset, limit_waits, log
-from ._errors import FAILURES, UrsulaError, describe, is_lasting
+from ._errors import FAILURES, UrsulaError, describe, is_lasting, retry_after
 from ._job import Job, Record, crashed, excused, is_suspect
 from ._json import JSON, encode
 from ._responses import Batch
@@ -72,6 +72,7 @@ class AsyncWorker:
         self._running = threading.Lock()  # never waited for
         self._outage: Retries | None = None
         self._refused = math.inf  # since when all answers are refusals that may pass
+        self._next_step = -math.inf  # as Retry-After has asked
         self._jobs: dict[str, Job] = {}
         self._claim: dict[str, Any] = {}
         self._changed = self._runtime.event()
@@ -99,17 +100,29 @@ class AsyncWorker:
             self._running.release()
 
     async def _work(self) -> None:
+        ended = threading.Event()
+        guard = self._runtime.spawn(self._guard_lease(ended))
         try:
             while self._deadline == math.inf or (
                 self._jobs and time.monotonic() < self._deadline
             ):
                 self._changed.clear()
-                if not await self._step():
+                if time.monotonic() < self._next_step or not await self._step():
                     await self._changed.wait(self._within_lease(0.5))
         finally:
+            ended.set()
+            guard.cancel()
             self._cancel()
             if self._claim:
                 await self._step(done=True)
+
+    async def _guard_lease(self, ended: threading.Event) -> None:
+        """Cancel the jobs at the lease's end, also while a response trickles in."""
+        while not ended.is_set():
+            now = time.monotonic()
+            if self._claim and 0 < self._renewed + self.lease - now < self.lease / 3:
+                self._away = now  # the process runs, so the delay is not a job's fault
+            await self._runtime.event().wait(self._within_lease(0.5))
 
     async def _step(self, done: bool = False) -> bool:
         """Talk to the server, and report whether more is to be said at once."""
@@ -124,6 +137,9 @@ class AsyncWorker:
                 self._away = time.monotonic()
                 self._outage = self._outage or Retries(self._connection, math.inf)
                 self._outage.report(error)
+                if pause := retry_after(error):
+                    limit = self.lease / 4 if self._claim else math.inf  # to renew it
+                    self._next_step = time.monotonic() + min(pause, limit)
                 await self._keep_lease()
                 return False
             held, self._claim = self._claim, {}
@@ -360,10 +376,12 @@ class AsyncWorker:
 
     def _within_lease(self, seconds: float) -> float:
         """Limit a wait to the rest of the lease, and cancel the jobs at its end."""
+        jobs = list(self._jobs.values())  # another thread may begin the next lease
         left = self._renewed + self.lease - time.monotonic()
         if self._claim and left > 0:
             return min(seconds, left)
-        self._cancel()
+        for job in jobs:
+            job.cancel()
         return seconds
 
     def _cancel(self) -> None:
