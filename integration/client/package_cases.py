@@ -88,7 +88,9 @@ class Retries(Case):
         for case in table["answers"]:
             with self.subTest(case):
                 self.link.faults = [answer(case["status"], case["code"])]
-                bucket = self.open(on_retry=mock.Mock(side_effect=InterruptedError))
+                hook = mock.Mock(side_effect=InterruptedError)
+                # A full bucket and an error page are retried for retry_for.
+                bucket = self.open(on_retry=hook, retry_for=0)
                 with self.assertRaises(
                     InterruptedError if case["retryable"] else UrsulaError
                 ):
