@@ -32,7 +32,7 @@ IDLE_SECONDS = 5
 """How long the connection of a long-poll waits for the next, as in httpx's pools."""
 
 DEFAULT_CONNECTIONS = 100
-"""The default of httpx, and the most requests that it sends on an HTTP/2 connection."""
+"""The default of httpx."""
 
 
 class OwnPool(Generic[C]):
@@ -120,7 +120,8 @@ class GivenPool(Generic[C]):
             "limits=httpx.Limits(max_connections=None, max_keepalive_connections=None)"
         )
         if getattr(pool, "_http2", False):
-            limit = min(limit, DEFAULT_CONNECTIONS)
+            if url.scheme == "https" or not getattr(pool, "_http1", True):
+                limit = 1  # see HTTP2_POLL_SECONDS
             remedy += " and http2=False"
         if polls >= limit and self._polls.warned.acquire(blocking=False):
             log.warning(

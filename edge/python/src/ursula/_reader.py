@@ -13,6 +13,9 @@ from ._transfers import PIECE_BYTES, Download
 Query = Mapping[str, str | int]
 
 POLL_SECONDS = 30
+HTTP2_POLL_SECONDS = 1
+"""While a long-poll reads an HTTP/2 connection, httpcore may hold back the responses
+that it has already received for other requests. The poll's end releases them."""
 MAX_BYTES = 2**53 - 1
 """The largest max_bytes that the server takes."""
 
@@ -140,7 +143,9 @@ class Reader:
     def _after(self, response: httpx.Response) -> Query:
         query: dict[str, str | int] = {"offset": response.headers["Stream-Next-Offset"]}
         if self._live:
-            query |= {"live": "long-poll", "timeout_ms": POLL_SECONDS * 1000}
+            shared = response.http_version == "HTTP/2"
+            seconds = HTTP2_POLL_SECONDS if shared else POLL_SECONDS
+            query |= {"live": "long-poll", "timeout_ms": seconds * 1000}
             if cursor := response.headers.get("Stream-Cursor"):
                 query["cursor"] = cursor
         return query
