@@ -2,7 +2,7 @@ import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
-import { asError, isTemporary, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
+import { asError, isProblem, isTemporary, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
 import { EventSize } from "./eventsize.js";
 import { type FailureHook, Outage, Reports } from "./outage.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
@@ -346,7 +346,11 @@ export class Connection {
     await this.#upload(init.body, Promise.race([sent, hasBody]), scope);
     const response = await abortable(sent, scope.signal);
     if (response.ok) return response;
-    const text = await this.whole(response, scope).then((whole) => whole.text(), () => "");
+    const text = await this.whole(response, scope).then((whole) => whole.text(), (cut: unknown) => {
+      // Only the code of a conflict tells whether it settles a write, so the request is repeated.
+      if ([409, 412].includes(response.status) && isProblem(response.headers)) throw cut;
+      return "";
+    });
     const error = UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
     if (delivery) delivery.possible = delivery.redirected === true || mayFollowDelivery(response, error);
     throw error;

@@ -79,7 +79,7 @@ export const mayBeMistake = (error: unknown): boolean => [PageError, RedirectErr
 /** Reports whether an error is the answer to the request itself. Other instances of `UrsulaError` only have the status of some response. */
 export const isAnswer = (error: unknown): error is UrsulaError => error instanceof UrsulaError && ![UnknownOutcomeError, RedirectError].some((kind) => error instanceof kind);
 
-const isProblem = (headers: Headers): boolean => headers.get("Content-Type") === "application/problem+json";
+export const isProblem = (headers: Headers): boolean => headers.get("Content-Type") === "application/problem+json";
 
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
 

@@ -3,6 +3,7 @@ import { type DurableStream, FetchError, IdempotentProducer } from "@durable-str
 import { toBytes } from "./bytes.js";
 import { Timer } from "./clock.js";
 import { asError, describe, withoutSecrets } from "./errors.js";
+import { Condition } from "./wait.js";
 
 export type WritableOptions = NonNullable<Parameters<DurableStream["writable"]>[0]>;
 
@@ -52,21 +53,34 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
   let failure: Error | undefined;
   let controller: WritableStreamDefaultController | undefined;
   let acknowledged = { epoch: -1, seq: -1 };
+  const changed = new Condition();
+  // The producer gets no 409. It takes each for a request that has overtaken another, and may then wait for one whose end it has forgotten.
   const send: typeof fetch = async (to, init) => {
+    const sent = new Headers(init?.headers);
+    const [epoch, seq] = [Number(sent.get("Producer-Epoch")), Number(sent.get("Producer-Seq"))];
+    const lastSeq = (): number => (acknowledged.epoch === epoch ? acknowledged.seq : -1); // each epoch counts from 0
     try {
-      if (failure) throw failure;
-      const sent = new Headers(init?.headers);
-      const [epoch, seq] = [Number(sent.get("Producer-Epoch")), Number(sent.get("Producer-Seq"))];
-      const before = acknowledged.epoch === epoch ? acknowledged.seq : -1; // each epoch counts from 0
-      const response = await post(to, init);
-      const { ok, status, headers } = response;
-      if (ok && (epoch > acknowledged.epoch || (epoch === acknowledged.epoch && seq > acknowledged.seq))) acknowledged = { epoch, seq };
-      // The producer takes every 403 for a stale epoch, and every 409 for a request that has overtaken another. It would repeat both without end.
-      if ((status === 403 && !headers.has("Producer-Epoch")) || (status === 409 && Number(headers.get("Producer-Expected-Seq")) <= before)) throw await FetchError.fromResponse(response, handle.url);
-      return response;
+      for (;;) {
+        if (failure) throw failure;
+        const before = lastSeq();
+        const response = await post(to, init);
+        const { ok, status, headers } = response;
+        if (ok && epoch >= acknowledged.epoch && seq > lastSeq()) {
+          acknowledged = { epoch, seq };
+          changed.notify();
+        }
+        const expected = Number(headers.get("Producer-Expected-Seq") ?? -1);
+        if (status === 409 && before < expected && expected < seq) await turn(() => acknowledged.epoch > epoch || lastSeq() >= seq - 1);
+        // The producer takes every 403 for a stale epoch, and would claim new ones without end.
+        else if (status === 409 || (status === 403 && !headers.has("Producer-Epoch"))) throw await FetchError.fromResponse(response, handle.url);
+        else return response;
+      }
     } finally {
       unwatchIfIdle(producer);
     }
+  };
+  const turn = async (hasCome: () => boolean): Promise<void> => {
+    while (!failure && !hasCome()) await changed.wait();
   };
   const producer: IdempotentProducer = new IdempotentProducer(handle, producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`, {
     ...options, autoClaim: true, fetch: send,
@@ -74,6 +88,7 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
       // The writes have resolved already, and the application may never write again or close.
       if (!failure && !onError) console.warn(`ursula: writes to ${withoutSecrets(handle.url)} are dropped after a failure: ${describe(error)}. To handle this yourself, pass onError to writable().`);
       failure ??= error;
+      changed.notify();
       controller?.error(failure);
       unwatchIfIdle(producer);
       onError?.(error);

@@ -111,6 +111,41 @@ test("a writable repeats a request that has overtaken another, also in a later e
   assert.deepEqual((await stream.bootstrap()).messages, [1, 2, 3, 4, 5, 6]);
 });
 
+test("a writable with a backlog fails if a request is refused while later ones wait for their turn", async () => {
+  const [name, gaps] = [fresh(), new Set()];
+  await create(name, text);
+  let failed = false;
+  const send = async (url, init) => {
+    const seq = Number(init.headers.get("Producer-Seq"));
+    if (seq === 1) await until(() => failed);
+    if (seq === 5) return until(() => gaps.size === 3).then(() => new Response("", { status: 413 }));
+    const response = await fetch(url, init);
+    if (response.status === 409) gaps.add(seq);
+    return response;
+  };
+  const writer = new Bucket(server, { token, fetch: send }).stream(name).handle({ contentType: text }).writable({ maxBatchBytes: 1, onError: () => (failed = true) }).getWriter();
+  for (let n = 0; n < 40; n++) await writer.write("a");
+  await assert.rejects(writer.close(), { status: 413 });
+});
+
+test("a writable names the refusal of its first write", async () => {
+  const writer = (await create(fresh(), text)).handle({ contentType: json }).writable({ onError() {} }).getWriter();
+  await writer.write("1");
+  await assert.rejects(writer.closed, /content-type-mismatch/);
+});
+
+test("an append whose conflict is cut off asks again", async () => {
+  const name = fresh();
+  await (await create(name, json)).handle().close();
+  let requests = 0;
+  const send = async (url, init) => {
+    const response = await fetch(url, init);
+    return ++requests > 1 ? response : new Response(new ReadableStream({ pull: (body) => body.error(new TypeError("terminated")) }), response);
+  };
+  const stream = new Bucket(server, { token, fetch: send, backoff: { onFailedAttempt() {} } }).stream(name);
+  await assert.rejects(stream.append("1", { contentType: json }), { name: "UrsulaError", code: "stream-closed" });
+});
+
 test("a writable's writes are stored before a program ends, and process.exit warns of them", async () => {
   for (const [end, stored, warned] of [["", "a", false], ["await writer.close(); process.exit();", "a", false], ["process.exit();", "", true]]) {
     const stream = await create(fresh(), text);
