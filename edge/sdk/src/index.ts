@@ -8,6 +8,7 @@ export type { Batch, Update } from "./live.js";
 export type { OpenOptions } from "./opening.js";
 export type { ProviderOptions, Status } from "./provider/options.js";
 export type { Provider } from "./provider/provider.js";
+export type { ReadOptions } from "./reading.js";
 export { signToken, signUrl } from "./sign.js";
 export type { Permission } from "./sign.js";
 export type { Pending, Storage, Stored } from "./storage.js";
@@ -16,3 +17,4 @@ export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, Fork
 export type { SubscribedStream } from "./subscription.js";
 export type { WebhookNotification } from "./webhook.js";
 export type { Work, Working, WorkOptions } from "./worker/options.js";
+export type { DeleteOptions, WriteOptions } from "./writing.js";

@@ -14,6 +14,8 @@ export interface Batch<T = unknown> {
   offset: string;
   upToDate: boolean;
   closed: boolean;
+  /** The number of the first message, or of the next if there is none. Only `last` and a read by `record` have it. */
+  firstRecord?: number;
 }
 
 /** An event of `follow`: a batch of one stream, or the refusal with which it ends. */

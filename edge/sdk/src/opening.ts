@@ -1,14 +1,13 @@
 // Opens a document: finds where its history begins, downloads that, and follows the stream.
 import { fetchSnapshot } from "./bootstrap.js";
-import { type Cancel, type Connection, header } from "./connection.js";
+import type { Cancel, Connection } from "./connection.js";
 import { hasCode, hasStatus } from "./errors.js";
-import { type Batch, readBatch, streamBatches } from "./live.js";
+import { type Batch, readBatch } from "./live.js";
 import { isStart } from "./offsets.js";
+import { Reading } from "./reading.js";
 import type { Bootstrap, DocumentEvent, Head } from "./results.js";
-import { readWhole } from "./resume.js";
 import { pauseAfter } from "./retries.js";
-import { longPoll } from "./slots.js";
-import { type Place, withQuery } from "./urls.js";
+import type { Place } from "./urls.js";
 import { Scope, sleep } from "./wait.js";
 
 export interface OpenOptions {
@@ -36,8 +35,7 @@ const unlessStatus = (...statuses: number[]) => (error: unknown): undefined => {
 
 /** One call of `Stream.open`. */
 export class Opening<T> {
-  /** The parameter of every read. */
-  readonly #limit: Record<string, string>;
+  readonly #reading: Reading<T>;
 
   constructor(
     private readonly stream: Source<T>,
@@ -45,7 +43,7 @@ export class Opening<T> {
     private readonly options: OpenOptions,
     private readonly signal: AbortSignal,
   ) {
-    this.#limit = options.maxBytes === undefined ? {} : { max_bytes: String(options.maxBytes) };
+    this.#reading = new Reading(connection, stream.url, options.maxBytes, signal);
   }
 
   async *events(): AsyncGenerator<DocumentEvent<T>> {
@@ -61,22 +59,18 @@ export class Opening<T> {
         following = true;
         let { offset, upToDate } = start;
         while (paged && !upToDate) {
-          const page = (await readBatch(await this.#read(offset))) as Batch<T>;
+          const page = (await readBatch(await this.#reading.page(offset))) as Batch<T>;
           ({ offset, upToDate } = page);
           yield { ...page, reset: false };
           if (page.closed) return;
         }
-        for await (const batch of /^text\//i.test(contentType) ? this.#poll(offset) : this.#tail(offset, contentType)) yield { ...batch, reset: false };
+        for await (const batch of this.#reading.follow(offset, contentType)) yield { ...batch, reset: false };
         return;
       } catch (error) {
         if (signal.aborted) return;
         if (!following || !hasStatus(error, 410)) throw error;
       }
     }
-  }
-
-  #read(offset: string): Promise<Response> {
-    return readWhole(this.connection, withQuery(this.stream.url, { offset, ...this.#limit }), { signal: this.signal });
   }
 
   #beginsWithFold({ compactedOffset, snapshotOffset, retainedOffset }: Head): boolean {
@@ -115,7 +109,7 @@ export class Opening<T> {
   /** Returns the fold and the messages after it in the form of a bootstrap, if there is a fold. */
   async #fold({ compactedOffset, retainedOffset, identity, createdAt }: Head): Promise<Bootstrap<T> | undefined> {
     if (compactedOffset === undefined) return undefined;
-    const response = await this.#read("-1").catch(unlessStatus(410));
+    const response = await this.#reading.page("-1").catch(unlessStatus(410));
     if (!response?.headers.has("Stream-Compacted-Offset")) return undefined; // it was removed after the HEAD
     return { ...((await readBatch(response)) as Batch<T>), snapshot: undefined, parts: [], truncated: false, retainedOffset, identity, createdAt };
   }
@@ -124,7 +118,7 @@ export class Opening<T> {
   async #firstPage(): Promise<[Head, Bootstrap<T>]> {
     const { stream, signal } = this;
     const describe = (): Promise<Head> => stream.head({ signal }).catch(async (error: unknown) => {
-      if (hasStatus(error, 400, 404, 410)) await this.#read("now"); // the refusal of a HEAD has no code
+      if (hasStatus(error, 400, 404, 410)) await this.#reading.page("now"); // the refusal of a HEAD has no code
       throw error;
     });
     for (let restarts = 0; ; restarts++) {
@@ -142,31 +136,7 @@ export class Opening<T> {
 
   async #afterSnapshot({ snapshotOffset, retainedOffset, identity, createdAt }: Head): Promise<Bootstrap<T>> {
     const snapshot = snapshotOffset === undefined ? undefined : await fetchSnapshot(this.stream.place, snapshotOffset, (url) => this.connection.request(url, { signal: this.signal }));
-    const page = (await readBatch(await this.#read(snapshotOffset ?? retainedOffset ?? "-1"))) as Batch<T>;
+    const page = (await readBatch(await this.#reading.page(snapshotOffset ?? retainedOffset ?? "-1"))) as Batch<T>;
     return { ...page, snapshot, parts: [], truncated: !snapshot && !isStart(retainedOffset ?? "0_"), retainedOffset, identity, createdAt };
-  }
-
-  /** Follows a text stream by long-polls, because SSE would change its line ends and encoding. */
-  async *#poll(from: string): AsyncGenerator<Batch<T>> {
-    const { connection, signal } = this;
-    const query: Record<string, string> = { offset: from, live: "long-poll", timeout_ms: String(Math.ceil(connection.timeoutMs / 3)), ...this.#limit };
-    for (let closed = false, upToDate = true; !closed; ) {
-      const response: Response = await longPoll(withQuery(this.stream.url, query), upToDate, signal, (url) => readWhole(connection, url, { signal }));
-      const [bytes, cursor] = [new Uint8Array(await response.arrayBuffer()), response.headers.get("Stream-Cursor")];
-      const offset = (query.offset = header(response, "Stream-Next-Offset"));
-      if (cursor !== null) query.cursor = cursor;
-      [closed, upToDate] = [response.headers.has("Stream-Closed"), response.headers.has("Stream-Up-To-Date")];
-      if (bytes.length > 0 || closed) yield { messages: [], bytes, offset, upToDate, closed };
-    }
-  }
-
-  async *#tail(from: string, contentType: string): AsyncGenerator<Batch<T>> {
-    let offset = from;
-    const events = this.connection.events(() => [withQuery(this.stream.url, { offset, live: "sse", ...this.#limit }), {}], { signal: this.signal });
-    for await (const batch of streamBatches<T>(events, contentType)) {
-      offset = batch.offset;
-      if (batch.messages.length > 0 || batch.bytes.length > 0 || batch.closed) yield batch;
-      if (batch.closed) return;
-    }
   }
 }

@@ -1,35 +1,24 @@
 import type { BackoffOptions, DurableStream } from "@durable-streams/client";
-import { type Producer, refuseOptions, setProducer } from "./appender.js";
+import { refuseOptions } from "./appender.js";
 import { fetchBootstrap } from "./bootstrap.js";
 import { concat, toBytes } from "./bytes.js";
 import { interruptible } from "./cancel.js";
 import { Client } from "./client.js";
-import { type Cancel, checkedHeaders, type Connection, type ConnectionOptions, header } from "./connection.js";
+import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
 import { hasStatus, UrsulaError } from "./errors.js";
 import { Handle, type HandleOptions } from "./handle.js";
 import type { Batch } from "./live.js";
 import { binary, isJson, json } from "./media.js";
+import { encode, encodeAll } from "./messages.js";
 import { isStart } from "./offsets.js";
 import { Opening, type OpenOptions } from "./opening.js";
 import { isCreated, statusIs } from "./proofs.js";
+import { checkMaxBytes, checkPosition, Reading, readLast, type ReadOptions } from "./reading.js";
 import type { Bootstrap, DocumentEvent, Head, Origin, Snapshot } from "./results.js";
-import { pager } from "./resume.js";
 import { extensionUrl, locate, type Place, splitAtServer, withQuery } from "./urls.js";
+import { append, type Appended, type AppendOptions, type Attrs, type CreateOptions, creationHeaders, type DeleteOptions, headersOf, remove, type WriteOptions } from "./writing.js";
 
-export type { DocumentEvent, Head, Origin, Snapshot };
-
-export interface Attrs {
-  title?: string;
-  metadata?: Record<string, unknown>;
-}
-
-export interface CreateOptions {
-  contentType: string;
-  attrs?: Attrs;
-  ttlSeconds?: number;
-  /** Creates a stream again that a restore has lost, so that providers upload their copies of it. */
-  identity?: string;
-}
+export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot };
 
 /** Without `offset` or `record`, the fork point is the source's tail. */
 export interface ForkOptions {
@@ -43,37 +32,9 @@ export interface ForkOptions {
   ttlSeconds?: number;
 }
 
-export interface AppendOptions {
-  contentType: string;
-  /** Append only if the stream has this ETag. Otherwise the error has status 412. */
-  ifMatch?: string;
-  /** Append only if the JSON stream has this many messages. Otherwise the error has status 412. */
-  recordMatch?: number;
-  /** Append only if the stream has this identity. Otherwise the error has status 412. A server that reports no identity in `head` ignores it. */
-  identityMatch?: string;
-  /** The SDK has producers of its own. Yours also makes an append exactly-once across a restart of your program, and is retried without a time limit. */
-  producer?: Producer;
-  close?: boolean;
-}
-
-export interface Appended {
-  offset: string;
-  /** For the next conditional append. A duplicate may have none, and in a transaction only an operation with `ifMatch` has one. */
-  etag?: string;
-  /** The server had the append of your `producer` already. */
-  duplicate: boolean;
-}
-
 const originOf = ({ headers }: { headers: Headers }): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
 
 const numberIn = ({ headers }: Response, name: string): number | undefined => (headers.has(name) ? Number(headers.get(name)) : undefined);
-
-/** Returns JSON in ASCII, which a header can carry. */
-const asciiJson = (value: unknown): string => JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
-
-function headersOf(values: Record<string, string | number | undefined>): Headers {
-  return checkedHeaders(Object.entries(values).flatMap(([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]])));
-}
 
 /** One stream, with Ursula's extensions. `T` is the type of its JSON messages, which is not checked. */
 export class Stream<T = unknown> {
@@ -116,10 +77,13 @@ export class Stream<T = unknown> {
     return new Handle(this.url, this.client, options);
   }
 
+  /** Creates a JSON stream. If it exists with other options, the error has status 409. */
+  create(): Promise<void>;
   /** Creates the stream. If it exists with other options, the error has status 409. */
-  async create({ contentType, attrs, ttlSeconds, identity, signal }: CreateOptions & Cancel): Promise<void> {
-    this.#connection.checkTtl(ttlSeconds);
-    const headers = headersOf({ "Content-Type": contentType, "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds, "Stream-Identity": identity });
+  // eslint-disable-next-line @typescript-eslint/unified-signatures -- an optional parameter would change `Parameters` of this method
+  create(options: CreateOptions & Cancel): Promise<void>;
+  async create(options: CreateOptions & Cancel = { contentType: json }): Promise<void> {
+    const [{ identity, signal }, headers] = [options, creationHeaders(this.#connection, options)];
     const response = await this.#connection.request(this.url, { method: "PUT", headers, signal, proof: isCreated });
     if (identity !== undefined && originOf(response).identity !== identity) throw new Error("the server has ignored the identity: it needs release 0.4");
   }
@@ -130,22 +94,17 @@ export class Stream<T = unknown> {
    */
   async fork<F extends Stream>(target: F, { offset, record, attrs, ttlSeconds, signal }: ForkOptions & Cancel = {}): Promise<F> {
     if (!(#connection in Object(target))) throw new TypeError("the target of a fork is a Stream, such as bucket.stream(name)");
-    if (offset !== undefined && record !== undefined) throw new TypeError("offset and record exclude each other");
-    if (record !== undefined && (!Number.isSafeInteger(record) || record < 0)) throw new TypeError("record is the number of a message, from 0");
+    checkPosition({ offset, record });
     const { server, path } = splitAtServer(this.place, this.client.bucket);
     if (server !== splitAtServer(target.place, target.client.bucket).server) throw new TypeError("a fork is on the server of its source");
-    this.#connection.checkTtl(ttlSeconds);
-    const attributes = attrs && asciiJson(attrs);
+    const headers = creationHeaders(this.#connection, { attrs, ttlSeconds });
     const at = record === undefined ? undefined : await this.#before(record, signal).catch(async (error: unknown) => {
       // If the fork exists, it has the source's numbers and offsets, and the server can confirm it.
       if (hasStatus(error, 404, 410)) return target.#before(record, signal).catch(() => { signal?.throwIfAborted(); throw error; });
       throw error;
     });
     // Every stream accepts the first offset, so only the type refuses a replacement of the source that has no numbers.
-    const headers = headersOf({
-      "Stream-Forked-From": path, "Stream-Fork-Offset": at?.offset ?? offset, "Content-Type": at?.contentType,
-      "Stream-Attrs": attributes, "Stream-TTL": ttlSeconds,
-    });
+    headersOf({ "Stream-Forked-From": path, "Stream-Fork-Offset": at?.offset ?? offset, "Content-Type": at?.contentType }).forEach((value, name) => { headers.set(name, value); });
     const response = await target.#connection.request(target.url, { method: "PUT", headers, signal, proof: isCreated });
     // An offset of release 0.1 names no incarnation, so a replacement takes it for its first.
     if ((numberIn(response, "Stream-Record-Next") ?? Infinity) < (record ?? 0)) throw new Error("the source was replaced, and the fork lacks its messages: delete it");
@@ -175,19 +134,19 @@ export class Stream<T = unknown> {
     await this.#connection.request(extensionUrl(this.place, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
   }
 
-  /** Returns the last `count` messages of a JSON stream, or all that it has. Follow it from the batch's `offset`. */
+  /**
+   * Yields the stream's batches up to its tail, and with `live` beyond it. The last batch before the tail is `upToDate`, and may
+   * be empty. If the signal aborts, a live read ends, and any other throws.
+   */
+  read({ signal, ...options }: ReadOptions = {}): AsyncGenerator<Batch<T>> {
+    checkPosition(options);
+    checkMaxBytes(options.maxBytes);
+    return interruptible(signal, (stop) => new Reading<T>(this.#connection, this.url, options.maxBytes, stop).batches(options));
+  }
+
+  /** Returns the last `count` messages of a JSON stream, or all that it has, with `firstRecord`. Follow it from the batch's `offset`. */
   async last(count: number, { signal }: Cancel = {}): Promise<Batch<T>> {
-    if (!Number.isSafeInteger(count) || count < 1) throw new TypeError("the count is a positive integer");
-    const request = pager(this.#connection, "max_records");
-    let messages: T[] = [];
-    for (let query: Record<string, string> = { tail_records: String(count) }; ; ) {
-      const response = await request(withQuery(this.url, query), { signal });
-      query = { record: header(response, "Stream-Record-Next") };
-      messages = messages.concat((await response.text()).split("\n").filter(Boolean).map((line) => JSON.parse(line) as T));
-      const upToDate = response.headers.has("Stream-Up-To-Date");
-      if (!upToDate && messages.length < count) continue; // a response has at most 1 MiB
-      return { messages: messages.slice(-count), bytes: new Uint8Array(), offset: header(response, "Stream-Next-Offset"), upToDate, closed: response.headers.has("Stream-Closed") };
-    }
+    return readLast(this.#connection, this.url, count, signal);
   }
 
   async head({ signal }: Cancel = {}): Promise<Head> {
@@ -222,28 +181,36 @@ export class Stream<T = unknown> {
   }
 
   /**
-   * Appends exactly once, and with `ifMatch` or `recordMatch` compares first. It throws `UnknownOutcomeError` if the retries
-   * end without an answer that settles it. With `lastSeq`, the append takes all the producer's numbers up to that one.
-   * `maxRetryAfter` is the most seconds of a `Retry-After` that it obeys.
+   * Appends a value as one JSON message, exactly once. For a string, use `appendAll`. It throws `UnknownOutcomeError` if the
+   * retries end without an answer that settles the append.
    */
-  async append(data: string | Uint8Array, options: AppendOptions & Cancel & { lastSeq?: number; maxRetryAfter?: number }): Promise<Appended> {
-    const { producer, lastSeq, maxRetryAfter, signal } = options;
-    if (lastSeq !== undefined && !producer) throw new TypeError("lastSeq needs a producer");
-    refuseOptions(options, ["producerId", "producerEpoch", "producerSeq"], "pass producer: { id, epoch, seq }");
-    refuseOptions(options, ["seq"], "use handle().append");
-    const body = toBytes(data);
-    const headers = headersOf({
-      "Content-Type": options.contentType, "If-Match": options.ifMatch, "Stream-Record-Match": options.recordMatch,
-      "Stream-Identity-Match": options.identityMatch, "Stream-Closed": options.close ? "true" : undefined,
-    });
-    if (producer) setProducer(headers, producer, lastSeq);
-    const connection = maxRetryAfter === undefined ? this.#connection : this.#connection.with({ maxRetryAfter });
-    const response = await this.client.post(this.url, { method: "POST", headers, body, signal }, body.length > 0, connection);
-    return {
-      offset: header(response, "Stream-Next-Offset"),
-      etag: response.headers.get("ETag") ?? undefined,
-      duplicate: producer !== undefined && response.status === 204 && body.length > 0,
-    };
+  append(value: T, options?: WriteOptions & { contentType?: undefined }): Promise<Appended>;
+  /** Appends data that is encoded already, exactly once. A JSON stream stores each element of an array as a message. */
+  append(data: string | Uint8Array, options: AppendOptions & WriteOptions): Promise<Appended>;
+  async append(value: unknown, options: WriteOptions & { contentType?: string } = {}): Promise<Appended> {
+    return append(this.client, this.#connection, this.url, encode(value, options.contentType), options);
+  }
+
+  /** Appends each value as a JSON message: all or none, and exactly once. Only an append that closes the stream may have no values. */
+  async appendAll(values: readonly T[], options: WriteOptions = {}): Promise<Appended> {
+    const content = encodeAll(values);
+    refuseOptions(options, ["contentType"], "the values are stored as JSON");
+    if (values.length === 0 && !options.close) throw new TypeError("there are no values to append");
+    return append(this.client, this.#connection, this.url, content, options);
+  }
+
+  /** Ends the stream, so that it takes no more appends and live reads end. It returns the final offset, and can be repeated. */
+  async close({ signal }: Cancel = {}): Promise<{ offset: string }> {
+    const { offset } = await append(this.client, this.#connection, this.url, { body: new Uint8Array() }, { close: true, signal });
+    return { offset };
+  }
+
+  /**
+   * Deletes the stream, and reports whether it has deleted one. Without `missingOk`, a missing stream is an error.
+   * If the client may read the stream, a retry spares a later stream of the same name.
+   */
+  async delete(options: DeleteOptions = {}): Promise<boolean> {
+    return remove(this.#connection, this.url, options);
   }
 
   /** Reads the snapshot and everything after it in one request, or in smaller ones if that is cut. `parts` are the appends of a stream that is not JSON. */
@@ -275,7 +242,7 @@ export class Stream<T = unknown> {
    * the server no longer has the reader's offset, it starts again with another `reset`. A trimmed State stream begins with its fold.
    */
   open({ compacted, maxBytes, signal }: OpenOptions & Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
-    if (maxBytes !== undefined && (!Number.isSafeInteger(maxBytes) || maxBytes < 1)) throw new TypeError("maxBytes is a positive integer");
+    checkMaxBytes(maxBytes);
     return interruptible(signal, (stop) => new Opening(this, this.#connection, { compacted, maxBytes }, stop).events());
   }
 

@@ -1,0 +1,152 @@
+// Creates streams, appends to them and deletes them.
+import { type Producer, refuseOptions, setProducer } from "./appender.js";
+import type { Client } from "./client.js";
+import { type Call, type Cancel, checkedHeaders, type Connection, type Delivery, header } from "./connection.js";
+import { hasCode, hasStatus, isTemporary } from "./errors.js";
+import type { Content } from "./messages.js";
+import { isCreated, statusIs } from "./proofs.js";
+
+export interface Attrs {
+  title?: string;
+  metadata?: Record<string, unknown>;
+}
+
+export interface CreateOptions {
+  contentType: string;
+  attrs?: Attrs;
+  ttlSeconds?: number;
+  /** Creates a stream again that a restore has lost, so that providers upload their copies of it. */
+  identity?: string;
+}
+
+export interface AppendOptions {
+  contentType: string;
+  /** Append only if the stream has this ETag. Otherwise the error has status 412. */
+  ifMatch?: string;
+  /** Append only if the JSON stream has this many messages. Otherwise the error has status 412. */
+  recordMatch?: number;
+  /** Append only if the stream has this identity. Otherwise the error has status 412. A server that reports no identity in `head` ignores it. */
+  identityMatch?: string;
+  /** The SDK has producers of its own. Yours also makes an append exactly-once across a restart of your program, and is retried without a time limit. */
+  producer?: Producer;
+  close?: boolean;
+}
+
+/** The options of `Stream.append` and `Stream.appendAll`, apart from the content type. */
+export interface WriteOptions extends Omit<AppendOptions, "contentType">, Cancel {
+  /**
+   * Create the stream if it is missing, with these settings. A stream that exists keeps its own. A missing stream fails
+   * `ifMatch`, `identityMatch` and a `recordMatch` above 0, so the error then has status 404.
+   */
+  create?: boolean | Pick<CreateOptions, "attrs" | "ttlSeconds">;
+  /** The append takes all the producer's numbers up to this one. */
+  lastSeq?: number;
+  /** The most seconds of a `Retry-After` that are obeyed. */
+  maxRetryAfter?: number;
+}
+
+export interface Appended {
+  offset: string;
+  /** For the next conditional append. A duplicate may have none, and in a transaction only an operation with `ifMatch` has one. */
+  etag?: string;
+  /** The server had the append of your `producer` already. */
+  duplicate: boolean;
+}
+
+export interface DeleteOptions extends Cancel {
+  /** Return `false` for a missing stream instead of throwing. */
+  missingOk?: boolean;
+}
+
+/** How often one attempt creates a stream that is missing again when the append arrives. */
+const maxCreations = 3;
+
+/** Returns JSON in ASCII, which a header can carry. */
+const asciiJson = (value: unknown): string => JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+export function headersOf(values: Record<string, string | number | undefined>): Headers {
+  return checkedHeaders(Object.entries(values).flatMap(([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]])));
+}
+
+/** Returns the headers of the PUT that creates a stream. */
+export function creationHeaders(connection: Connection, { contentType, attrs, ttlSeconds, identity }: Partial<CreateOptions>): Headers {
+  connection.checkTtl(ttlSeconds);
+  return headersOf({ "Content-Type": contentType, "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds, "Stream-Identity": identity });
+}
+
+export async function append(client: Client, shared: Connection, url: string, { body, contentType }: Content, options: WriteOptions): Promise<Appended> {
+  const { producer, lastSeq, maxRetryAfter, create, ifMatch, recordMatch, identityMatch, signal } = options;
+  if (lastSeq !== undefined && !producer) throw new TypeError("lastSeq needs a producer");
+  refuseOptions(options, ["producerId", "producerEpoch", "producerSeq"], "pass producer: { id, epoch, seq }");
+  refuseOptions(options, ["seq"], "use handle().append");
+  const headers = headersOf({
+    "Content-Type": contentType, "If-Match": ifMatch, "Stream-Record-Match": recordMatch,
+    "Stream-Identity-Match": identityMatch, "Stream-Closed": options.close ? "true" : undefined,
+  });
+  if (producer) setProducer(headers, producer, lastSeq);
+  const connection = maxRetryAfter === undefined ? shared : shared.with({ maxRetryAfter });
+  const { attrs, ttlSeconds } = typeof create === "object" ? { ...create } : {};
+  const creation = create && (ifMatch ?? identityMatch) === undefined && !recordMatch ? creationHeaders(connection, { contentType, attrs, ttlSeconds }) : undefined;
+  const send = creation && ((post: Call, delivery: Delivery) => postOrCreate(connection, url, post, creation, delivery));
+  const response = await client.post(url, { method: "POST", headers, body, signal }, body.length > 0, connection, send);
+  return {
+    offset: header(response, "Stream-Next-Offset"),
+    etag: response.headers.get("ETag") ?? undefined,
+    duplicate: producer !== undefined && response.status === 204 && body.length > 0,
+  };
+}
+
+/**
+ * Makes one attempt at an append that creates its stream. The POST and the PUT carry the same producer numbers, so the server
+ * recognizes a retry of either. Every attempt begins with the POST, because only a PUT that creates the stream checks the producer.
+ */
+async function postOrCreate(connection: Connection, url: string, post: Call, creation: Headers, delivery: Delivery): Promise<Response> {
+  const headers = new Headers(creation);
+  new Headers(post.headers).forEach((value, name) => {
+    if (name.startsWith("producer-") || name === "stream-closed") headers.set(name, value);
+  });
+  const put = (call: Call, sent?: Delivery): Promise<Response | undefined> =>
+    connection.once(url, { ...call, method: "PUT", signal: post.signal, proof: isCreated }, sent).catch((error: unknown) => {
+      if (hasStatus(error, 409) && !error.code.startsWith("producer-")) return undefined; // it exists with other settings
+      throw error;
+    });
+  for (let creations = 0; ; creations++) {
+    try {
+      return await connection.once(url, post, delivery);
+    } catch (error) {
+      if (!hasCode(error, "stream-not-found") || creations === maxCreations) throw error;
+    }
+    try {
+      // A 201 has stored the body, even if a relay has dropped the producer's headers.
+      const response = await put({ headers, body: post.body }, delivery);
+      if (response?.status === 201) return response;
+    } catch (error) {
+      // Below feature version 8, a server refuses a PUT with a producer.
+      if (!hasStatus(error, 400) || !["invalid-header", ""].includes(error.code)) throw error;
+      await put({ headers: creation });
+    }
+  }
+}
+
+/** Deletes a stream, and reports whether there was one. */
+export async function remove(connection: Connection, url: string, { missingOk, signal }: DeleteOptions): Promise<boolean> {
+  // The identity makes a repeated or delayed request spare a later stream of this name.
+  let seen = true;
+  const head = await connection.request(url, { method: "HEAD", signal }).catch((error: unknown) => {
+    if (isTemporary(error)) throw error;
+    seen = !hasStatus(error, 404, 410); // a deletion needs no permission to read, and gets its own refusal
+  });
+  const headers = headersOf({ "Stream-Identity-Match": head?.headers.get("Stream-Identity") ?? undefined });
+  let uncertain = false; // an earlier attempt may have deleted it
+  return connection.retry(url, signal, async () => {
+    const delivery = { possible: false };
+    try {
+      await connection.once(url, { method: "DELETE", headers, signal, proof: statusIs(204) }, delivery);
+      return true;
+    } catch (error) {
+      if ((uncertain || missingOk) && hasCode(error, "stream-not-found", "stream-gone", "identity-mismatch")) return uncertain;
+      uncertain ||= seen && delivery.possible;
+      throw error;
+    }
+  });
+}
