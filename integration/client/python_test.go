@@ -113,7 +113,7 @@ func TestPythonPackageSubjects(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
 	onEachPython(t, func(run func(...string)) {
-		for _, subject := range []string{"argument", "exit", "read", "transport"} {
+		for _, subject := range []string{"argument", "everyday", "exit", "read", "transport"} {
 			run(subject+"_cases.py", server.URL())
 		}
 	})

@@ -7,10 +7,11 @@ from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import Self
 
 import httpx
 
-from ._connection import Connection, Retries, Stopwatch, has_offset
+from ._connection import Connection, Proof, Retries, Stopwatch, has_offset
 from ._errors import (
     FAILURES,
     UnknownOutcomeError,
@@ -35,6 +36,16 @@ class _Producer:
     epoch: int = 0
     seq: int = 0
 
+    def restarted(self) -> Self:
+        return replace(self, epoch=self.epoch + 1, seq=0)
+
+    def headers(self) -> dict[str, object]:
+        return {
+            "Producer-Id": self.id,
+            "Producer-Epoch": self.epoch,
+            "Producer-Seq": self.seq,
+        }
+
 
 class Appender:
     """A producer serves one append at a time, so concurrent ones are independent."""
@@ -50,45 +61,22 @@ class Appender:
         headers: Mapping[str, object],
         body: bytes,
         series: set[str],
+        creation: Mapping[str, object] | None = None,
     ) -> httpx.Response:
-        """Series collects the producers of appends that must have no gap between them."""
-        retries = Retries(connection, min(connection.retry_for, RETRY_FOR))
+        """Series collects the producers of appends that must have no gap between them.
+
+        Creation has the headers of the PUT that creates a missing stream.
+        """
         pool = self._pools.setdefault(os.getpid(), _Pool())
-        producer, stored = pool.take(path), False
-        uncertain = False  # an earlier attempt may have been stored
+        call = _Append(connection, path, headers, body, pool.take(path))
+        stored = False
         try:
-            while True:
-                numbers = {
-                    "Producer-Id": producer.id,
-                    "Producer-Epoch": producer.epoch,
-                    "Producer-Seq": producer.seq,
-                }
-                request = connection.build(
-                    "POST", path, {**headers, **numbers}, body=body
-                )
-                if uncertain:
-                    request.stream = Upload(body, partial(_check_age, retries.watch))
-                try:
-                    response = await retries.attempt(request, _is_appended)
-                    stored = True
-                    series.add(producer.id)
-                    return response
-                except FAILURES as error:
-                    if _forgot(error) and producer.seq > 0 and not uncertain:
-                        if producer.id in series:
-                            raise _lost() from error
-                        producer = _Producer()
-                    elif is_lasting(error):
-                        if uncertain and not _settles(error):
-                            raise _unknown(error) from error
-                        raise
-                    else:
-                        uncertain = uncertain or may_be_applied(error)
-                        if not await retries.pause(error):
-                            ending = _unknown if uncertain else retries.exhausted
-                            raise ending(error) from error
+            response = await call.run(series, creation)
+            stored = True
+            series.add(call.producer.id)
+            return response
         except RuntimeError as error:  # as when another thread closes the bucket
-            if uncertain:
+            if call.uncertain:
                 raise _unknown(error) from error
             raise
         finally:
@@ -96,9 +84,102 @@ class Appender:
             # under it would be dropped. A new epoch also keeps a request that is still
             # on its way from being stored after the next append.
             if stored:
-                pool.release(path, replace(producer, seq=producer.seq + 1))
+                pool.release(path, replace(call.producer, seq=call.producer.seq + 1))
             else:
-                pool.release(path, _Producer(producer.id, producer.epoch + 1))
+                pool.release(path, call.producer.restarted())
+
+
+class _Append:
+    """The requests of one append. They share its producer and its time limit."""
+
+    def __init__(
+        self,
+        connection: Connection,
+        path: str,
+        headers: Mapping[str, object],
+        body: bytes,
+        producer: _Producer,
+    ) -> None:
+        self._connection, self._path = connection, path
+        self._headers, self._body = headers, body
+        self._retries = Retries(connection, min(connection.retry_for, RETRY_FOR))
+        self.producer = producer
+        self.uncertain = False  # an earlier attempt may have been stored
+
+    async def run(
+        self, series: set[str], creation: Mapping[str, object] | None
+    ) -> httpx.Response:
+        missed = False
+        while True:
+            try:
+                return await self._send("POST", self._headers, _is_appended)
+            except UrsulaError as error:
+                if _forgot(error) and self.producer.seq > 0 and not self.uncertain:
+                    if self.producer.id in series:
+                        raise _lost() from error
+                    self.producer = _Producer()
+                elif creation is not None and error.code == "stream-not-found":
+                    if missed:  # the stream was deleted again
+                        await self._pause(error)
+                    missed = True
+                    if response := await self._create(creation):
+                        return response
+                elif self.uncertain and not _settles(error):
+                    raise _unknown(error) from error
+                else:
+                    raise
+
+    async def _create(self, creation: Mapping[str, object]) -> httpx.Response | None:
+        """Make the stream exist. Return the response if that has stored the data."""
+        if self.producer.seq > 0:  # a new stream takes only the number 0
+            self.producer = self.producer.restarted()
+        headers = {**creation, "Stream-Closed": self._headers.get("Stream-Closed")}
+        try:
+            try:
+                response = await self._send("PUT", headers, has_offset)
+                # A 201 has stored the data even if a relay has dropped the producer.
+                return response if response.status_code == 201 else None
+            except UrsulaError as error:
+                # Before feature version 8, the server refuses a producer in a PUT.
+                if error.status != 400 or error.code not in ("invalid-header", ""):
+                    raise
+            await self._send("PUT", creation, has_offset, with_data=False)
+        except UrsulaError as error:
+            if error.status != 409:  # or the stream exists, with other settings
+                if self.uncertain:
+                    raise _unknown(error) from error
+                raise
+        return None
+
+    async def _send(
+        self,
+        method: str,
+        headers: Mapping[str, object],
+        proof: Proof,
+        with_data: bool = True,
+    ) -> httpx.Response:
+        """Retry one request. An UrsulaError is its non-retryable refusal."""
+        body = self._body if with_data else None
+        if with_data:
+            headers = {**headers, **self.producer.headers()}
+        while True:
+            request = self._connection.build(method, self._path, headers, body=body)
+            if body and self.uncertain:
+                request.stream = Upload(body, partial(_check_age, self._retries.watch))
+            try:
+                return await self._retries.attempt(request, proof)
+            except FAILURES as error:
+                if is_lasting(error):
+                    if self.uncertain and not isinstance(error, UrsulaError):
+                        raise _unknown(error) from error
+                    raise
+                self.uncertain |= with_data and may_be_applied(error)
+                await self._pause(error)
+
+    async def _pause(self, error: Exception) -> None:
+        if not await self._retries.pause(error):
+            ending = _unknown if self.uncertain else self._retries.exhausted
+            raise ending(error) from error
 
 
 class _Pool:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from ._connection import log
+from ._json import Default
 
 T = TypeVar("T")
 
@@ -44,13 +45,37 @@ def checked_attrs(attrs: Mapping[str, object]) -> dict[str, object]:
     return dict(attrs)
 
 
+def creation_options(create: bool | Mapping[str, Any] | None) -> dict[str, Any] | None:
+    """Return the options of an append's create, or None if it creates nothing."""
+    if create is None or isinstance(create, bool):
+        return {} if create else None
+    if not isinstance(create, Mapping):
+        raise TypeError("create is a bool, or a dict with attrs and ttl_seconds")
+    if unknown := sorted(create.keys() - {"attrs", "ttl_seconds"}):
+        raise ValueError(f"create takes attrs and ttl_seconds, not {unknown}")
+    return dict(create)
+
+
+def check_target(target: object, kind: type) -> None:
+    if not isinstance(target, kind):
+        raise TypeError(
+            f"the target of a fork has the type {kind.__name__}, not"
+            f' {type(target).__name__}: use fork(bucket.stream("NAME"))'
+        )
+
+
 def creation_headers(
-    name: str, attrs: Mapping[str, object] | None, ttl_seconds: float | None
+    name: str,
+    default: Default | None,
+    attrs: Mapping[str, object] | None = None,
+    ttl_seconds: float | None = None,
 ) -> dict[str, object]:
     ttl = whole(ttl_seconds)
     if str(ttl) == "0":
         log.warning(
             "ttl_seconds=0 expires the stream %s at once; for no TTL, pass None", name
         )
-    text = json.dumps(checked_attrs(attrs), allow_nan=False) if attrs else None  # ASCII
+    text = None
+    if attrs:  # a header is ASCII
+        text = json.dumps(checked_attrs(attrs), allow_nan=False, default=default)
     return {"Stream-Attrs": text, "Stream-TTL": ttl}

@@ -6,8 +6,10 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 import httpx
 
+from ._arguments import check_target
 from ._bucket import AsyncBucket
 from ._job import Job
+from ._json import Default
 from ._runtime import Blocking, finish
 from ._steps import Steps
 from ._stream import AsyncStream
@@ -62,6 +64,7 @@ class Stream:
     close = _method(AsyncStream.close, finish)
     delete = _method(AsyncStream.delete, finish)
     read = _method(AsyncStream.read, Steps)
+    last = _method(AsyncStream.last, finish)
     head = _method(AsyncStream.head, finish)
     attrs = _method(AsyncStream.attrs, finish)
     set_attrs = _method(AsyncStream.set_attrs, finish)
@@ -76,6 +79,7 @@ class Stream:
         ttl_seconds: float | None = None,
     ) -> "Stream":
         """Create the target as a fork of this stream, as AsyncStream.fork does."""
+        check_target(target, Stream)
         finish(
             self._async.fork(
                 target._async,
@@ -100,9 +104,12 @@ class Bucket:
         retry_for: float = 60,
         on_retry: Callable[[Exception], object] | None = None,
         http: httpx.Client | None = None,
+        json_default: Default | None = None,
     ) -> None:
         self._async = AsyncBucket.__new__(AsyncBucket)  # with another runtime
-        self._async._open(Blocking(http), server, bucket, token, retry_for, on_retry)
+        self._async._open(
+            Blocking(http), server, bucket, token, retry_for, on_retry, json_default
+        )
 
     def __enter__(self) -> Self:
         return self

@@ -10,6 +10,7 @@ import httpx
 
 from ._appender import Appender
 from ._connection import Connection, has_fields, log
+from ._json import Default
 from ._runtime import Asyncio, Runtime
 from ._steps import AsyncSteps
 from ._stream import AsyncStream
@@ -21,6 +22,7 @@ class AsyncBucket:
 
     Failures that can pass are retried for retry_for seconds, and given to on_retry.
     http is a client with your own TLS, proxy, auth or timeout. You close it yourself.
+    json_default converts dates, models and the like, as default of json.dumps does.
     """
 
     def __init__(
@@ -32,8 +34,11 @@ class AsyncBucket:
         retry_for: float = 60,
         on_retry: Callable[[Exception], object] | None = None,
         http: httpx.AsyncClient | None = None,
+        json_default: Default | None = None,
     ) -> None:
-        self._open(Asyncio(http), server, bucket, token, retry_for, on_retry)
+        self._open(
+            Asyncio(http), server, bucket, token, retry_for, on_retry, json_default
+        )
 
     def _open(
         self,
@@ -43,9 +48,12 @@ class AsyncBucket:
         token: str | None,
         retry_for: float,
         on_retry: Callable[[Exception], object] | None,
+        json_default: Default | None,
     ) -> None:
         url = server_url(server)
-        self._connection = Connection(runtime, url, token, retry_for, on_retry)
+        self._connection = Connection(
+            runtime, url, token, retry_for, on_retry, json_default
+        )
         self._root, self._listing = root_path(bucket), listing_path(bucket)
         self._appender = Appender()
         if root := trailing_root(url):
@@ -83,13 +91,16 @@ class AsyncBucket:
         return AsyncStream(connection, self._appender, *locate(path))
 
     def streams(
-        self, prefix: str = "", *, deleted: bool = False
+        self, prefix: str = "", *, deleted: bool = False, attrs: bool = False
     ) -> AsyncSteps[dict[str, Any]]:
         """Yield the entries of the listing, in the order of their stream_id.
 
         With deleted, they are the deleted or expired streams that forks still read.
+        With attrs, the entry of each stream that you may read has its "attrs".
         """
         query = {"prefix": prefix} | ({"deleted": "true"} if deleted else {})
+        if attrs:
+            query["attrs"] = "true"
         entries: deque[dict[str, Any]] = deque()
         more = True
 

@@ -23,6 +23,7 @@ from ._errors import (
     refusal,
     retry_after,
 )
+from ._json import Default
 from ._libraries import translated
 from ._runtime import Runtime
 from ._transfers import PIECE_BYTES, Download, Upload
@@ -82,6 +83,7 @@ class Connection:
     token: str | None = field(repr=False)
     retry_for: float
     on_retry: Callable[[Exception], object] | None
+    json_default: Default | None = None
 
     def __post_init__(self) -> None:
         # The error of httpx would put the token into logs.
@@ -91,6 +93,8 @@ class Connection:
             raise ValueError("retry_for is a number of seconds from 0 on")
         if inspect.iscoroutinefunction(self.on_retry):
             raise TypeError("on_retry is a plain function, and is not awaited")
+        if self.json_default is not None and not callable(self.json_default):
+            raise TypeError("json_default is a function, like default of json.dumps")
 
     def build(
         self,

@@ -1,13 +1,15 @@
 """Reads a stream in batches, and resumes a cut response in smaller pages."""
 
 import math
+from collections import deque
 from collections.abc import Mapping
+from dataclasses import replace
 
 import httpx
 
 from ._connection import Connection, Proof, Retries, allow_poll, has_offset
 from ._errors import FAILURES, ForeignAnswerError, UrsulaError, is_lasting
-from ._responses import LINES, Batch, is_cut, join
+from ._responses import LINES, Batch, is_cut, join, lines
 from ._transfers import PIECE_BYTES, Download
 
 Query = Mapping[str, str | int]
@@ -60,6 +62,8 @@ class Reader:
     ) -> None:
         self._connection, self._path, self._live = connection, path, live
         self._max_bytes, self._ended = max_bytes, False
+        record = start.get("record")
+        self._record = record if isinstance(record, int) else None  # of the next batch
         self._begin(start)
 
     def _begin(self, start: Query) -> None:
@@ -72,11 +76,19 @@ class Reader:
         """Return the next batch, or None after the last."""
         while not self._ended:
             polled = "live" in self._start
-            batch = await self._batch()
+            batch = self._numbered(await self._batch())
             self._ended = batch.closed or (batch.up_to_date and not self._live)
             if batch.data or batch.closed or not polled:
                 return batch
         return None
+
+    def _numbered(self, batch: Batch) -> Batch:
+        """Count the messages, because a response to a read by offset has no numbers."""
+        first = self._record if batch.first_record is None else batch.first_record
+        if first is None:
+            return batch
+        self._record = first + len(lines(batch))
+        return replace(batch, first_record=first)
 
     async def _batch(self) -> Batch:
         limit = math.inf if self._live else self._connection.retry_for
@@ -106,7 +118,7 @@ class Reader:
     async def _page(self, retries: Retries) -> httpx.Response:
         while True:
             query, download = dict(self._query), Download()
-            if self._page_bytes and "record" in query:
+            if self._page_bytes and "offset" not in query:
                 query["max_records"] = 1  # only the next read, by offset, has max_bytes
             elif self._page_bytes:
                 query["max_bytes"] = self._page_bytes
@@ -149,3 +161,35 @@ class Reader:
             if cursor := response.headers.get("Stream-Cursor"):
                 query["cursor"] = cursor
         return query
+
+
+async def read_last(connection: Connection, path: str, count: int) -> Batch:
+    """Return the last messages before the tail that the final response reports.
+
+    Further pages are read by offset, which no other stream of this name accepts.
+    """
+    retries = Retries(connection, connection.retry_for)
+    while True:
+        reader = Reader(connection, path, {"tail_records": count}, False, None)
+        kept: deque[bytes] = deque(maxlen=count)
+        last, following = None, None
+        try:
+            while batch := await reader.step():
+                last, messages = batch, lines(batch)
+                kept.extend(messages)
+                if batch.first_record is not None:
+                    following = batch.first_record + len(messages)
+        except UrsulaError as error:
+            if last is None or error.status != 410:
+                raise
+            # The stream was trimmed or replaced between two pages.
+            if not await retries.pause(error):
+                raise retries.exhausted(error) from error
+        else:
+            assert last
+            return replace(
+                last,
+                data=b"".join(line + b"\n" for line in kept),
+                content_type=LINES,
+                first_record=None if following is None else following - len(kept),
+            )

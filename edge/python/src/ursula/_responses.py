@@ -2,13 +2,13 @@
 
 import base64
 import json
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Self
 
 import httpx
 
-from ._json import JSON, array
+from ._json import JSON, array, elements
 
 LINES = "application/x-ndjson"
 
@@ -39,6 +39,8 @@ class Batch:
     offset: str
     up_to_date: bool
     closed: bool
+    first_record: int | None = field(default=None, compare=False)
+    """The number of the first message, after last and in a read by record."""
 
     @cached_property
     def messages(self) -> list[Any]:
@@ -55,23 +57,33 @@ class Batch:
     @classmethod
     def of(cls, response: httpx.Response) -> Self:
         headers = response.headers
+        start = headers.get("Stream-Record-Start", "")
         return cls(
             data=response.content,
             content_type=headers.get("Content-Type", "").partition(";")[0],
             offset=headers["Stream-Next-Offset"],
             up_to_date="Stream-Up-To-Date" in headers,
             closed="Stream-Closed" in headers,
+            first_record=int(start) if start.isdecimal() else None,
         )
+
+
+def lines(batch: Batch) -> list[bytes]:
+    """Return the messages of a JSON stream's batch, without parsing them."""
+    if batch.data and batch.content_type.lower() == JSON:
+        return elements(batch.data)
+    return batch.data.splitlines()
 
 
 def join(pages: list[Batch]) -> Batch:
     """Return consecutive pages of one content type as one batch."""
     if len(pages) == 1:
         return pages[0]
+    last = replace(pages[-1], first_record=pages[0].first_record)
     if pages[0].content_type.lower() == JSON:  # each page is an array
         parts = (page.data.strip()[1:-1].strip() for page in pages)
-        return replace(pages[-1], data=array(part for part in parts if part))
-    return replace(pages[-1], data=b"".join(page.data for page in pages))
+        return replace(last, data=array(part for part in parts if part))
+    return replace(last, data=b"".join(page.data for page in pages))
 
 
 @dataclass(frozen=True)

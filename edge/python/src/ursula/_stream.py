@@ -7,11 +7,19 @@ from typing import Any
 import httpx
 
 from ._appender import Appender
-from ._arguments import Data, checked_attrs, creation_headers, to_bytes, whole
+from ._arguments import (
+    Data,
+    check_target,
+    checked_attrs,
+    creation_headers,
+    creation_options,
+    to_bytes,
+    whole,
+)
 from ._connection import Connection, Retries, has_fields, has_offset
 from ._errors import FAILURES, UrsulaError, is_lasting, may_be_applied
 from ._json import JSON, array, encode
-from ._reader import MAX_BYTES, Query, Reader, read_proof, read_request
+from ._reader import MAX_BYTES, Query, Reader, read_last, read_proof, read_request
 from ._responses import Batch, Head
 from ._steps import AsyncSteps
 from ._urls import stream_path
@@ -26,6 +34,7 @@ class AsyncStream:
     ) -> None:
         self._connection, self._appender = connection, appender
         self._path = stream_path(root, name)
+        self._default = connection.json_default
         self._attrs_path = stream_path(f"{root}/__ds/attrs", name)
         self.name, self.url = name, connection.server + self._path
 
@@ -40,36 +49,51 @@ class AsyncStream:
 
         If it has other options or attributes, or is closed, the status is 409.
         """
-        headers = creation_headers(self.name, attrs, ttl_seconds)
+        headers = creation_headers(self.name, self._default, attrs, ttl_seconds)
         await self._put(headers | {"Content-Type": content_type})
 
     async def append(
-        self, *messages: object, close: bool = False, record_match: int | None = None
+        self,
+        *messages: object,
+        close: bool = False,
+        record_match: int | None = None,
+        create: bool | Mapping[str, Any] = False,
     ) -> str:
         """Store JSON messages exactly once, and return the offset after them.
 
         With record_match, the stream must have so many messages before.
+        With create, a missing stream is created, unless record_match is above 0.
+        create is True, or has the attrs and ttl_seconds for a new stream.
         """
         if not messages:
             raise ValueError("an append has at least one message")
-        return await self._append(
-            array(map(encode, messages)), JSON, close, record_match
-        )
+        body = array(encode(message, self._default) for message in messages)
+        return await self._append(body, JSON, close, record_match, create=create)
 
     async def append_bytes(
-        self, data: Data, content_type: str, *, close: bool = False
+        self,
+        data: Data,
+        content_type: str,
+        *,
+        close: bool = False,
+        create: bool | Mapping[str, Any] = False,
     ) -> str:
         """Store bytes exactly once, and return the offset after them.
 
         Text is stored as UTF-8. A file or an iterable is first read into memory.
+        create is as for append, and gives a new stream the content_type.
         """
         if not data:
             raise ValueError("an append has at least one byte")
-        return await self._append(await to_bytes(data), content_type, close)
+        return await self._append(
+            await to_bytes(data), content_type, close, create=create
+        )
 
     def writer(self, *, interval: float = 0.1) -> AsyncWriter:
         """Return a writer that sends an append at most every interval seconds."""
-        return AsyncWriter(self._connection.runtime, self._bind, interval, self.url)
+        return AsyncWriter(
+            self._connection.runtime, self._bind, interval, self.url, self._default
+        )
 
     async def _bind(self) -> Append:
         """Return an append that fails if the stream is replaced, or loses earlier ones."""
@@ -86,20 +110,28 @@ class AsyncStream:
         request = self._connection.build("POST", self._path, {"Stream-Closed": "true"})
         await self._connection.request(request, _is_done)
 
-    async def delete(self) -> None:
-        """Delete the stream. If it is missing, or hidden from you, the status is 404."""
+    async def delete(self, *, missing_ok: bool = False) -> bool:
+        """Delete the stream. If it is missing, or hidden from you, the status is 404.
+
+        With missing_ok, the result is then False. If a response is lost, the result
+        is whether the stream existed when the call began.
+        """
         retries = Retries(self._connection, self._connection.retry_for)
+        try:
+            identity, existed = (await self.head()).identity, True
+        except UrsulaError as error:  # deleting needs no permission to read
+            identity, existed = None, error.status not in (404, 410)
         # A repeated or delayed request must spare a later stream of this name.
-        headers = {"Stream-Identity-Match": await self._identity()}
+        headers = {"Stream-Identity-Match": identity}
         request = self._connection.build("DELETE", self._path, headers)
         uncertain = False  # an earlier attempt may have deleted it
         while True:
             try:
                 await retries.attempt(request, _is_done)
-                return
+                return True
             except FAILURES as error:
-                if uncertain and _is_missing(error):
-                    return
+                if (uncertain or missing_ok) and _is_missing(error):
+                    return uncertain and existed
                 if is_lasting(error):
                     raise
                 uncertain = uncertain or may_be_applied(error)
@@ -132,6 +164,13 @@ class AsyncStream:
         reader = Reader(self._connection, self._path, start, live, max_bytes)
         return AsyncSteps(reader.step)
 
+    async def last(self, count: int = 1) -> Batch:
+        """Return the last count messages of a JSON stream, or all if it has fewer."""
+        count = whole(count)
+        if type(count) is not int or not 0 <= count < 2**53:
+            raise ValueError("count is a whole number from 0 to 2**53-1")
+        return await read_last(self._connection, self._path, count)
+
     async def head(self) -> Head:
         """Return the stream's state."""
         request = self._connection.build("HEAD", self._path)
@@ -144,7 +183,10 @@ class AsyncStream:
 
     async def set_attrs(self, attrs: Mapping[str, object]) -> None:
         """Replace all attributes. It takes the permission create."""
-        headers, body = {"Content-Type": JSON}, encode(checked_attrs(attrs))
+        headers, body = (
+            {"Content-Type": JSON},
+            encode(checked_attrs(attrs), self._default),
+        )
         request = self._connection.build("PUT", self._attrs_path, headers, body=body)
         await self._connection.request(request, _is_done)
 
@@ -161,9 +203,10 @@ class AsyncStream:
 
         It inherits all data, or that before an offset, or the messages 0 to record-1.
         """
+        check_target(target, AsyncStream)
         if target._connection.server != self._connection.server:
             raise ValueError("a fork is on the server of its source")
-        headers = creation_headers(target.name, attrs, ttl_seconds)
+        headers = creation_headers(target.name, self._default, attrs, ttl_seconds)
         if record is not None:
             if offset is not None:
                 raise ValueError("a fork is at an offset or at a record, not at both")
@@ -200,6 +243,7 @@ class AsyncStream:
         record_match: int | None = None,
         identity: str | None = None,
         series: set[str] | None = None,
+        create: bool | Mapping[str, Any] = False,
     ) -> str:
         headers = {
             "Content-Type": content_type,
@@ -207,9 +251,15 @@ class AsyncStream:
             "Stream-Identity-Match": identity,
             "Stream-Record-Match": whole(record_match),
         }
+        creation = None
+        if (options := creation_options(create)) is not None:
+            creation = creation_headers(self.name, self._default, **options)
+            creation["Content-Type"] = content_type
+        if record_match not in (None, 0):
+            creation = None  # a new stream cannot meet the condition
         series = set() if series is None else series
         answer = await self._appender.append(
-            self._connection, self._path, headers, body, series
+            self._connection, self._path, headers, body, series, creation
         )
         return answer.headers["Stream-Next-Offset"]
 

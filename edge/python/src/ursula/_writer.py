@@ -12,7 +12,7 @@ from typing import Self
 
 from ._connection import log
 from ._errors import UrsulaError, describe
-from ._json import array, encode
+from ._json import Default, array, encode
 from ._runtime import Runtime, Task
 
 Append = Callable[[bytes], Awaitable[object]]
@@ -57,10 +57,12 @@ class AsyncWriter:
         bind: Callable[[], Awaitable[Append]],
         interval: float,
         url: str = "the stream",
+        default: Default | None = None,
     ) -> None:
         if not 0 <= interval < math.inf:
             raise ValueError("interval is a number of seconds from 0 on")
         self._runtime, self._bind, self._interval = runtime, bind, interval
+        self._default = default
         self._task: Task | None = None
         self._lock = threading.Lock()  # for the fields below; never held during a wait
         self._changed = runtime.event()  # replaced after each use
@@ -124,7 +126,7 @@ class AsyncWriter:
     async def add(self, message: object) -> None:
         """Queue a message. It raises the error of an earlier append."""
         self._check_process()
-        data = encode(message)
+        data = encode(message, self._default)
         while True:
             with self._lock:
                 if self._failure:
