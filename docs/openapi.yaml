@@ -69,6 +69,24 @@ paths:
           in: header
           description: The identity of the new stream, in place of one that the server chooses. An existing stream must have it.
           schema: { $ref: "#/components/schemas/identity" }
+        - name: Producer-Id
+          in: header
+          description: |
+            Name of the writer of the body, as on an append. Only a request that creates the stream records it; after a 200, append the body
+            with the same headers. It gets 400 without a first message, on a fork, and until the cluster has feature version 8.
+          schema: { type: string, minLength: 1, maxLength: 256 }
+        - name: Producer-Epoch
+          in: header
+          description: The producer's first epoch.
+          schema: { $ref: "#/components/schemas/integer" }
+        - name: Producer-Seq
+          in: header
+          description: Number of the body in its epoch.
+          schema: { type: integer, enum: [0] }
+        - name: Producer-Seq-Range
+          in: header
+          description: In place of Producer-Seq, the first and last of several numbers that the body takes.
+          schema: { type: string, pattern: "^0-[0-9]+$" }
       requestBody: { $ref: "#/components/requestBodies/data" }
       responses: &createStreamResponses
         "201":
@@ -84,6 +102,12 @@ paths:
             Location:
               required: true
               schema: { type: string }
+            Producer-Epoch:
+              description: The recorded producer's epoch.
+              schema: { $ref: "#/components/schemas/integer" }
+            Producer-Seq:
+              description: The recorded producer's last sequence number.
+              schema: { $ref: "#/components/schemas/integer" }
             Warning:
               description: The path contains `/__ds/subscriptions/`, but names a stream. The text has the URL of the subscription.
               schema: { type: string }

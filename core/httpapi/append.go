@@ -101,10 +101,14 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 	}
 	setRecords(head, result.Records)
 	if c.Producer.ID != "" {
-		setUint(head, hProducerEpoch, result.Producer.Epoch)
-		setUint(head, hProducerSeq, result.Producer.Seq)
+		setProducer(head, result.Producer)
 	}
 	w.WriteHeader(appendStatus(c, result))
+}
+
+func setProducer(head http.Header, p stream.Producer) {
+	setUint(head, hProducerEpoch, p.Epoch)
+	setUint(head, hProducerSeq, p.Seq)
 }
 
 // precheck looks up the stream, and returns an error if the append is certain to fail. That saves
@@ -266,7 +270,7 @@ func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result
 	}
 }
 
-// parseProducerRange parses the producer headers of an append, which may have "Producer-Seq-Range:
+// parseProducerRange parses the producer headers of a write, which may have "Producer-Seq-Range:
 // FIRST-LAST" in place of Producer-Seq. For a range, it returns LAST in p.Seq, and LAST minus FIRST
 // in span.
 //

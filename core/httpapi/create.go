@@ -46,6 +46,9 @@ func (h *creator) create(w http.ResponseWriter, r *http.Request, t target) error
 	if err = b.read(r, h.bodies.maxBody); err == nil {
 		err = h.createBody(c, b, r)
 	}
+	if err == nil && c.Producer.ID != "" && len(c.Data) == 0 {
+		err = errProducerWithoutData
+	}
 	if err != nil {
 		b.release(true)
 		return err
@@ -61,6 +64,10 @@ func (h *creator) create(w http.ResponseWriter, r *http.Request, t target) error
 	h.created(w, r, t, &result)
 	return nil
 }
+
+// errProducerWithoutData keeps a PUT from using up sequence number 0 without data. The producer's
+// first append would be dropped as a duplicate.
+var errProducerWithoutData = fmt.Errorf("%w: a PUT with producer headers needs a first message", errHeader)
 
 // pinnedNameError is stream.ErrExists for the name of a deleted stream that forks still read.
 type pinnedNameError struct{}
@@ -107,6 +114,9 @@ func (h *creator) created(w http.ResponseWriter, r *http.Request, t target, resu
 	if result.Closed {
 		head[hStreamClosed] = yes
 	}
+	if result.Producer.ID != "" {
+		setProducer(head, result.Producer)
+	}
 	status := http.StatusOK
 	if result.Created {
 		setLocation(head, r, h.public.base(r), t)
@@ -129,6 +139,9 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	if c.Identity, err = parseIdentity(r.Header, hIdentity); err != nil {
 		return nil, err
 	}
+	if err = createProducer(c, r.Header); err != nil {
+		return nil, err
+	}
 	if attributes, found := header(r.Header, hStreamAttributes); found {
 		if c.Attributes, err = parseAttributes([]byte(attributes)); err != nil {
 			return nil, err
@@ -141,6 +154,20 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 		c.ContentType = stream.DefaultContentType
 	}
 	return c, nil
+}
+
+// createProducer sets the producer of the stream's initial data, if the request has one.
+func createProducer(c *stream.Command, head http.Header) (err error) {
+	c.Producer, c.SeqSpan, err = parseProducerRange(head)
+	switch {
+	case err != nil, c.Producer.ID == "":
+		return err
+	case c.Fork != nil:
+		return fmt.Errorf("%w: producer headers are not supported on a fork: create it, then append", errHeader)
+	case c.Producer.Seq != c.SeqSpan:
+		return fmt.Errorf("%w: on a PUT, a producer begins at sequence number 0, not %d", errHeader, c.Producer.Seq-c.SeqSpan)
+	}
+	return nil
 }
 
 // createBody sets c.Data to the stream's initial data from the request body. JSON is stored

@@ -49,6 +49,7 @@ const (
 const (
 	onCreate   = "it belongs on the PUT that creates a stream"
 	onAppend   = `it belongs on a single append; each operation of a transaction has its own field for it`
+	onProducer = "it belongs on a create or a single append; each operation of a transaction has its own field for it"
 	onSnapshot = "it belongs on the PUT of a snapshot"
 	onRead     = "it belongs on the GET of a stream"
 	onList     = "it belongs on a listing"
@@ -70,10 +71,10 @@ var knownHeaders = [...]input{
 	{hForkSubOffset, createStream, handleUses, onCreate},
 	{hStreamClosed, createStream | appendStream, streamReads, "it belongs on a create or a single append; operations of a transaction have close_after"},
 	{hStreamSeq, appendStream, streamReads, onAppend},
-	{hProducerID, appendStream, streamReads, onAppend},
-	{hProducerEpoch, appendStream, streamReads, onAppend},
-	{hProducerSeq, appendStream, streamReads, onAppend},
-	{hProducerRange, appendStream, streamReads, onAppend},
+	{hProducerID, createStream | appendStream, streamReads, onProducer},
+	{hProducerEpoch, createStream | appendStream, streamReads, onProducer},
+	{hProducerSeq, createStream | appendStream, streamReads, onProducer},
+	{hProducerRange, createStream | appendStream, streamReads, onProducer},
 	{hRecordMatch, appendStream, streamReads, onAppend},
 	{
 		hIdentityMatch, appendStream | deleteStream | postBatch, streamReads,

@@ -26,8 +26,10 @@ type admitter struct {
 // reserve checks that the cluster can take a command, and reserves memory for its data. The caller
 // releases size. Unless mayWait is set, reserve does not block.
 func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, mayWait bool) (size int64, err error) {
-	// This node may see the upgrade of a group before that of the member list.
-	if groups := a.proposer.groups; c.SeqSpan > 0 && groups.FeatureVersion() < feature.Index && groups.At(id).FeatureVersion() < feature.Index {
+	switch {
+	case c.CreatesWithProducer() && !a.supports(id, feature.CreateProducer):
+		return 0, store.ErrNoCreateProducer
+	case c.SeqSpan > 0 && !a.supports(id, feature.Index):
 		return 0, store.ErrNoSeqRange
 	}
 	if err := a.memory.checkSize(id, c); err != nil {
@@ -38,6 +40,13 @@ func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, ma
 	}
 	size, err = a.memory.await(ctx, id, c)
 	return size, replica.Unavailable(err)
+}
+
+// supports reports whether the cluster or a group has reached a feature version. This node may see
+// the upgrade of the group before that of the member list.
+func (a *admitter) supports(id uint32, featureVersion uint64) bool {
+	groups := a.proposer.groups
+	return groups.FeatureVersion() >= featureVersion || groups.At(id).FeatureVersion() >= featureVersion
 }
 
 // begin admits proposals for a group, and passes on those that need not wait: to send, which must

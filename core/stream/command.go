@@ -131,6 +131,8 @@ type Command struct {
 func (c *Command) MinFeatureVersion() uint64 {
 	var fields uint64
 	switch {
+	case c.CreatesWithProducer():
+		fields = feature.CreateProducer
 	case c.Flush != nil && len(c.Flush.Divisions) > 0:
 		fields = feature.LargeGroups
 	case c.Op == OpCreate && c.Name.IsDeep(), c.Fold != nil:
@@ -148,12 +150,21 @@ func (c *Command) MinFeatureVersion() uint64 {
 	return max(fields, c.Op.properties().featureVersion)
 }
 
+// CreatesWithProducer reports whether c is an OpCreate that names the producer of its data.
+func (c *Command) CreatesWithProducer() bool { return c.Op == OpCreate && c.Producer.ID != "" }
+
 // Resendable reports whether the command may be proposed again after an unknown outcome. That is so
 // in two cases:
 //   - Applying the operation, or appending this data, twice is harmless.
 //   - Each append in the command names a producer, so the state machine recognises a repeat by its
 //     sequence number.
+//
+// An OpCreate is not resendable even with a producer: the repeat would report that the stream
+// existed before, and fail If-None-Match.
 func (c *Command) Resendable() bool {
+	if c.Op == OpCreate {
+		return false
+	}
 	if len(c.Appends) > 0 {
 		return !slices.ContainsFunc(c.Appends, func(a Command) bool { return a.Producer.ID == "" })
 	}
@@ -212,7 +223,8 @@ func (c *Command) validEnds() bool {
 	return true
 }
 
-// Producer is the idempotent-producer tuple of an append (PROTOCOL.md 5.2.1).
+// Producer is the idempotent-producer tuple of an append (PROTOCOL.md 5.2.1), or of a new stream's
+// initial data.
 type Producer struct {
 	ID    string
 	Epoch uint64

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/invariants"
 )
 
@@ -14,6 +15,9 @@ const DefaultContentType = "application/octet-stream"
 // create creates a stream, or succeeds if one exists with the same configuration (PROTOCOL.md 5.1).
 // A fork starts as pending. It becomes visible after its source, which may be in another group, has
 // recorded the fork's reference (see fork.go).
+//
+// From feature.CreateProducer on, a new stream records c.Producer as an append of the initial data
+// would. A command that matches an existing stream stores neither its data nor its producer.
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
 	if taken && s.expiredAt != 0 {
@@ -50,11 +54,17 @@ func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 		m.setFold(s, c)
 		own = &Command{Data: own.Data[:uint64(len(own.Data))-c.Fold.Size], Deferred: c.Deferred}
 	}
+	first := s.records
 	var stored []byte
 	if len(own.Data) > 0 {
 		stored = m.store(s, own)
 	}
 	r := Result{Created: true, Next: s.at(s.tail), Closed: s.closed}
+	if c.CreatesWithProducer() && m.featureVersion >= feature.CreateProducer {
+		s.ensureWriters(c)
+		var none *recordRanges
+		r.Producer = s.producers.accept(nil, c.Producer, s.tail, c.Now, none.with(s.recordsSince(first)))
+	}
 	if c.Fork != nil {
 		s.pending = true
 		tree(&m.pending).Set(s.name, struct{}{})

@@ -197,6 +197,9 @@ func (x *experiment) create(t *rapid.T) {
 		Op: OpCreate, Name: drawName(t, "name"), ContentType: x.contentType, Data: x.drawData(t),
 		Close: rapid.IntRange(0, 5).Draw(t, "close") == 0, Expiry: drawExpiry(t), Attributes: drawAttributes(t),
 	}
+	if id := rapid.SampledFrom([]string{"", "p", "q"}).Draw(t, "producer"); id != "" {
+		c.Producer = Producer{ID: id, Epoch: rapid.Uint64Range(0, 2).Draw(t, "epoch")}
+	}
 	r := x.apply(t, c)[0]
 	s, err := x.modelled(t, c)
 	agree(t, r.Err, err)

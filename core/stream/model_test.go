@@ -125,6 +125,10 @@ func (m *model) create(c *Command) (*modelStream, error) {
 		life: c.Expiry, attributes: string(c.Attributes), producers: map[string]Producer{}, answers: map[Producer]Records{}, refs: map[string]bool{},
 	}
 	s.own(len(data))
+	if c.Producer.ID != "" {
+		s.producers[c.Producer.ID] = c.Producer
+		s.answers[c.Producer] = Records{To: CountRecords(data), Counted: true}
+	}
 	m.streams[c.Name] = s
 	return s, nil
 }

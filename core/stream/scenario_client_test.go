@@ -12,8 +12,8 @@ var clientVerbs = map[string]func(*world, *args){
 	"clock": func(w *world, a *args) { w.now = clock(a, w.now) },
 	// upgrade VERSION
 	"upgrade": func(w *world, a *args) { w.applyAndReport(Command{Op: OpUpgrade, FeatureVersion: a.parse(a.word())}) },
-	// create NAME [type= data= close confirm ttl= expires=] [fork= id= at= ref= offset= sub=
-	// inherits]
+	// create NAME [type= data= close confirm ttl= expires= producer=] [fork= id= at= ref= offset=
+	// sub= inherits]
 	"create": func(w *world, a *args) { w.applyAndReport(createCommand(a)) },
 	// append NAME [type= data= close seq= producer=ID/EPOCH/SEQ limit=]
 	"append": func(w *world, a *args) {
@@ -82,6 +82,7 @@ func createCommand(a *args) Command {
 		Confirm:     a.flag("confirm"),
 		Expiry:      expiryOf(a),
 		Fork:        forkOf(a),
+		Producer:    producerOf(a),
 	}
 }
 
@@ -102,10 +103,15 @@ func appendCommand(a *args) Command {
 		Seq:  a.text("seq", ""),
 	}
 	c.Limits.Producers = int(a.number("limit", 0))
-	if p := a.text("producer", ""); p != "" {
-		id, numbers, _ := strings.Cut(p, "/")
-		c.Producer.ID = id
-		a.scan(numbers, "%d/%d", &c.Producer.Epoch, &c.Producer.Seq)
-	}
+	c.Producer = producerOf(a)
 	return c
+}
+
+func producerOf(a *args) (p Producer) {
+	if text := a.text("producer", ""); text != "" {
+		id, numbers, _ := strings.Cut(text, "/")
+		p.ID = id
+		a.scan(numbers, "%d/%d", &p.Epoch, &p.Seq)
+	}
+	return p
 }

@@ -64,7 +64,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			for _, node := range c.Nodes() {
 				node.Kill()
 				node.WithBinary(release).Relaunch()
-				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 9") {
+				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 10") {
 					t.Errorf("release %s on the directory of node %d: exit status %d\n%s", from.Name, node.ID, status, node.LastOutput())
 				}
 			}
@@ -85,33 +85,4 @@ func awaitConditional(t *testing.T, node *Node, want int) {
 		}
 		return err
 	})
-}
-
-// TestAClusterReturnsToARelease upgrades all members and rolls them back, which works while the
-// feature version is the same.
-func TestAClusterReturnsToARelease(t *testing.T) {
-	t.Parallel()
-	for _, release := range harness.ReleasesFrom(harness.FeatureVersion) {
-		t.Run(release.Name, func(t *testing.T) { upgradeAndReturn(t, harness.Release(t, release.Commit)) })
-	}
-}
-
-func upgradeAndReturn(t *testing.T, release string) {
-	harness.Parallel(t)
-	c := Start(t, Config{Args: smallFlags(), Binary: release})
-	writers := scribes(t, c, 4, 100)
-	for _, program := range []string{os.Getenv(harness.BinaryVar), release} {
-		for _, node := range c.Nodes() {
-			node.Kill()
-			node.WithBinary(program)
-			node.Restart()
-			node.AwaitReady()
-			measure(t, writers, 3)
-		}
-		awaitVerdict(t, c.Node(1), "\nhealthy\n")
-	}
-	for _, w := range writers {
-		w.require(t, c)
-	}
-	requireEqualReplicas(t, c)
 }

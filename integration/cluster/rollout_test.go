@@ -22,7 +22,6 @@ func TestARollingUpgradeUnderLoad(t *testing.T) {
 	t.Run("0.3", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.ThirdRelease)) })
 	t.Run("0.4", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.FourthRelease)) })
 	t.Run("0.5", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.FifthRelease)) })
-	t.Run("0.7", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.SeventhRelease)) })
 	t.Run("last release", func(t *testing.T) { rollUnderLoad(t, harness.Earlier(t)) })
 }
 

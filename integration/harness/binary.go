@@ -105,7 +105,7 @@ const (
 	SixthRelease = "bf41286a296c77fd30331a42e426437cbf59da3e"
 	// SeventhRelease is 0.7, the last without large groups, repairs and the Python package.
 	SeventhRelease = "73745766438f0570eb9a4dfbf4764854f66b0f29"
-	// EighthRelease is 0.8.
+	// EighthRelease is 0.8, the last that refuses producer headers on a PUT.
 	EighthRelease = "348822c982d13bcabee29dcc710126f8606f1be5"
 	// LastRelease moves with each release. A test that needs a release without some feature names
 	// that release instead.
@@ -145,7 +145,7 @@ func ReleasesFrom(featureVersion uint64) []Released {
 }
 
 // FeatureVersion is the feature version of this build.
-const FeatureVersion = 7
+const FeatureVersion = 8
 
 // Outdated returns those of some releases whose feature version is below that of this build. They
 // refuse its data.

@@ -205,6 +205,8 @@ func creations() []*operation {
 	return []*operation{
 		{name: "create", needs: on(mayCreate), withoutStream: true, model: create,
 			request: send("PUT", added, "Stream-Attrs", attributes(newTitle))},
+		{name: "create as a producer", needs: on(mayCreate), withoutStream: true, model: create,
+			request: send("PUT", added, "Stream-Attrs", attributes(newTitle), "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0")},
 		{name: "create as a fork of another stream", needs: []need{{mayCreate, itself}, {mayRead, elsewhere}}, withoutStream: true, model: create,
 			request: func(f *fixture) request {
 				return send("PUT", "", "Stream-Attrs", attributes(newTitle), "Stream-Forked-From", f.sibling(template).path())(f)

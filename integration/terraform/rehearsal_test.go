@@ -123,8 +123,8 @@ func (r *rehearsal) upgrade() {
 		for _, unit := range []string{"ursula", "ursula-agent"} {
 			m.await(`cmp "/proc/$(<"/run/$1.pid")/exe" "$2"`, unit, program)
 		}
-		// The feature version waits for the agents of release 0.7, which read up to version 8.
-		m.await(`test "$(grep -oP '"version": \K\d+' /var/lib/ursula/node.json)" -gt 8`)
+		// The feature version rises. Release 0.8 writes version 9.
+		m.await(`test "$(grep -oP '"version": \K\d+' /var/lib/ursula/node.json)" -gt 9`)
 	}
 	r.awaitHealthy()
 	r.w.settled()

@@ -150,10 +150,14 @@ func (d *described) streams() {
 		return request{path: at("a"), kind: inText, body: "two",
 			header: map[string]string{"Producer-Id": "p", "Producer-Epoch": epoch, "Producer-Seq": seq}}
 	}
+	d.send("createStream", producer("1", "0"), 200)
 	d.send("appendToStream", producer("1", "0"), 200)
 	d.send("appendToStream", producer("1", "0"), 204)
 	d.send("appendToStream", producer("1", "5"), 409)
 	d.send("appendToStream", producer("0", "1"), 403)
+	first := producer("0", "0")
+	first.path = at("produced")
+	d.send("createStream", first, 201)
 	d.send("appendToStream", request{path: at("fork"), header: map[string]string{"Stream-Closed": "true"}}, 204)
 	d.send("appendToStream", request{path: at("fork"), kind: inText, body: "late"}, 409)
 	d.send("describeStream", request{path: at("fork")}, 200)

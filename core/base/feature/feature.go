@@ -52,11 +52,15 @@ const (
 	// state machine.
 	Workers = 6
 
-	// LargeGroups enables the rules for groups with millions of idle streams, which release 0.7
-	// cannot split without a long pause. It also adds the division of flushed ranges, by which a
-	// repair replaces a part of one.
+	// LargeGroups (release 0.8) enables the rules for groups with millions of idle streams, which
+	// release 0.7 cannot split without a long pause. It also adds the division of flushed ranges,
+	// by which a repair replaces a part of one.
 	LargeGroups = 7
 
+	// CreateProducer lets the command that creates a stream record the producer of its initial
+	// data. Release 0.8 decodes such a command, but ignores the producer.
+	CreateProducer = 8
+
 	// Newest is the highest feature version that this build supports.
-	Newest = LargeGroups
+	Newest = CreateProducer
 )
