@@ -53,6 +53,8 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
   let failure: Error | undefined;
   let controller: WritableStreamDefaultController | undefined;
   let acknowledged = { epoch: -1, seq: -1 };
+  let warned = false;
+  let half = ""; // of a surrogate pair, which the next write completes
   const changed = new Condition();
   // The producer gets no 409. It takes each for a request that has overtaken another, and may then wait for one whose end it has forgotten.
   const send: typeof fetch = async (to, init) => {
@@ -68,6 +70,10 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
         if (ok && epoch >= acknowledged.epoch && seq > lastSeq()) {
           acknowledged = { epoch, seq };
           changed.notify();
+        }
+        if (status === 204 && producerId !== undefined && !sent.has("Stream-Closed") && !warned) {
+          warned = true;
+          console.warn(`ursula: ${withoutSecrets(handle.url)} already had a request of this producerId. Unless that was a retry, an earlier writer has used the ID, and these writes are dropped as duplicates. Give each writable() a new producerId, or none.`);
         }
         const expected = Number(headers.get("Producer-Expected-Seq") ?? -1);
         if (status === 409 && before < expected && expected < seq) await turn(() => acknowledged.epoch > epoch || lastSeq() >= seq - 1);
@@ -94,13 +100,24 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
       onError?.(error);
     },
   });
+  const append = (chunk: Uint8Array | string): void => {
+    if (chunk.length === 0) return; // the server refuses an empty append
+    producer.append(chunk);
+    watch(producer, handle.url);
+  };
   return new Writable({
     start: (started) => { controller = started; },
     write: (chunk) => {
-      producer.append(toBytes(chunk));
-      watch(producer, handle.url);
+      const text = typeof chunk === "string" ? half + chunk : half;
+      const end = typeof chunk === "string" && /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;
+      half = text.slice(end);
+      append(text.slice(0, end));
+      if (typeof chunk !== "string") append(toBytes(chunk));
     },
-    close: async () => { await producer.close(); }, // after a failure, `send` throws it, and the stream stays open
+    close: async () => {
+      append(half);
+      await producer.close(); // after a failure, `send` throws it, and the stream stays open
+    },
     abort: () => { producer.detach().catch((error: unknown) => onError?.(asError(error))); },
   });
 }

@@ -134,6 +134,23 @@ test("a writable names the refusal of its first write", async () => {
   await assert.rejects(writer.closed, /content-type-mismatch/);
 });
 
+test("a writable takes empty writes, and a character that is divided between two", async () => {
+  const stream = await create(fresh(), text);
+  const writer = stream.handle({ contentType: text }).writable({ maxBatchBytes: 1 }).getWriter();
+  for (const piece of ["", ..."a😀b".split(""), new Uint8Array()]) await writer.write(piece);
+  await writer.close();
+  assert.equal(await contentOf(stream), "a😀b");
+});
+
+test("a writable warns if an earlier writer has used its producerId", async (t) => {
+  const [warnings, stream] = [warningsOf(t), await create(fresh(), text)];
+  await stream.append("a", { contentType: text, producer: { id: "p", epoch: 0, seq: 0 } });
+  const writer = stream.handle({ contentType: text }).writable({ producerId: "p" }).getWriter();
+  await writer.write("b");
+  await writer.close();
+  assert.match(warnings().join("\n"), /^ursula: .* dropped as duplicates\. .*$/);
+});
+
 test("an append whose conflict is cut off asks again", async () => {
   const name = fresh();
   await (await create(name, json)).handle().close();
