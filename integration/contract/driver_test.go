@@ -69,8 +69,8 @@ func clients() []client {
 		{"sdk", common + "list append-buffer append-beside-readers", program("node", "drivers/sdk.js")},
 		{"handle", common + "close write append-buffer append-beside-readers", program("node", "drivers/sdk.js", "handle")},
 		{"go", common + "close list append-beside-readers", program(os.Args[0], goDriverArgument)},
-		{"python", python, program("python3", "drivers/python.py")},
-		{"asyncio", python, program("python3", "drivers/python.py", "asyncio")},
+		{"python", python, program("python3", "drivers/python_driver.py")},
+		{"asyncio", python, program("python3", "drivers/python_driver.py", "asyncio")},
 		{"command", common + "close list", func(_ *testing.T, environment []string) driver { return &commands{environment: environment} }},
 	}
 }
