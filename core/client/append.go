@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -52,8 +53,9 @@ type Producer struct {
 	stream      *Stream
 	id          string
 	contentType string
-	reporting   atomic.Bool   // Retry.OnFailure is running for the call that has the turn
-	turn        chan struct{} // holds a value during Append, and guards the fields below
+	create      *CreateOptions // nil: a missing stream is not created
+	reporting   atomic.Bool    // Retry.OnFailure is running for the call that has the turn
+	turn        chan struct{}  // holds a value during Append, and guards the fields below
 	epoch, seq  uint64
 	unsettled   error // an append whose outcome will never be known; nothing may follow it
 	doubt       doubt // refused appends that may have used seq
@@ -80,6 +82,16 @@ func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer
 	if notify := s.retry.OnFailure; notify != nil {
 		own.retry.OnFailure = func(err error) { p.report(notify, err) }
 	}
+	return p
+}
+
+// CreatingProducer is Producer for a stream that may be missing: its first append then creates the
+// stream with o, whose ContentType is JSON by default. An existing stream keeps its settings. If
+// the stream is deleted later, appends fail with ErrNotFound.
+func (s *Stream) CreatingProducer(id string, epoch uint64, o CreateOptions) *Producer {
+	o.ContentType = cmp.Or(o.ContentType, JSON)
+	p := s.Producer(id, epoch, o.ContentType)
+	p.create = &o
 	return p
 }
 
@@ -116,6 +128,34 @@ func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err er
 	if p.unsettled != nil {
 		return "", fmt.Errorf("an earlier append is unsettled: %w", p.unsettled)
 	}
+	tail, err = p.send(ctx, body)
+	if p.create == nil || p.seq > 0 || !errors.Is(err, ErrNotFound) {
+		return tail, err
+	}
+	// The PUT carries no data. Other servers, and Ursula behind some relays, would store that
+	// without recording the producer, whose next sequence number would then be unknown.
+	if _, _, err := p.stream.Create(ctx, *p.create); err != nil && !errors.Is(err, ErrConflict) {
+		return "", err
+	}
+	return p.send(ctx, body)
+}
+
+// AppendJSON is Append for a JSON stream. Each value becomes one message, also a slice.
+func (p *Producer) AppendJSON(ctx context.Context, values ...any) (tail Offset, err error) {
+	if len(values) == 0 || !IsJSON(p.contentType) {
+		return "", errors.New("append: AppendJSON needs at least one value, and a producer of the content type JSON")
+	}
+	var body bytes.Buffer
+	encoder := json.NewEncoder(&body)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(values); err != nil {
+		return "", fmt.Errorf("append: %w", err)
+	}
+	return p.Append(ctx, bytes.TrimSpace(body.Bytes()))
+}
+
+// send appends under the next sequence number, and records the outcome. The caller has the turn.
+func (p *Producer) send(ctx context.Context, body []byte) (Offset, error) {
 	r, full, err := p.stream.appendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
 	refused, ok := errors.AsType[*Error](cmp.Or(full, err))
 	switch {

@@ -24,9 +24,9 @@
 //     matches the sentinels of this package with errors.Is.
 //
 // The rest needs Ursula. A Stream has snapshots (Bootstrap, PublishSnapshot), attributes and
-// compare-and-append (AppendIf), and forks at a message number (CreateFork). A Bucket lists its
-// streams, follows many of them in one request (Follow, Watch) and has transactions.
-// Buckets has the buckets of a server with their settings.
+// compare-and-append (AppendIf), DeleteIfExists, and reads and forks at a message number
+// (PagesFrom, Last, CreateFork). A Bucket lists its streams, follows many of them in one request
+// (Follow, Watch) and has transactions. Buckets has the buckets of a server with their settings.
 // SignURL signs URLs, and Options.Renew replaces one that has expired.
 //
 // Every method returns when its context is done.

@@ -16,6 +16,7 @@ const (
 	headerForkSource  = "Stream-Fork-Source"
 	headerForkPoint   = "Stream-Fork-Point"
 	headerRecordFirst = "Stream-Record-First"
+	headerRecordStart = "Stream-Record-Start"
 	headerRecordNext  = "Stream-Record-Next"
 )
 

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -117,4 +118,36 @@ func (s *Stream) Close(ctx context.Context) (final Offset, err error) {
 func (s *Stream) Delete(ctx context.Context) error {
 	_, _, err := s.roundTrip(ctx, request{op: "delete", method: http.MethodDelete, confirms: noContent})
 	return err
+}
+
+// DeleteIfExists deletes the stream, and reports whether it existed. Unlike Delete, it retries. If
+// the client may read the stream, no attempt deletes a later stream of the same name.
+func (s *Stream) DeleteIfExists(ctx context.Context) (existed bool, err error) {
+	info, err := s.Head(ctx)
+	if refused, ok := errors.AsType[*Error](err); err != nil && (!ok || refused.temporary()) {
+		return false, err
+	}
+	// Deleting needs no permission to read, so the DELETE also follows a refusal.
+	wasMissing := errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone)
+	r := request{op: "delete", method: http.MethodDelete, confirms: noContent}
+	if info.Identity != "" {
+		r.header = http.Header{"Stream-Identity-Match": {info.Identity}}
+	}
+	retried := false
+	err = s.withRetries(ctx, func() error {
+		_, _, err := s.roundTrip(ctx, r)
+		if isMissing(err) {
+			existed = retried && !wasMissing
+			return nil
+		}
+		existed, retried = err == nil, true
+		return err
+	})
+	return existed, err
+}
+
+// isMissing reports whether the server, not a proxy, says that the stream in question is missing.
+func isMissing(err error) bool {
+	refused, ok := errors.AsType[*Error](err)
+	return ok && (refused.Code == "stream-not-found" || refused.Code == "stream-gone" || refused.Code == "identity-mismatch")
 }

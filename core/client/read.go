@@ -31,6 +31,9 @@ type Batch struct {
 	// Snapshot is the offset of the snapshot with which Data begins in place of trimmed updates, in
 	// a bucket with the setting yjs. Only Page and Pages report it.
 	Snapshot Offset
+	// FirstRecord is the number of the first message in Data, or of the next message if Data has
+	// none. Only PagesFrom and Last report it.
+	FirstRecord uint64
 }
 
 // Pages reads the stream page by page, from an offset to the tail. An error is the last element.
@@ -191,10 +194,13 @@ func checkNotRewound(from, to Offset) error {
 	return nil
 }
 
+// JSON is the content type of a stream of JSON messages.
+const JSON = "application/json"
+
 // IsJSON says whether streams of this content type hold JSON messages.
 func IsJSON(contentType string) bool {
 	kind, _, _ := mime.ParseMediaType(contentType)
-	return kind == "application/json"
+	return kind == JSON
 }
 
 // Messages splits a JSON stream's batch into its messages, byte for byte as they were stored. They
