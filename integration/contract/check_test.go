@@ -2,6 +2,7 @@ package contract
 
 import (
 	"encoding/json"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,6 +52,20 @@ func (c *trial) checkData(got result) {
 	case "read", "follow":
 		c.checkMessages("delivered", slices.Concat(got.Batches...))
 		c.checkBatches(got.Batches)
+	case "read-record", "last":
+		c.checkMessages("delivered", slices.Concat(got.Batches...))
+		c.checkNumbers(got)
+		c.checkBatches(got.Batches)
+	case "delete":
+		if c.Want.Fails {
+			return
+		}
+		if got.Existed != c.exists() {
+			c.t.Errorf("delete has returned %v, want %v", got.Existed, c.exists())
+		}
+		if reply, err := c.direct.Head(c.t.Context(), c.name()); err != nil || reply.Status != http.StatusNotFound {
+			c.t.Errorf("after delete, HEAD got %v, %v", reply, err)
+		}
 	case "list":
 		if names := slices.Concat(got.Batches...); !c.Want.Fails && !slices.Equal(names, []string{c.stream}) {
 			c.t.Errorf("the listing has %q, want only %q", names, c.stream)
@@ -81,6 +96,17 @@ func (c *trial) checkMessages(verb string, got []string) {
 	if !slices.Equal(got, want) {
 		c.t.Errorf("%d messages were %s, want %d in order; they begin with %.30q, want %.30q",
 			len(got), verb, len(want), got[:min(len(got), 5)], want[:min(len(want), 5)])
+	}
+}
+
+func (c *trial) checkNumbers(got result) {
+	var want []int
+	next := skipped
+	for _, batch := range got.Batches {
+		want, next = append(want, next), next+len(batch)
+	}
+	if !slices.Equal(got.Numbers, want) {
+		c.t.Errorf("the batches begin at the numbers %v, want %v", got.Numbers, want)
 	}
 }
 

@@ -27,12 +27,15 @@ type request struct {
 	Stream   string   `json:"stream"`
 	Idle     string   `json:"idle"` // the stream of Options.Readers; it has one message
 	Messages []string `json:"messages"`
+	Number   int      `json:"number"` // the record of "read-record", or the count of "last"
 	Options  options  `json:"options"`
 }
 
 // result is the output of a driver.
 type result struct {
 	Batches [][]string `json:"batches"` // messages of a read, or names of a listing
+	Numbers []int      `json:"numbers"` // of the first message of each numbered batch
+	Existed bool       `json:"existed"` // the result of "delete"
 	Error   *failure   `json:"error"`
 }
 
@@ -62,13 +65,14 @@ type client struct {
 
 func clients() []client {
 	const (
-		common = "create head append read follow "
-		python = common + "close list write append-buffer append-beside-readers write-and-exit"
+		common   = "create head append read follow "
+		everyday = "append-creating read-record last delete "
+		python   = common + everyday + "close list write append-buffer append-beside-readers write-and-exit"
 	)
 	return []client{
-		{"sdk", common + "list append-buffer append-beside-readers", program("node", "drivers/sdk.js")},
+		{"sdk", common + everyday + "list append-buffer append-beside-readers", program("node", "drivers/sdk.js")},
 		{"handle", common + "close write append-buffer append-beside-readers", program("node", "drivers/sdk.js", "handle")},
-		{"go", common + "close list append-beside-readers", program(os.Args[0], goDriverArgument)},
+		{"go", common + everyday + "close list append-beside-readers", program(os.Args[0], goDriverArgument)},
 		{"python", python, program("python3", "drivers/python_driver.py")},
 		{"asyncio", python, program("python3", "drivers/python_driver.py", "asyncio")},
 		{"command", common + "close list", func(_ *testing.T, environment []string) driver { return &commands{environment: environment} }},

@@ -22,8 +22,7 @@ func runGoDriver() {
 		if input.Decode(&r) != nil {
 			return
 		}
-		batches, err := callGo(r)
-		got := result{Batches: batches}
+		got, err := callGo(r)
 		if err != nil {
 			// Stream.Append documents which errors leave the outcome unknown.
 			got.Error = &failure{Text: err.Error(), UnknownOutcome: true}
@@ -37,7 +36,7 @@ func runGoDriver() {
 	}
 }
 
-func callGo(r request) (batches [][]string, err error) {
+func callGo(r request) (got result, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	o := goclient.Options{Token: r.Token, PageBytes: int64(r.Options.MaxBytes)}
@@ -49,11 +48,11 @@ func callGo(r request) (batches [][]string, err error) {
 	}
 	bucket, err := goclient.OpenBucket(r.Server, goclient.BuiltIn, o)
 	if err != nil {
-		return nil, err
+		return got, err
 	}
 	stream, err := bucket.Stream(r.Stream)
 	if err != nil {
-		return nil, err
+		return got, err
 	}
 	switch r.Call {
 	case "create":
@@ -65,12 +64,25 @@ func callGo(r request) (batches [][]string, err error) {
 	case "list":
 		for entry, err := range bucket.Streams(ctx, r.Stream) {
 			if err != nil {
-				return nil, err
+				return got, err
 			}
-			batches = append(batches, []string{entry.Name})
+			got.Batches = append(got.Batches, []string{entry.Name})
 		}
 	case "read":
 		return collect(stream.Pages(ctx, goclient.Start))
+	case "read-record":
+		return collect(stream.PagesFrom(ctx, uint64(r.Number)))
+	case "last":
+		return collect(func(yield func(goclient.Batch, error) bool) { yield(stream.Last(ctx, r.Number)) })
+	case "delete":
+		got.Existed, err = stream.DeleteIfExists(ctx)
+	case "append-creating":
+		producer := stream.CreatingProducer("p", 0, goclient.CreateOptions{})
+		for _, message := range r.Messages {
+			if _, err := producer.AppendJSON(ctx, message); err != nil {
+				return got, err
+			}
+		}
 	case "follow":
 		return collect(stream.Tail(ctx, goclient.Start, goclient.Auto))
 	case "append", "append-beside-readers":
@@ -79,11 +91,11 @@ func callGo(r request) (batches [][]string, err error) {
 		producer := stream.Producer("p", 0, jsonType)
 		for _, message := range r.Messages {
 			if _, err := producer.Append(ctx, quote(message)); err != nil {
-				return nil, err
+				return got, err
 			}
 		}
 	}
-	return batches, err
+	return got, err
 }
 
 // startReaders returns when so many live reads have had their first batch.
@@ -101,16 +113,16 @@ func startReaders(ctx context.Context, stream *goclient.Stream, count int) {
 	started.Wait()
 }
 
-func collect(pages iter.Seq2[goclient.Batch, error]) (batches [][]string, err error) {
+func collect(pages iter.Seq2[goclient.Batch, error]) (got result, err error) {
 	for page, err := range pages {
 		var messages []string
 		if err == nil && len(page.Data) > 0 {
 			err = json.Unmarshal(page.Data, &messages)
 		}
 		if err != nil {
-			return batches, err
+			return got, err
 		}
-		batches = append(batches, messages)
+		got.Batches, got.Numbers = append(got.Batches, messages), append(got.Numbers, int(page.FirstRecord))
 	}
-	return batches, nil
+	return got, nil
 }

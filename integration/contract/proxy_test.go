@@ -44,6 +44,9 @@ func startProxy(t *testing.T, target string, s scenario, call string, certificat
 		if isAuxiliary(r, call) {
 			return flaky.Pass
 		}
+		if s.OldServer && r.Method == http.MethodPut && r.Header.Get("Producer-Id") != "" {
+			return flaky.Answer(http.StatusBadRequest, "invalid-header")
+		}
 		if n := p.count(r); n < len(faults) || s.Repeat {
 			return faults[n%len(faults)]
 		}
@@ -90,7 +93,11 @@ func isAuxiliary(r *http.Request, call string) bool {
 		return r.Method != http.MethodPut
 	case "head":
 		return r.Method != http.MethodHead
-	case "read":
+	case "append-creating":
+		return r.Method != http.MethodPost && r.Method != http.MethodPut
+	case "delete":
+		return r.Method != http.MethodDelete
+	case "read", "read-record", "last":
 		return r.Method != http.MethodGet
 	case "follow":
 		return !isLive(r)

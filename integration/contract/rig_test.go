@@ -19,6 +19,9 @@ import (
 
 const jsonType = "application/json"
 
+// skipped is the number of messages before those that "read-record" and "last" read.
+const skipped = 2
+
 // rig runs scenarios in one client, one at a time.
 type rig struct {
 	client       client
@@ -98,17 +101,22 @@ func (c *trial) serverURL() string {
 // perform prepares the streams, and makes the call.
 func (c *trial) perform(d driver) result {
 	r := request{Call: c.call, Server: c.serverURL(), Token: token, Stream: c.stream, Idle: "idle-" + c.stream, Messages: []string{}, Options: c.Options}
+	var initial []string
 	switch c.call {
-	case "create":
+	case "create", "head", "close", "list", "delete":
 	case "read":
-		c.create(c.name(), c.messages)
+		initial = c.messages
+	case "read-record":
+		initial, r.Number = slices.Concat(make([]string, skipped), c.messages), skipped
+	case "last":
+		initial, r.Number = slices.Concat(make([]string, skipped), c.messages), len(c.messages)
 	case "follow":
-		c.create(c.name(), c.messages[:1])
-	case "head", "close", "list":
-		c.create(c.name(), nil)
+		initial = c.messages[:1]
 	default:
-		c.create(c.name(), nil)
 		r.Messages = c.messages
+	}
+	if c.exists() {
+		c.create(c.name(), initial)
 	}
 	if c.Options.Readers > 0 {
 		c.create(r.Idle, c.messages[:1])
@@ -138,6 +146,14 @@ func (c *trial) perform(d driver) result {
 		c.t.Fatalf("the driver has failed: %v", err)
 	}
 	return got
+}
+
+// exists reports whether the stream exists before the call.
+func (c *trial) exists() bool {
+	if c.Exists != nil {
+		return *c.Exists
+	}
+	return c.call != "create" && c.call != "append-creating"
 }
 
 // name returns the stream's name on the server.

@@ -39,11 +39,17 @@ type scenario struct {
 	Messages, MessageBytes int
 	// Faults names what happens to the call's first requests, or with Repeat to all of them in
 	// turn. Auxiliary requests, such as the HEAD before an append, pass.
-	Faults  []string
-	Repeat  bool
-	Link    flaky.Link
-	Server  string // how the client reaches the proxy: see serverURL
-	Options options
+	Faults []string
+	Repeat bool
+	// Exists says whether the stream exists before the call. By default it does, unless the call
+	// creates it.
+	Exists *bool
+	// OldServer refuses every PUT that has a producer, as before feature version 8. Faults and
+	// Requests do not count those.
+	OldServer bool
+	Link      flaky.Link
+	Server    string // how the client reaches the proxy: see serverURL
+	Options   options
 	// Environment is added to the client's. $DEAD is an address that refuses connections.
 	Environment []string
 	Want        want

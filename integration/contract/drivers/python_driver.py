@@ -13,7 +13,7 @@ import ursula
 
 JSON = "application/json"
 Request = dict[str, Any]
-Batches = list[list[str]]
+Result = dict[str, Any]
 
 
 def bucket_options(request: Request, make: Callable[..., Any]) -> dict[str, Any]:
@@ -41,7 +41,15 @@ def create_options(options: dict[str, Any]) -> dict[str, Any]:
 
 def read_options(request: Request) -> dict[str, Any]:
     size = request["options"].get("maxBytes")
-    return {"live": request["call"] == "follow"} | ({"max_bytes": size} if size else {})
+    record = request["number"] if request["call"] == "read-record" else None
+    return {"live": request["call"] == "follow", "max_bytes": size, "record": record}
+
+
+def delivered(batches: list[ursula.Batch]) -> Result:
+    return {
+        "batches": [batch.messages for batch in batches],
+        "numbers": [batch.first_record for batch in batches],
+    }
 
 
 def buffers(request: Request) -> list[Any]:
@@ -65,7 +73,7 @@ def start_reader(stream: ursula.Stream) -> None:
     started.wait()
 
 
-def perform(request: Request) -> Batches:
+def perform(request: Request) -> Result:
     options = bucket_options(request, httpx.Client)
     with ursula.Bucket(request["server"], **options) as bucket:
         stream = bucket.stream(request["stream"])
@@ -75,9 +83,17 @@ def perform(request: Request) -> Batches:
             case "head" | "close":
                 getattr(stream, call)()
             case "list":
-                return [[e["stream_id"]] for e in bucket.streams(request["stream"])]
-            case "read" | "follow":
-                return [b.messages for b in stream.read(**read_options(request))]
+                listing = bucket.streams(request["stream"])
+                return {"batches": [[entry["stream_id"]] for entry in listing]}
+            case "read" | "read-record" | "follow":
+                return delivered(list(stream.read(**read_options(request))))
+            case "last":
+                return delivered([stream.last(request["number"])])
+            case "delete":
+                return {"existed": stream.delete(missing_ok=True)}
+            case "append-creating":
+                for message in request["messages"]:
+                    stream.append(message, create=True)
             case "append" | "append-beside-readers":
                 for _ in range(request["options"].get("readers", 0)):
                     start_reader(bucket.stream(request["idle"]))
@@ -92,7 +108,7 @@ def perform(request: Request) -> Batches:
                         writer.add(message)
                     if call == "write-and-exit":
                         sys.exit(0)
-    return []
+    return {}
 
 
 async def start_async_reader(stream: ursula.AsyncStream) -> asyncio.Task[None]:
@@ -108,7 +124,7 @@ async def start_async_reader(stream: ursula.AsyncStream) -> asyncio.Task[None]:
     return task
 
 
-async def perform_async(request: Request) -> Batches:
+async def perform_async(request: Request) -> Result:
     options = bucket_options(request, httpx.AsyncClient)
     async with ursula.AsyncBucket(request["server"], **options) as bucket:
         stream = bucket.stream(request["stream"])
@@ -119,9 +135,17 @@ async def perform_async(request: Request) -> Batches:
                 await getattr(stream, call)()
             case "list":
                 listing = bucket.streams(request["stream"])
-                return [[entry["stream_id"]] async for entry in listing]
-            case "read" | "follow":
-                return [b.messages async for b in stream.read(**read_options(request))]
+                return {"batches": [[entry["stream_id"]] async for entry in listing]}
+            case "read" | "read-record" | "follow":
+                batches = stream.read(**read_options(request))
+                return delivered([batch async for batch in batches])
+            case "last":
+                return delivered([await stream.last(request["number"])])
+            case "delete":
+                return {"existed": await stream.delete(missing_ok=True)}
+            case "append-creating":
+                for message in request["messages"]:
+                    await stream.append(message, create=True)
             case "append" | "append-beside-readers":
                 readers = [
                     await start_async_reader(bucket.stream(request["idle"]))
@@ -140,7 +164,7 @@ async def perform_async(request: Request) -> Batches:
                         await writer.add(message)
                     if call == "write-and-exit":
                         sys.exit(0)
-    return []
+    return {}
 
 
 def failure(error: Exception) -> dict[str, Any]:
@@ -159,9 +183,9 @@ def main() -> None:
         request, result = json.loads(line), dict[str, Any]()
         try:
             if "asyncio" in sys.argv:
-                result["batches"] = asyncio.run(perform_async(request))
+                result = asyncio.run(perform_async(request))
             else:
-                result["batches"] = perform(request)
+                result = perform(request)
         except Exception as error:  # noqa: BLE001 - the test checks its type
             result["error"] = failure(error)
         print(json.dumps(result), flush=True)

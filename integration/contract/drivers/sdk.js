@@ -36,13 +36,27 @@ const startReader = (stream, signal) => new Promise((resolve, reject) => {
   })().catch(reject);
 });
 
-async function perform({ call, server, token, stream: name, idle, messages, options }, signal) {
+const numbered = (pages) => ({ batches: pages.map((page) => page.messages), numbers: pages.map((page) => page.firstRecord) });
+
+async function perform({ call, server, token, stream: name, idle, messages, number, options }, signal) {
   const bucket = new Bucket(server, { token, timeoutMs: options.timeoutMs, backoff: options.giveUp ? { maxRetries: 1 } : undefined });
   const [stream, batches] = [bucket.stream(name), []];
   switch (call) {
     case "read":
     case "follow":
       for await (const batch of client.read(stream, options, call === "follow", signal)) batches.push(batch);
+      break;
+    case "read-record": {
+      const pages = [];
+      for await (const batch of stream.read({ record: number, maxBytes: options.maxBytes })) pages.push(batch);
+      return numbered(pages);
+    }
+    case "last":
+      return numbered([await stream.last(number)]);
+    case "delete":
+      return { existed: await stream.delete({ missingOk: true }) };
+    case "append-creating":
+      for (const message of messages) await stream.appendAll([message], { create: true });
       break;
     case "list":
       for await (const entry of bucket.list(name)) batches.push([entry.name]);
