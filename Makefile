@@ -32,10 +32,12 @@ PYTHON_DIR := integration/client/python_modules
 PYTHON_LINT_DIR := bin/python-lint
 PYTHON_RELAY_DIR := bin/python-relays
 PYTHON_BUILD_DIR := bin/python-build
+PYTHON_AGENT_DIR := bin/python-agents
+CLAUDE_CLI_DIR := bin/python-claude-cli
 LONG_MODULES := integration/relays/long/node_modules
 
 # Packages below integration that start real processes, the slowest first.
-E2E := cluster client compat contract crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays peers earlier front helm
+E2E := cluster client compat contract crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays sessions peers earlier front helm
 UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist kubernetes recovery terraform sim),$(shell go list ./...))
 
 # The tests of those packages that `make test` runs: they need no program but Node. `make test-rest` runs the others.
@@ -238,7 +240,7 @@ test-e2e-race: s3-server
 	URSULA_TEST_BINARY=$(call absolute,$(BINARY))-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments $(REPORT)
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server helm-tools node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json minio)
+e2e-tools: build s3-server helm-tools node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json $(CLAUDE_CLI_DIR)/.installed minio)
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too
@@ -282,7 +284,7 @@ kubernetes-tools: helm-tools
 
 .PHONY: lint-others
 lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are not in Go
-	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-others.sh
+	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/lint-others.sh
 	cd $(SDK) && npm run --silent lint
 	cd integration/contract/drivers && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
@@ -464,7 +466,7 @@ $(TONBO):
 	    cargo install --locked --root $(PEER_DIR)/ursula-$(TONBO_VERSION) ursula@$(TONBO_VERSION)
 
 .PHONY: python-modules
-python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed ## install the pinned Python packages
+python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed $(PYTHON_AGENT_DIR)/.installed ## install the pinned Python packages
 
 .PHONY: python-newest
 python-newest: ## install the pinned Python 3.14, on which the package's tests run too
@@ -483,6 +485,22 @@ $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)
 	rm -rf $(@D)
 	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
 	    --no-deps --no-compile --only-binary :all: --target $(@D) -r $<
+	@touch $@
+
+# The wheel of claude-agent-sdk has 160 MB, because it includes the program that only the long run starts. Its source has 0.5 MB.
+$(PYTHON_AGENT_DIR)/.installed: integration/sessions/requirements.txt integration/sessions/build-requirements.txt
+	rm -rf $(@D) $(@D)-build
+	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+	    --no-deps --no-compile --only-binary :all: --target $(@D)-build -r $(word 2,$^)
+	PYTHONPATH=$(call absolute,$(@D)-build) python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+	    --no-deps --no-compile --no-build-isolation --only-binary :all: --no-binary claude-agent-sdk --target $(@D) -r $<
+	rm -rf $(@D)-build
+	@touch $@
+
+$(CLAUDE_CLI_DIR)/.installed: integration/sessions/requirements.txt
+	rm -rf $(@D)
+	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+	    --no-deps --no-compile --only-binary :all: --target $(@D) -c $< claude-agent-sdk
 	@touch $@
 
 .PHONY: system-packages

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs shellcheck and tflint, which must be on the PATH, and ruff and mypy, which must be on the
 # PYTHONPATH, on the files that were added after the release 0.2. Older files are not held to these checks.
+# mypy also needs the packages that those files import on the PYTHONPATH.
 set -euo pipefail
 CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -1,0 +1,178 @@
+"""What the session stores share: the names of their streams, and their appends.
+
+docs/internals/formats/sessions.md specifies both.
+"""
+
+import asyncio
+import hashlib
+import random
+import re
+import secrets
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from ._bucket import AsyncBucket
+from ._errors import UrsulaError
+from ._json import encode
+from ._reader import read_proof, read_request
+from ._responses import Batch, Head
+from ._stream import AsyncStream
+
+MAX_PREFIX_BYTES = 128
+MAX_SEGMENT = 255
+MAX_FAILURES = 1000
+
+Fields = Sequence[Mapping[str, object]]
+"""The fields of each message of an append, without its ID and time."""
+
+
+def check_store(bucket: AsyncBucket, prefix: str, ttl_seconds: float | None) -> None:
+    if not isinstance(bucket, AsyncBucket):
+        raise TypeError(f"bucket is an AsyncBucket, not {type(bucket).__name__}")
+    if len(prefix.encode()) > MAX_PREFIX_BYTES:
+        raise ValueError(f"a prefix has at most {MAX_PREFIX_BYTES} bytes")
+    bucket.stream(prefix)  # refuses an invalid name
+    if ttl_seconds is not None and not (ttl_seconds >= 1 and ttl_seconds % 1 == 0):
+        raise ValueError("ttl_seconds is a positive whole number, or None")
+
+
+def utf16(text: str) -> bytes:
+    return text.encode("utf-16-be", "surrogatepass")
+
+
+def segment(text: str) -> str:
+    """Return a segment of a stream's name that no other text has."""
+    escaped = re.sub(
+        r"[^A-Za-z0-9_-]+", lambda run: "~" + utf16(run[0]).hex("~", 2), text
+    )
+    if len(escaped) > MAX_SEGMENT:
+        return f"{escaped[:128]}~~{hashlib.sha256(escaped.encode()).hexdigest()}"
+    return escaped or "~"
+
+
+def text_of(name: str) -> str | None:
+    """Invert segment. The result is None for a shortened or foreign name."""
+
+    def unescape(run: re.Match[str]) -> str:
+        units = bytes.fromhex(run[0].replace("~", ""))
+        return units.decode("utf-16-be", "surrogatepass")
+
+    text = "" if name == "~" else re.sub(r"(~[0-9a-f]{4})+", unescape, name)
+    return text if segment(text) == name else None
+
+
+def is_missing(error: UrsulaError) -> bool:
+    """Unlike trimmed data, which is 410 too. The refusal of a HEAD has no code."""
+    codes = "stream-not-found", "stream-gone", ""
+    return error.status in (404, 410) and error.code in codes
+
+
+async def head_of(stream: AsyncStream) -> Head | None:
+    try:
+        return await stream.head()
+    except UrsulaError as error:
+        if not is_missing(error):
+            raise
+        return None
+
+
+async def read_range(stream: AsyncStream, start: int, end: int) -> list[Any]:
+    """Return the messages from start to end-1, or to the tail if that is earlier."""
+    connection, path = stream._connection, stream._path
+    messages: list[Any] = []
+    while (record := start + len(messages)) < end:
+        query = {"record": record, "max_records": end - record}
+        request = read_request(connection, path, query)
+        page = Batch.of(await connection.request(request, read_proof(path, query)))
+        messages += page.messages
+        if page.up_to_date:
+            break
+    return messages
+
+
+async def pause(conflicts: int) -> None:
+    """Wait after a lost race, so that the writers do not collide again."""
+    await asyncio.sleep(random.uniform(0, 0.002 * min(conflicts, 50)))
+
+
+@dataclass(frozen=True)
+class _Attempt:
+    id: str
+    digest: bytes
+    record: int
+
+
+class Appends:
+    """Appends on the condition of a record count, and recognizes repeated calls.
+
+    The caller runs one append to a stream at a time.
+    """
+
+    def __init__(self, ttl_seconds: float | None) -> None:
+        self._ttl_seconds = ttl_seconds
+        self._failed: dict[str, _Attempt] = {}  # by the stream's name, oldest first
+
+    async def append(
+        self,
+        stream: AsyncStream,
+        fields: Fields,
+        attrs: Mapping[str, object] | None = None,
+    ) -> Head | None:
+        """Append at the tail, and return the state before. A new stream gets attrs."""
+        conflicts = 0
+        while True:
+            head = await head_of(stream)
+            count = (head.next_record or 0) if head else 0
+            if await self.append_at(count, stream, fields, attrs):
+                return head
+            await pause(conflicts := conflicts + 1)
+
+    async def append_at(
+        self,
+        count: int,
+        stream: AsyncStream,
+        fields: Fields,
+        attrs: Mapping[str, object] | None = None,
+    ) -> bool:
+        """Append if the stream has count messages, and report whether it had."""
+        digest = hashlib.sha256(encode(fields, stream._default)).digest()
+        failed, append_id = self._failed.get(stream.name), secrets.token_hex(8)
+        if failed and failed.digest == digest:
+            if failed.record < count and await _is_stored(failed, stream):
+                self.forget(stream)
+                return True
+            append_id = failed.id
+        self.forget(stream)
+        self._failed[stream.name] = _Attempt(append_id, digest, count)
+        if len(self._failed) > MAX_FAILURES:
+            del self._failed[next(iter(self._failed))]
+        stamp = {"append": append_id, "time": time.time_ns() // 1_000_000}
+        try:
+            await stream.append(
+                *({**stamp, **message} for message in fields),
+                record_match=count,
+                create={"ttl_seconds": self._ttl_seconds, "attrs": attrs},
+            )
+        except UrsulaError as error:
+            # The attempt stays noted: its predecessor may have won the race.
+            if error.status == 412 or (count > 0 and is_missing(error)):
+                return False
+            raise
+        self.forget(stream)
+        return True
+
+    def forget(self, stream: AsyncStream) -> None:
+        """Make the next append to the stream a new one, whatever its content."""
+        self._failed.pop(stream.name, None)
+
+
+async def _is_stored(attempt: _Attempt, stream: AsyncStream) -> bool:
+    try:
+        messages = await read_range(stream, attempt.record, attempt.record + 1)
+    except UrsulaError as error:
+        if error.status not in (404, 410):  # deleted or trimmed since
+            raise
+        return False
+    return any(isinstance(m, dict) and m.get("append") == attempt.id for m in messages)

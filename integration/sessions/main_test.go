@@ -1,0 +1,10 @@
+// Package sessions tests the session stores with their real frameworks.
+package sessions
+
+import (
+	"testing"
+
+	"ursula/integration/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }

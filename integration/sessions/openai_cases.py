@@ -1,0 +1,217 @@
+"""Tests ursula.openai."""
+
+import asyncio
+import importlib
+import multiprocessing
+import random
+import unittest
+import uuid
+from concurrent.futures import ProcessPoolExecutor
+from typing import Any
+
+import agents
+from agents.testing import ScriptedModel, assistant_message, function_call
+from store_setup import Case, lossy, server
+from ursula import AsyncBucket, UnavailableError, UnknownOutcomeError
+from ursula.openai import Session
+
+
+def items(*texts: object) -> list[Any]:
+    return [{"role": "user", "content": str(text)} for text in texts]
+
+
+class OpenAICase(Case):
+    async def asyncSetUp(self) -> None:
+        await super().asyncSetUp()
+        self.session = Session("a/b", self.bucket)
+        self.second = Session("a/b", self.other)
+
+    async def stored_bytes(self) -> int:
+        listing = await self.http.get(f"{server}/{self.name}/streams?usage=true")
+        return sum(stream["stored_bytes"] for stream in listing.json()["streams"])
+
+
+class Runs(OpenAICase):
+    async def test_runner_with_lost_responses(self) -> None:
+        @agents.function_tool
+        def weather() -> str:
+            return "sunny"
+
+        async def prompts(session: agents.Session) -> list[Any]:
+            call = function_call("weather", {}, call_id="1")
+            model = ScriptedModel(
+                [[call], [assistant_message("one")], [assistant_message("two")]]
+            )
+            agent = agents.Agent(name="a", model=model, tools=[weather])
+            await agents.Runner.run(agent, "first", session=session)
+            streamed = agents.Runner.run_streamed(agent, "second", session=session)
+            async for _ in streamed.stream_events():
+                pass
+            self.assertEqual(streamed.final_output, "two")
+            return [*(c.input for c in model.calls), await session.get_items()]
+
+        reference = agents.SQLiteSession("s")
+        self.addCleanup(reference.close)
+        got = await prompts(Session("s", self.lossy))
+        self.assertEqual(got, await prompts(reference))
+        self.assertEqual(len(got[-1]), 6)
+
+    async def test_guide(self) -> None:
+        guide = importlib.import_module("openai_agent")
+        self.addAsyncCleanup(guide.bucket.aclose)
+        model = ScriptedModel([[assistant_message(text)] for text in "123"])
+        guide.agent.model = model
+        self.assertEqual(await guide.ask("a", "guide"), "1")
+        await guide.branch("guide", "branch")
+        await guide.ask("b", "guide")
+        await guide.ask("c", "branch")
+        self.assertEqual(len(model.calls[1].input), 3)
+        self.assertEqual(model.calls[2].input, items("a", "c"))
+
+
+class Items(OpenAICase):
+    async def test_random_calls_match_a_list(self) -> None:
+        session, dice = Session("s", self.lossy), random.Random(1)
+        want: list[Any] = []
+        for n in range(60):
+            roll = dice.random()
+            if roll < 0.4:
+                want += (added := items(*range(n * 9, n * 9 + dice.randrange(5))))
+                await session.add_items(added)
+            elif roll < 0.93:
+                self.assertEqual(await session.pop_item(), want.pop() if want else None)
+            else:
+                await session.clear_session()
+                want.clear()
+            limit = dice.choice([None, 1, 2, 5])
+            got = await Session("s", self.other).get_items(limit)
+            self.assertEqual(got, want[-(limit or 0) :])
+
+    async def test_limits(self) -> None:
+        await self.session.add_items(items(1, 2, 3))
+        session = Session("a/b", self.bucket, session_settings={"limit": 2})
+        self.assertEqual(await session.get_items(), items(2, 3))
+        for limit, want in (0, []), (-1, []), (10**30, items(1, 2, 3)):
+            self.assertEqual(await session.get_items(limit), want)
+        self.assertGreater(session.stream.name.count("/"), 1)  # so sessions spread
+
+    async def test_long_session_is_cheap(self) -> None:
+        added = items(*(f"{n:0300}" for n in range(5000)))  # more than a page
+        await self.session.add_items(added)
+        for _ in range(30):
+            await self.session.add_items(items("x"))
+            await self.session.pop_item()
+            await self.session.pop_item()
+            added.pop()
+        self.link.reset()
+        self.assertEqual(await self.session.pop_item(), added.pop())
+        self.assertEqual(await self.session.get_items(5), added[-5:])
+        self.assertLessEqual(len(self.link.requests), 5)
+        self.assertLess(self.link.received, 10_000)
+        self.assertEqual(await self.session.get_items(), added)
+
+    async def test_repeat_is_stored_once(self) -> None:
+        await self.session.add_items(items(1))
+        self.link.on("POST", "", self.link.lose)
+        with self.assertRaises(UnknownOutcomeError):
+            await self.session.add_items(items(2))
+        await self.session.add_items(items(2))
+        self.assertEqual(await self.session.get_items(), items(1, 2))
+
+    async def test_pop_that_loses_a_race(self) -> None:
+        await self.session.add_items(items(1, 2, 3))
+        self.link.on("POST", "", self.link.after(self.second.pop_item))
+        self.assertEqual([await self.session.pop_item()], items(2))
+        self.link.on("POST", "", self.link.after(self.second.clear_session))
+        self.assertIsNone(await self.session.pop_item())
+
+    async def test_read_that_a_clear_overtakes(self) -> None:
+        await self.session.add_items(items(1, 2, 3))
+        await self.session.pop_item()
+        await self.session.add_items(items(4))
+        self.link.on("GET", "max_records", self.link.after(self.second.clear_session))
+        self.assertEqual(await self.session.get_items(2), [])
+
+
+class Clearing(OpenAICase):
+    async def test_clear_deletes_what_no_fork_has(self) -> None:
+        await self.session.clear_session()
+        self.assertEqual([listed async for listed in self.bucket.streams()], [])
+        await self.session.add_items(items("a" * 1000, "b" * 10_000))
+        await self.session.pop_item()
+        fork = await self.session.fork("fork")
+        await self.session.add_items(items("c" * 10_000))
+        await self.session.clear_session()
+        self.assertLess(await self.stored_bytes(), 1500)
+        self.assertEqual(await fork.get_items(), items("a" * 1000))
+        await self.session.add_items(items("d"))
+        await fork.clear_session()
+        self.assertLess(await self.stored_bytes(), 500)
+        self.assertEqual(await self.second.get_items(), items("d"))
+        await self.session.fork("fork")
+        for taken in "fork", "a/b":
+            with self.assertRaises(ValueError):
+                await self.session.fork(taken)
+        self.assertEqual(await fork.get_items(), items("d"))
+
+    async def test_clear_of_a_forked_stream(self) -> None:
+        await self.session.add_items(items(1))
+        fork = Session("fork", self.bucket)
+        await self.session.stream.fork(fork.stream)
+        await self.session.clear_session()
+        await self.session.add_items(items(2))
+        self.assertEqual(await self.second.get_items(), items(2))
+        self.assertEqual(await fork.get_items(), items(1))
+
+    async def test_clears_that_race_or_fail(self) -> None:
+        for step in "/snapshot/", "/retention/":
+            await self.session.add_items(items("a" * 1000))
+            self.link.on("PUT", step, self.link.after(self.second.clear_session))
+            await self.session.clear_session()
+            self.assertLess(await self.stored_bytes(), 100)
+            await self.session.add_items(items("a" * 1000))
+            self.link.on("PUT", step, self.link.hold)
+            with self.assertRaises(UnavailableError):
+                await self.session.clear_session()
+            self.assertEqual(await self.session.get_items(), [])
+            await self.session.clear_session()
+            self.assertLess(await self.stored_bytes(), 100)
+
+    async def test_reader_follows_through_a_clear(self) -> None:
+        await self.session.add_items(items(1))
+        live = self.second.stream.read(live=True)
+        await anext(live)
+        await self.session.clear_session()
+        await self.session.add_items(items(2))
+        drop, added = (await anext(live)).messages
+        self.assertEqual((drop["drop"], [added["item"]]), (0, items(2)))
+
+
+def add_and_pop(session_id: str, name: str) -> list[Any]:
+    async def work() -> list[Any]:
+        async with AsyncBucket(lossy) as bucket:
+            session, popped = Session(session_id, bucket), []
+            for n in range(15):
+                await session.add_items(items(f"{name}{n:02}a", f"{name}{n:02}b"))
+                popped.append(await session.pop_item())
+            return popped
+
+    return asyncio.run(work())
+
+
+class Processes(unittest.TestCase):
+    def test_two_processes_on_one_session(self) -> None:
+        session_id = str(uuid.uuid4())
+        with ProcessPoolExecutor(2, multiprocessing.get_context("fork")) as pool:
+            first, second = pool.map(add_and_pop, [session_id] * 2, "pq")
+
+        async def rest() -> list[Any]:
+            async with AsyncBucket(server) as bucket:
+                return await Session(session_id, bucket).get_items()
+
+        left = asyncio.run(rest())
+        added = [f"{name}{n:02}{k}" for name in "pq" for n in range(15) for k in "ab"]
+        self.assertCountEqual(first + second + left, items(*added))
+        for name in "pq":
+            own = [item["content"] for item in left if item["content"][0] == name]
+            self.assertEqual(own, sorted(own))
