@@ -6,3 +6,6 @@ export type { ResumeOptions } from "./answer/reader.js";
 export { answerHeader, type ChatRequest } from "./answer/request.js";
 export { chatTransport, resumable, type Transport } from "./answer/transport.js";
 export { type Generate, writeAnswer, type WriteOptions } from "./answer/writer.js";
+export { type ChatClient, chatClient, type ChatClientOptions, type FollowedChat, type FollowChatOptions } from "./chat/client.js";
+export { type ChatAnswer, type ChatContext, chatHandler, type ChatHandlerOptions, type ChatRun } from "./chat/handler.js";
+export type { History as ChatHistory } from "./chat/log.js";

@@ -31,13 +31,13 @@ test("a reload shows the whole answer after a few updates for each part", async 
 const { resolve } = createRequire(`${process.env.URSULA_TEST_SDK}/../../integration/client/`);
 const versions = [[6, "ai", {}], [7, "ai7", { ai: resolve("ai7"), "@ai-sdk/react": resolve("ai7-react") }]];
 
-for (const [version, , alias] of versions) test(`AI SDK ${version}: the guide's page repeats no part when it resumes within a tool's input`, async (t) => {
+for (const [version, , alias] of versions) test(`AI SDK ${version}: the reference's page repeats no part when it resumes within a tool's input`, async (t) => {
   const [name, browser] = [fresh(), await launch()];
   t.after(() => browser.close());
   const chunks = [{ type: "start", messageId: "m" }, { type: "start-step" }, { type: "tool-input-start", toolCallId: "c", toolName: "server" }, { type: "error", errorText: "cut" }];
   await writeAnswer(await create(name, json), ReadableStream.from(chunks), { messages: [] });
   const history = [{ id: "m", role: "assistant", parts: [{ type: "step-start" }, { type: "tool-server", toolCallId: "c", state: "input-streaming" }] }];
-  const [outside, inside] = /```ts\n([^]*?)```/.exec(readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/ai-chat.md`, "utf8"))[1].split(/\/\/ In a component.*/);
+  const [outside, inside] = /```ts\n([^]*?)```/.exec(readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/reference/chat.md`, "utf8"))[1].split(/\/\/ In a component.*/);
   writeFileSync(new URL(`${name}.js`, import.meta.url), `${outside}
     import { createElement } from "react";
     import { createRoot } from "react-dom/client";

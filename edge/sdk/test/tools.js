@@ -1,19 +1,33 @@
-// Seeded chats with tools, and their backend: the handlers of docs/use/ai-chat.md, as they stand there.
+// Seeded chats with tools, and their backends: `chatHandler`, and the handlers that the guide of release 0.8 had users paste.
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
+import { chatHandler } from "@ursula/sdk/ai";
 import { bucket, fresh, secret, server, token } from "./setup.js";
 
 const checkout = `${process.env.URSULA_TEST_SDK}/../..`;
 
-/** Returns a package of the AI SDK, and the guide's handlers with it. `edit` changes their text. */
+/** Returns a package of the AI SDK, and the pasted handlers with it. `edit` changes their text. */
 export async function stackOf(name, edit = (code) => code) {
   Object.assign(process.env, { URSULA_URL: server, URSULA_TOKEN: token, URL_SECRET: secret });
   const entry = pathToFileURL(createRequire(`${checkout}/integration/client/`).resolve(name)).href;
-  const code = [...readFileSync(`${checkout}/docs/use/ai-chat.md`, "utf8").matchAll(/```js\n([^]*?)```/g)].map(([, block]) => block).join("\n");
+  const code = readFileSync(new URL("fixtures/chat-backend-0.8.txt", import.meta.url), "utf8");
   const file = new URL(`handlers-${fresh()}.mjs`, import.meta.url);
   writeFileSync(file, edit(code).replace('from "ai"', `from "${entry}"`));
   return { ai: await import(entry), ...(await import(file)) };
+}
+
+/** Returns a stack whose backend is `chatHandler`. */
+export const withHandler = ({ ai }) => ({ ai, usesHandler: true });
+
+/** Returns a chat of the AI SDK that needs no framework. */
+export function chatOf(ai, options) {
+  const state = {
+    status: "ready", messages: [], snapshot: (value) => structuredClone(value),
+    pushMessage: (message) => (state.messages = [...state.messages, structuredClone(message)]),
+    replaceMessage: (index, message) => (state.messages = state.messages.with(index, structuredClone(message))),
+  };
+  return new ai.AbstractChat({ state, ...options });
 }
 
 /** Returns the model's steps for each of two questions. A step is a list of calls. There are up to six calls, and odd seeds end with a stop. */
@@ -79,9 +93,17 @@ export class Backend {
     this.model = { specificationVersion: "v3", provider: "mock", modelId: "mock", supportedUrls: {}, doStream };
   }
 
+  /** Returns the options of a `chatHandler` with this backend's model and tools. */
+  options() {
+    const { convertToModelMessages, stepCountIs, streamText } = this.stack.ai;
+    const answer = async ({ messages, ...run }) => streamText({ model: this.model, stopWhen: stepCountIs(10), onError() {}, messages: await convertToModelMessages(messages), ...run });
+    return { tools: this.tools, answer };
+  }
+
   async #answer(request) {
+    if (request.method === "POST") [this.saved, this.#posted] = [(await request.clone().json()).messages, request.headers.get("Answer-Id")];
+    if (this.stack.usesHandler) return chatHandler({ server, token, secret, user: () => "ann", ...this.options() })(request);
     if (request.method === "GET") return this.stack.resumeAnswer(request, "ann", this.id, this.#latest);
-    [this.saved, this.#posted] = [(await request.clone().json()).messages, request.headers.get("Answer-Id")];
     const set = (_, id, message) => ([this.#latest, this.#message] = [id, message]);
     return this.stack.startAnswer(request, "ann", this.model, this.tools, set, (...args) => args[2] === this.#message && set(...args));
   }

@@ -4,11 +4,11 @@ import { test } from "node:test";
 import { chatTransport } from "@ursula/sdk/ai";
 import { bucket, create, json, token, until } from "./setup.js";
 import { behaviour, converse } from "./tools-user.js";
-import { Backend, scriptOf, stackOf } from "./tools.js";
+import { Backend, chatOf, scriptOf, stackOf, withHandler } from "./tools.js";
 
 // Each is a seed, the number of its calls, and the distance between two reloads.
 const long = process.env.URSULA_TEST_LONG === "1";
-const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 1], [1, 6, 17]];
+const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 1], [1, 6, 17], [2, 3, 19, "pasted"]];
 
 /** Opens a page. It calls `onChunk` before each chunk, and makes a new transport for each request, as a render may. */
 function open(backend, { onChunk = () => {}, merge = backend.id < "8", options } = {}) {
@@ -19,13 +19,8 @@ function open(backend, { onChunk = () => {}, merge = backend.id < "8", options }
     const chunks = await chatTransport({ fetch: send, merge })[method](request);
     return chunks?.pipeThrough(new TransformStream({ transform: (chunk, to) => (onChunk(), page.gone || to.enqueue(chunk)) })) ?? null;
   };
-  const state = {
-    status: "ready", messages: [], snapshot: (value) => structuredClone(value),
-    pushMessage: (message) => (state.messages = [...state.messages, structuredClone(message)]),
-    replaceMessage: (index, message) => (state.messages = state.messages.with(index, structuredClone(message))),
-  };
   const transport = { resumeStreamIsReplay: true, sendMessages: call("sendMessages"), reconnectToStream: call("reconnectToStream") };
-  const chat = new ai.AbstractChat({ id: backend.id, state, transport, ...behaviour(ai, () => chat, page.runs), ...options });
+  const chat = chatOf(ai, { id: backend.id, transport, ...behaviour(ai, () => chat, page.runs), ...options });
   chat.setMessages = (messages) => (chat.messages = structuredClone(messages));
   return Object.assign(page, {
     chat,
@@ -58,13 +53,16 @@ const approve = ({ chat }) => chat.addToolApprovalResponse({ id: chat.lastMessag
 const ended = ({ chat }) => until(() => chat.error || (chat.status === "ready" && textOf(chat).endsWith("END")));
 const named = { headers: { "Answer-Id": "q0" } };
 
-for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
-  const stack = await stackOf(name, (code) => code.replace("streamText({", "streamText({ onError() {},"));
+// The backend is chatHandler. The pasted handlers get all tests in a long run, and otherwise one chat.
+for (const [version, name, isPasted] of [[6, "ai"], [7, "ai7"], ...(long ? [[6, "ai", true], [7, "ai7", true]] : [])]) {
+  const pasted = await stackOf(name, (code) => code.replace("streamText({", "streamText({ onError() {},"));
+  const [stack, label] = isPasted ? [pasted, `AI SDK ${version}, pasted handlers`] : [withHandler(pasted), `AI SDK ${version}`];
 
-  for (const [seed, count, distance] of chats.map(([n, ...rest]) => [5 * version + n, ...rest])) {
-    test(`AI SDK ${version}, seed ${seed}: a reload at any chunk changes no message and no run`, async (t) => {
+  for (const [seed, count, distance, pastes] of chats.map(([n, ...rest]) => [5 * version + n, ...rest])) {
+    const used = pastes ? pasted : stack;
+    test(`${label}, seed ${seed}: a reload at any chunk changes no message and no run`, async (t) => {
       const script = scriptOf(seed, count);
-      const { backend, chunks, outcome: want } = await run(stack, script);
+      const { backend, chunks, outcome: want } = await run(used, script);
       const calls = script.turns.flat(2);
       const names = (matches) => calls.filter(matches).map(({ input }) => input.name).sort();
       assert.deepEqual([want.pageRuns, want.serverRuns], [names(({ tool }) => tool !== "server"), names(({ tool, input }) => tool !== "client" && !input.denied)]);
@@ -74,18 +72,18 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
       const cases = reloads.filter(({ shown }, n) => shown === chunks || n % distance === 0).map((reload, n) => ({ ...reload, saved: reload.shown !== chunks && (n + seed) % 2 === 0 }));
       t.diagnostic(`${cases.length} reloads`);
       await Promise.all(Array.from({ length: 12 }, async () => {
-        for (let reload; (reload = cases.pop()); ) assert.deepEqual({ reload, ...(await run(stack, script, reload)).outcome }, { reload, ...want });
+        for (let reload; (reload = cases.pop()); ) assert.deepEqual({ reload, ...(await run(used, script, reload)).outcome }, { reload, ...want });
       }));
     });
   }
 
-  test(`AI SDK ${version}: a replay delivers no server-side call that has ended, and shows it as it was`, async () => {
+  test(`${label}: a replay delivers no server-side call that has ended, and shows it as it was`, async () => {
     const step = (n) => [{ tool: "server", input: { name: `${n}a`, fails: true } }, { tool: "server", input: { name: `${n}b` } }];
     const script = { turns: [[step(0), step(1)]] };
     assert.deepEqual((await run(stack, script, { shown: Infinity })).outcome, (await run(stack, script)).outcome);
   });
 
-  test(`AI SDK ${version}: tabs that approve one call, at once or later, run it once and see the same`, async () => {
+  test(`${label}: tabs that approve one call, at once or later, run it once and see the same`, async () => {
     const backend = new Backend(stack, { turns: [[...oneStep("guarded").turns[0], [{ tool: "server", input: { name: "next" } }]]] });
     const tabs = [open(backend), open(backend), open(backend)];
     await tabs[0].chat.sendMessage(backend.questions[0], named);
@@ -95,7 +93,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([others, want.error, want.serverRuns, want.prompts.length], [[want, want], undefined, ["0", "next"], 3]);
   });
 
-  test(`AI SDK ${version}: a follow-up that has failed can be retried, and a reload finds the retry`, async () => {
+  test(`${label}: a follow-up that has failed can be retried, and a reload finds the retry`, async () => {
     for (const tool of ["client", "guarded"]) {
       const backend = new Backend(stack, oneStep(tool));
       const { doStream } = backend.model;
@@ -113,8 +111,8 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
   });
 
   /** Returns a backend, and tabs that have read its first answer. */
-  async function asked(script, count, options) {
-    const backend = new Backend(stack, script);
+  async function asked(script, count, options, used = stack) {
+    const backend = new Backend(used, script);
     const tabs = Array.from({ length: count }, () => open(backend, { options }));
     await tabs[0].chat.sendMessage(backend.questions[0], named);
     for (const { chat } of tabs.slice(1)) await (chat.setMessages(backend.questions.slice(0, 1)), chat.resumeStream(named));
@@ -128,7 +126,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     return backend.outcome(page.chat, page.runs);
   }
 
-  test(`AI SDK ${version}: after a stop during an approved tool, no retry, tab or question runs it again`, async () => {
+  test(`${label}: after a stop during an approved tool, no retry, tab or question runs it again`, async () => {
     for (const next of ["retry", "tab", "question"]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
       backend.tools.guarded.execute = async () => (backend.runs.push("0") === 1 ? (await backend.stop(), new Promise(() => {})) : 1);
@@ -145,7 +143,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
 
   const steps = (...tools) => ({ turns: [tools.map((tool, n) => [{ tool, input: { name: String(n) } }])] });
 
-  test(`AI SDK ${version}: a tab that retries after another gets that one's answer`, async () => {
+  test(`${label}: a tab that retries after another gets that one's answer`, async () => {
     const [backend, first, second] = await asked(steps("guarded", "server", "server"), 2);
     const { doStream } = backend.model;
     const broken = [{ type: "text-start", id: "0" }, { type: "text-delta", id: "0", delta: "Cut" }, { type: "error", error: "broken" }];
@@ -159,7 +157,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     for (const { chat } of [first, second]) assert.deepEqual(backend.outcome(chat, []), want);
   });
 
-  test(`AI SDK ${version}: a page that stops at any chunk and sends again forks nothing`, async () => {
+  test(`${label}: a page that stops at any chunk and sends again forks nothing`, async () => {
     const script = steps("server", "client", "server", "server");
     const { chunks, outcome: want } = await run(stack, script, { merge: false }); // the number of merged chunks depends on timing
     // Before its third chunk, the page has no message to continue.
@@ -180,7 +178,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.ok(codes.includes("message-outdated"));
   });
 
-  test(`AI SDK ${version}: a page that has stopped within a call is outdated, also if another tab has answered it`, async () => {
+  test(`${label}: a page that has stopped within a call is outdated, also if another tab has answered it`, async () => {
     for (const [tool, state] of [["client", "input-streaming"], ["guarded", "input-streaming"], ["guarded", "input-available"]]) for (const answered of [false, true]) {
       const [backend, other, { chat }] = await asked(oneStep(tool), 2, { onToolCall() {} });
       const { type, toolCallId, input } = chat.lastMessage.parts.at(-1);
@@ -197,7 +195,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a slow check for a newer answer lets no retry run a tool again`, async () => {
+  test(`${label}: a slow check for a newer answer lets no retry run a tool again`, async () => {
     await Promise.all([[1, undefined, /gone on without/], [Infinity, 1, /connection is lost/]].map(async ([slow, giveUpMs, error]) => {
       const [backend, first] = await asked(oneStep("server"), 1);
       const send = (url, init) => (!init.headers["answer-id"] && slow-- > 0 ? new Promise(() => {}) : backend.handle(new Request(new URL(url, "http://backend.invalid"), init)));
@@ -209,7 +207,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }));
   });
 
-  test(`AI SDK ${version}: a failed check for a newer answer lets no retry run a tool again`, async () => {
+  test(`${label}: a failed check for a newer answer lets no retry run a tool again`, async () => {
     for (const fail of [() => new Response("deploying", { status: 500 }), () => Promise.reject(new TypeError("fetch failed"))]) {
       const [backend, first] = await asked(oneStep("server"), 1);
       let failures = 0;
@@ -223,7 +221,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a page that lacks the rest of a text that began before a call is outdated`, async () => {
+  test(`${label}: a page that lacks the rest of a text that began before a call is outdated`, async () => {
     for (const kind of ["text", "reasoning"]) for (const answered of [false, true]) {
       const backend = new Backend(stack, oneStep("client"));
       const { doStream } = backend.model;
@@ -249,7 +247,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a retry gives an interrupted server-side call an error`, async () => {
+  test(`${label}: a retry gives an interrupted server-side call an error`, async () => {
     for (const tools of [["server"], ["client", "server"]]) {
       const backend = new Backend(stack, steps(...tools));
       backend.tools.server.execute = () => (backend.runs.push("server"), new Promise(() => {}));
@@ -265,7 +263,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: no tool starts after an error between a model's calls`, async () => {
+  test(`${label}: no tool starts after an error between a model's calls`, async () => {
     for (const before of ["call-0", "call-1", "finish"]) {
       const backend = new Backend(stack, oneStep("server", "server"));
       const { doStream } = backend.model;
@@ -284,7 +282,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: the model does not get an interrupted tool's preliminary output as its result`, async () => {
+  test(`${label}: the model does not get an interrupted tool's preliminary output as its result`, async () => {
     for (const retry of [true, false]) {
       const backend = new Backend(stack, { turns: [...steps("server").turns, []] });
       backend.tools.server.execute = async function* () {
@@ -302,9 +300,9 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a follow-up to an earlier message leaves the later ones as they are`, async () => {
+  test(`${label}: with the pasted handlers, a follow-up to an earlier message leaves the later ones as they are`, async () => {
     for (const interrupted of [true, false]) {
-      const [backend, page] = await asked({ turns: [...steps("guarded").turns, []] }, 1);
+      const [backend, page] = await asked({ turns: [...steps("guarded").turns, []] }, 1, undefined, pasted);
       const { chat } = page;
       const { id } = chat.lastMessage.parts.at(-1).approval;
       if (interrupted) {
@@ -321,7 +319,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a retry starts nothing while a call awaits the page, and says why`, async () => {
+  test(`${label}: a retry starts nothing while a call awaits the page, and says why`, async () => {
     for (const tools of [["guarded"], ["client"], ["guarded", "guarded"]]) {
       const [backend, page] = await asked(oneStep(...tools), 1, { onToolCall() {} });
       const { chat } = page;
@@ -337,7 +335,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a tab that retries without another's decision is outdated`, async () => {
+  test(`${label}: a tab that retries without another's decision is outdated`, async () => {
     const [backend, first, { chat }] = await asked(steps("guarded"), 2);
     await approve(first);
     await ended(first);
@@ -347,7 +345,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([backend.outcome(chat, []), backend.runs], [backend.outcome(first.chat, []), ["0"]]);
   });
 
-  test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
+  test(`${label}: a stale tab's approval leaves the latest answer as it is`, async () => {
     for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
       await next(first.chat, backend);
@@ -359,7 +357,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a tab that loses gets the stored result, or an error for the opposite approval`, async () => {
+  test(`${label}: a tab that loses gets the stored result, or an error for the opposite approval`, async () => {
     for (const tool of ["client", "guarded"]) for (const together of [false, true]) {
       const [backend, ...tabs] = await asked(oneStep(tool), 2, { onToolCall() {} });
       const answer = async ({ chat }, n) => {
@@ -376,7 +374,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a tab joins a follow-up that is posted between its lookups`, async () => {
+  test(`${label}: a tab joins a follow-up that is posted between its lookups`, async () => {
     const [backend, first, second] = await asked(steps("guarded", "server"), 2);
     const handle = backend.handle.bind(backend);
     backend.handle = async (request) => {
@@ -391,7 +389,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([backend.outcome(second.chat, []), backend.runs], [await reloaded(backend), ["0", "1"]]);
   });
 
-  test(`AI SDK ${version}: an outdated page can resume from onError`, async () => {
+  test(`${label}: an outdated page can resume from onError`, async () => {
     const backend = new Backend(stack, steps("server"));
     let [count, codes] = [0, []];
     const onError = ({ code }) => void (codes.push(code), page.chat.resumeStream());
@@ -403,7 +401,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([codes, backend.outcome(page.chat, [])], [["message-outdated"], await reloaded(backend)]);
   });
 
-  test(`AI SDK ${version}: tabs that retry a message without calls get one answer`, async () => {
+  test(`${label}: tabs that retry a message without calls get one answer`, async () => {
     const cut = [{ type: "text-start", id: "0" }, { type: "error", error: "broken" }];
     for (const fail of [() => Promise.reject(new Error("overloaded")), async () => ({ stream: ReadableStream.from(cut) })]) {
       const backend = new Backend(stack, steps("server"));
@@ -421,7 +419,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
-  test(`AI SDK ${version}: a tool starts only when its call is stored, and not after a stop`, async () => {
+  test(`${label}: a tool starts only when its call is stored, and not after a stop`, async () => {
     const backend = new Backend(stack, steps("server", "server"));
     const { doStream } = backend.model;
     const sameId = (chunk) => (chunk.type === "tool-call" ? { ...chunk, toolCallId: "same" } : chunk);
@@ -444,7 +442,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([chat.error.message, stopped.runs], ["The answer was stopped.", []]);
   });
 
-  test(`AI SDK ${version}: a stale tab's approval runs nothing again after the streams with a TTL are gone`, async () => {
+  test(`${label}: a stale tab's approval runs nothing again after the streams with a TTL are gone`, async () => {
     const backend = new Backend(await stackOf(name, (code) => code.replace("ttlSeconds = undefined", "ttlSeconds = 3600")), oneStep("guarded"));
     const [first, second, ids] = [open(backend), open(backend), []];
     const handle = backend.handle.bind(backend);
@@ -463,7 +461,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([expired, backend.runs, backend.outcome(second.chat, [])], [[["q0", true]], ["0"], backend.outcome(first.chat, [])]);
   });
 
-  test(`AI SDK ${version}: an earlier message runs no tool and sends no follow-up`, async () => {
+  test(`${label}: an earlier message runs no tool and sends no follow-up`, async () => {
     const [backend, first] = await asked(oneStep("client"), 1, { onToolCall() {} });
     const page = open(backend, { options: { sendAutomaticallyWhen: () => true } });
     page.chat.setMessages(backend.questions);
@@ -471,7 +469,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([backend.outcome(page.chat, page.runs), backend.prompts.length], [backend.outcome(first.chat, []), 1]);
   });
 
-  test(`AI SDK ${version}: a follow-up without a first chunk hides nothing`, async () => {
+  test(`${label}: a follow-up without a first chunk hides nothing`, async () => {
     const [backend] = await asked(oneStep("guarded"), 1);
     const want = await reloaded(backend);
     const page = open(backend);
@@ -489,7 +487,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual(await reloaded(backend), want);
   });
 
-  test(`AI SDK ${version}: a regenerate or an edit with a used ID fails`, async () => {
+  test(`${label}: a regenerate or an edit with a used ID fails`, async () => {
     const [backend, { chat }] = await asked({ turns: [[]] }, 1);
     for (const replace of [(request) => chat.regenerate(request), (request) => chat.sendMessage({ text: "new", messageId: "q0" }, request)]) {
       await replace(named);
@@ -500,7 +498,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.equal(backend.prompts.length, 3);
   });
 
-  test(`AI SDK ${version}: a page that stops reading, and then sends a result, loses no call that it has missed`, async () => {
+  test(`${label}: a page that stops reading, and then sends a result, loses no call that it has missed`, async () => {
     const backend = new Backend(stack, oneStep("client", "server"));
     const first = open(backend, { options: { onToolCall: () => void first.chat.stop() } });
     await first.chat.sendMessage(backend.questions[0], named);
@@ -512,7 +510,7 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual(backend.outcome(await second.converse(false), second.runs), (await run(stack, oneStep("client", "server"))).outcome);
   });
 
-  test(`AI SDK ${version}: with a backend that stores no messages, a reload loses no text and runs nothing again`, async () => {
+  test(`${label}: with a backend that stores no messages, a reload loses no text and runs nothing again`, async () => {
     const earlier = await stackOf(name, (code) => code.replace("generate, { messages }", "generate"));
     for (const [tool, saved] of [["client", false], ["guarded", false], ["guarded", true]]) {
       const backend = new Backend(earlier, oneStep(tool));

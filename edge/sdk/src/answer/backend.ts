@@ -53,10 +53,10 @@ export interface Question extends ChatRequest {
   metadata?: unknown;
 }
 
-const resolve = async <T>(value: Resolvable<T>): Promise<T> => (typeof value === "function" ? (value as () => T | PromiseLike<T>)() : value);
+export const resolve = async <T>(value: Resolvable<T>): Promise<T> => (typeof value === "function" ? (value as () => T | PromiseLike<T>)() : value);
 
 /** Returns the headers with their names in lower case. Later lists win. */
-function combine(...lists: (HeaderList | undefined)[]): Record<string, string> {
+export function combine(...lists: (HeaderList | undefined)[]): Record<string, string> {
   const entriesOf = (list: HeaderList): [string, string | undefined][] => (Symbol.iterator in list ? [...(list as Iterable<[string, string]>)] : Object.entries(list));
   return Object.fromEntries(lists.flatMap((list) => [...new Headers(entriesOf(list ?? {}).filter((entry): entry is [string, string] => entry[1] != null))]));
 }

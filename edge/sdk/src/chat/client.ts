@@ -1,0 +1,190 @@
+// The page's side of `chatHandler`: a transport that also loads, follows, stops and deletes chats.
+import { type BackendOptions, combine, type Question, resolve } from "../answer/backend.js";
+import type { Chunk, Message } from "../answer/format.js";
+import type { ResumeOptions } from "../answer/reader.js";
+import { BackendError, isLasting } from "../answer/refusal.js";
+import { answerHeader } from "../answer/request.js";
+import { chatTransport, type Transport } from "../answer/transport.js";
+import { pause } from "../answer/within.js";
+import type { Cancel } from "../connection.js";
+import { asError, hasStatus } from "../errors.js";
+import { json } from "../media.js";
+import { Outage } from "../outage.js";
+import { Stream } from "../stream.js";
+import type { Entry, History } from "./log.js";
+import { targetIn } from "./posted.js";
+
+/** How many of the page's own answers a client remembers. Forgetting one costs a load. */
+const maxSeen = 1000;
+
+/** The AI SDK has no event for a chat's status that all frameworks share. */
+const pollMs = 50;
+
+const retryMs = 1000;
+
+export type ChatClientOptions = Pick<BackendOptions, "api" | "headers" | "body" | "credentials" | "fetch"> & ResumeOptions;
+
+/** What `follow` uses of the AI SDK's `Chat`. */
+export interface FollowedChat<M> {
+  readonly id: string;
+  readonly status: string;
+  messages: M[];
+  resumeStream: (options: { headers: Record<string, string> }) => Promise<void>;
+  clearError: () => void;
+  stop: () => Promise<void>;
+}
+
+export interface FollowChatOptions<M> {
+  /** Is called each time that the chat has got its stored messages. */
+  onLoad?: (history: History<M>) => void;
+  /** Gets the refusal that ends the following, such as one with the `status` 401, or 410 after a deletion. The default is `console.error`. */
+  onError?: (error: Error) => void;
+}
+
+export interface ChatClient<C extends Chunk = never> extends Transport<Question, C> {
+  /**
+   * Gives a chat its stored messages, resumes an answer in progress, and does so again after another tab has changed the chat.
+   * Temporary failures are retried. The returned function ends that, and the chat's reading.
+   */
+  follow: <M extends { id: string }>(chat: FollowedChat<M>, options?: FollowChatOptions<M>) => () => void;
+  /** Returns what is stored of a chat, in one request. */
+  history: <M = Message>(chatId: string, options?: Cancel) => Promise<History<M>>;
+  /** Stops the model. In every tab, the answer ends with the error "The answer was stopped." */
+  stop: (chatId: string) => Promise<void>;
+  /** Deletes a chat with its answers. Its ID cannot be used again. */
+  delete: (chatId: string) => Promise<void>;
+}
+
+/** The backend has the history, so it needs only the IDs of the other messages. */
+function slimmed(question: Question): Question {
+  const target = targetIn(question.messages ?? [], question.messageId);
+  return { ...question, messages: question.messages?.map((message) => (message === target ? message : { id: (message as Message).id, role: message.role, parts: [] })) };
+}
+
+const isBusy = ({ status }: { status: string }): boolean => status === "submitted" || status === "streaming";
+
+/** The handler's routes. */
+class Routes {
+  /** The answers that this page has started or read. */
+  readonly seen = new Set<string>();
+  /** Settles when the last POST that starts an answer has. */
+  posted: Promise<unknown> = Promise.resolve();
+
+  constructor(private readonly options: ChatClientOptions) {}
+
+  url(chatId: string, action: string): string {
+    return (this.options.api ?? "/api/chat").replace(/\/?(?=[?#]|$)/, () => `/${encodeURIComponent(chatId)}/${action}`);
+  }
+
+  /** Is the transport's `fetch`. The entry of a POST may reach the page before its response. */
+  readonly fetch: typeof fetch = async (url, init) => {
+    const answer = new Headers(init?.headers).get(answerHeader);
+    const sent = (this.options.fetch ?? fetch)(url, init);
+    if (init?.method === "POST") this.posted = Promise.resolve(sent).catch(() => undefined);
+    if (answer !== null && (init?.method === "POST" || (await sent).status === 200)) this.seen.add(answer);
+    for (const oldest of [...this.seen].slice(0, -maxSeen)) this.seen.delete(oldest);
+    return sent;
+  };
+
+  async ask(method: string, chatId: string, action: string, signal?: AbortSignal): Promise<Response> {
+    const [own, credentials] = await Promise.all([resolve(this.options.headers), resolve(this.options.credentials)]);
+    const headers = combine(own, method === "POST" ? { "Content-Type": json } : undefined);
+    const response = await (this.options.fetch ?? fetch)(this.url(chatId, action), { method, headers, credentials, signal, body: method === "POST" ? "{}" : undefined });
+    if (!response.ok) throw new BackendError(response, await response.text());
+    return response;
+  }
+
+  async history<M>(chatId: string, signal?: AbortSignal): Promise<History<M>> {
+    return (await this.ask("GET", chatId, "messages", signal)).json() as Promise<History<M>>;
+  }
+}
+
+/** Keeps one chat of a page current. It changes the chat only while that has no request. */
+class Follower<M extends { id: string }> {
+  /** Where the chat's messages are in the log, unless they must be loaded. */
+  #offset: string | undefined;
+
+  constructor(private readonly routes: Routes, private readonly chat: FollowedChat<M>, private readonly options: FollowChatOptions<M>, private readonly signal: AbortSignal) {}
+
+  async run(outage: Outage): Promise<never> {
+    for (;;) {
+      try {
+        await (this.#offset === undefined ? this.#load() : this.#watch(this.#offset));
+        outage.worked();
+      } catch (error) {
+        this.signal.throwIfAborted();
+        if (isLasting(error) && !hasStatus(error, 401)) throw error; // Ursula's 401 is for an expired URL
+        outage.retrying(error);
+        await pause(retryMs * (1 + Math.random()), this.signal);
+      }
+    }
+  }
+
+  async #load(): Promise<void> {
+    const { chat, signal } = this;
+    const history = await this.routes.history<M>(chat.id, signal);
+    signal.throwIfAborted();
+    if (isBusy(chat)) return this.#idle();
+    [chat.messages, this.#offset] = [history.messages, history.offset];
+    chat.clearError();
+    const resumed = history.resume === undefined ? undefined : chat.resumeStream({ headers: { [answerHeader]: history.resume } });
+    this.options.onLoad?.(history);
+    await resumed;
+  }
+
+  /** Returns when the log has an entry that the chat lacks, or is closed. */
+  async #watch(offset: string): Promise<void> {
+    const { chat, routes, signal } = this;
+    const url = (await routes.ask("POST", chat.id, "follow", signal)).headers.get("Location") ?? "";
+    const renew = async (): Promise<string> => (await routes.ask("POST", chat.id, "follow", signal).catch(rethrowCause)).headers.get("Location") ?? "";
+    const isNew = ({ answer, question }: Entry): boolean => !routes.seen.has(answer) || (question !== undefined && !chat.messages.some(({ id }) => id === question.id));
+    try {
+      for await (const batch of new Stream<Entry>(url, { renew }).read({ offset, live: true, signal })) {
+        if (batch.messages.some(isNew)) break;
+        this.#offset = batch.offset;
+      }
+    } catch (error) {
+      if (!hasStatus(error, 400, 404, 410)) throw error; // the log was deleted, trimmed or restored
+    }
+    this.#offset = undefined;
+    await this.#idle();
+  }
+
+  async #idle(): Promise<void> {
+    this.signal.throwIfAborted();
+    while (isBusy(this.chat)) await pause(pollMs, this.signal);
+  }
+}
+
+/** A connection retries `renew` unless it throws an `UrsulaError`. */
+function rethrowCause(error: unknown): never {
+  throw error instanceof BackendError ? error.cause : error;
+}
+
+/** Returns the transport for a backend that is a `chatHandler`. It is a `chatTransport` that uploads only the last message, and has calls for the other routes. */
+export function chatClient<C extends Chunk = never>(options: ChatClientOptions = {}): ChatClient<C> {
+  const routes = new Routes(options);
+  const transport = chatTransport<C>({ ...options, fetch: routes.fetch, prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }) });
+  return {
+    ...transport,
+    sendMessages: (question) => transport.sendMessages(slimmed(question)),
+    follow(chat, { onLoad, onError = console.error } = {}) {
+      const end = new AbortController();
+      new Follower(routes, chat, { onLoad }, end.signal).run(new Outage(`the chat ${chat.id}`, options.backoff?.onFailedAttempt)).catch((error: unknown) => {
+        if (!end.signal.aborted) onError(asError(error));
+      });
+      return () => {
+        end.abort();
+        void chat.stop();
+      };
+    },
+    history: (chatId, { signal } = {}) => routes.history(chatId, signal),
+    async stop(chatId) {
+      await routes.posted;
+      await routes.ask("POST", chatId, "stop");
+    },
+    async delete(chatId) {
+      await routes.ask("DELETE", chatId, "messages");
+    },
+  };
+}

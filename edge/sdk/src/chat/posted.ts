@@ -1,0 +1,96 @@
+// Takes from a page's POST the little that a user may decide: a question, approvals, and the results of client-side tools.
+import { withoutOpenCalls, withoutUsedApprovals } from "../answer/decisions.js";
+import type { Fields, Message } from "../answer/format.js";
+import { hasResult, lastCalls } from "../answer/message.js";
+import { isObject } from "./fold.js";
+import { Refusal } from "./refusal.js";
+
+const maxMessageId = 256;
+
+export interface Posted {
+  /** A question, with only the fields that a user may set, or the unchecked message that a follow-up continues. */
+  message: Message;
+  /** The IDs of the page's messages. */
+  known: Set<unknown>;
+}
+
+/** The AI SDK's tools by name. Only those without `execute` are client-side. */
+export type Tools = Record<string, { execute?: unknown }>;
+
+function questionPart({ type, text, url, mediaType, filename, id, data }: Fields): Fields {
+  if (type === "text" && typeof text === "string") return { type, text };
+  if (type === "file" && typeof url === "string" && /^(data|https):/.test(url) && URL.canParse(url) && typeof mediaType === "string") {
+    return { type, url, mediaType, filename: typeof filename === "string" ? filename : undefined };
+  }
+  if (type.startsWith("data-")) return { type, id: typeof id === "string" ? id : undefined, data };
+  throw new Refusal(400, "A question may have only text, data parts, and files with a data: or https: URL.");
+}
+
+/** Returns the message that a request is about: the one that `messageId` names, or the last. */
+export function targetIn<M>(messages: readonly M[], messageId: unknown): M | undefined {
+  return messages.find((message) => isObject(message) && messageId !== undefined && message.id === messageId) ?? messages.at(-1);
+}
+
+export function parsePosted({ messages, messageId }: Record<string, unknown>): Posted {
+  const list = Array.isArray(messages) ? messages.filter(isObject) : [];
+  const { id, role, metadata, parts } = targetIn(list, messageId) ?? {};
+  const isPart = (part: unknown): part is Fields => isObject(part) && typeof part.type === "string";
+  if (typeof id !== "string" || id === "" || id.length > maxMessageId || !Array.isArray(parts) || !parts.every(isPart)) {
+    throw new Refusal(400, `The field messages must end with a message that has parts, and an ID of at most ${String(maxMessageId)} characters.`);
+  }
+  const known = new Set(list.map((message) => message.id));
+  if (role === "assistant") return { message: { id, role, parts }, known };
+  if (role !== "user") throw new Refusal(400, 'A question must have the role "user".');
+  if (parts.length === 0) throw new Refusal(400, "The question is empty.");
+  return { message: { id, role, metadata, parts: parts.map(questionPart) }, known };
+}
+
+const toolNameOf = ({ type, toolName }: Fields): string => (type === "dynamic-tool" ? String(toolName) : type.slice("tool-".length));
+
+const isDenied = ({ approval }: Fields): boolean => isObject(approval) && approval.approved === false;
+
+function withDecision(call: Fields, { approval }: Partial<Fields>): Fields {
+  if (call.state !== "approval-requested" || !isObject(call.approval) || !isObject(approval)) return call;
+  const { id, approved, reason } = approval;
+  if (id !== call.approval.id || typeof approved !== "boolean") return call;
+  return { ...call, state: "approval-responded", approval: { ...call.approval, approved, reason: typeof reason === "string" ? reason : undefined } };
+}
+
+function withResult(call: Fields, { state, output, errorText }: Partial<Fields>): Fields {
+  if (call.state !== "input-available" && (call.state !== "approval-responded" || isDenied(call))) return call;
+  if (state === "output-available") return { ...call, state, output };
+  return state === "output-error" && typeof errorText === "string" ? { ...call, state, errorText } : call;
+}
+
+/**
+ * Returns the stored message with the page's decisions and results, for a follow-up.
+ * A call that an earlier answer may have begun gets an error, as it does in the page, so that no tool runs twice.
+ */
+export function continued(stored: Message, failed: boolean, posted: Message, tools: Tools): Message {
+  const [calls, answers] = [new Set(lastCalls(stored.parts)), new Map(lastCalls(posted.parts).map((part) => [part.toolCallId, part]))];
+  const parts = stored.parts.map((call) => {
+    if (!calls.has(call)) return call;
+    const [name, answer] = [toolNameOf(call), answers.get(call.toolCallId) ?? {}];
+    const tool = Object.hasOwn(tools, name) ? tools[name] : undefined;
+    const isClientSide = tool !== undefined && !tool.execute && !call.providerExecuted;
+    const part = isClientSide ? withResult(withDecision(call, answer), answer) : withDecision(call, answer);
+    const isOpen = part.state === "input-available" && !part.providerExecuted && !failed;
+    if (part.state === "approval-requested" || (isOpen && isClientSide)) throw new Refusal(409, "A tool call awaits your approval or answer.");
+    if (isOpen && !tool) throw new TypeError(`the page has answered a call of ${JSON.stringify(name)}: pass client-side tools in the option tools of chatHandler`);
+    return isOpen ? (withoutOpenCalls({ ...stored, parts: [part] }).parts[0] ?? part) : part;
+  });
+  const message = withoutUsedApprovals({ ...stored, parts }, stored);
+  return failed ? withoutOpenCalls(message) : message;
+}
+
+/** Returns a message that gets no more follow-ups. Each call has a result, because models refuse a call without one. */
+export function settled(message: Message): Message {
+  const parts = message.parts.flatMap((part): Fields[] => {
+    if (part.toolCallId === undefined || hasResult(part)) return [part];
+    if (part.state === "input-streaming") return [];
+    if (isDenied(part)) return [{ ...part, state: "output-denied" }];
+    const errorText = part.state === "approval-requested" ? "The call was not approved, and the tool has not run." : "The tool was interrupted, and its outcome is unknown.";
+    return [{ ...part, state: "output-error", errorText, approval: undefined, output: undefined, preliminary: undefined }];
+  });
+  return { ...message, parts };
+}
