@@ -5,8 +5,9 @@ import { concat, toBytes } from "./bytes.js";
 import { interruptible } from "./cancel.js";
 import { Client } from "./client.js";
 import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
-import { hasStatus, UrsulaError } from "./errors.js";
+import { fork, type ForkOptions } from "./fork.js";
 import { Handle, type HandleOptions } from "./handle.js";
+import { fetchHead, originOf } from "./head.js";
 import type { Batch } from "./live.js";
 import { binary, isJson, json } from "./media.js";
 import { encode, encodeAll } from "./messages.js";
@@ -15,26 +16,10 @@ import { Opening, type OpenOptions } from "./opening.js";
 import { isCreated, statusIs } from "./proofs.js";
 import { checkMaxBytes, checkPosition, Reading, readLast, type ReadOptions } from "./reading.js";
 import type { Bootstrap, DocumentEvent, Head, Origin, Snapshot } from "./results.js";
-import { extensionUrl, locate, type Place, splitAtServer, withQuery } from "./urls.js";
+import { extensionUrl, locate, type Place } from "./urls.js";
 import { append, type Appended, type AppendOptions, type Attrs, type CreateOptions, creationHeaders, type DeleteOptions, headersOf, remove, type WriteOptions } from "./writing.js";
 
-export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot };
-
-/** Without `offset` or `record`, the fork point is the source's tail. */
-export interface ForkOptions {
-  /** An offset that the source has returned. */
-  offset?: string;
-  /** The fork inherits the messages 0 to `record - 1` of a JSON stream, so its next message has this number. */
-  record?: number;
-  /** The source's are not inherited. */
-  attrs?: Attrs;
-  /** By default, the fork has the source's TTL or time of expiry. */
-  ttlSeconds?: number;
-}
-
-const originOf = ({ headers }: { headers: Headers }): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
-
-const numberIn = ({ headers }: Response, name: string): number | undefined => (headers.has(name) ? Number(headers.get(name)) : undefined);
+export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, ForkOptions, Head, Origin, Snapshot };
 
 /** One stream, with Ursula's extensions. `T` is the type of its JSON messages, which is not checked. */
 export class Stream<T = unknown> {
@@ -92,35 +77,10 @@ export class Stream<T = unknown> {
    * Creates `target` as a fork of this stream, and returns it. The target's credential must also permit reading this stream.
    * The call can be repeated. If the target exists, but is not such a fork, the error has status 409.
    */
-  async fork<F extends Stream>(target: F, { offset, record, attrs, ttlSeconds, signal }: ForkOptions & Cancel = {}): Promise<F> {
+  async fork<F extends Stream>(target: F, options: ForkOptions & Cancel = {}): Promise<F> {
     if (!(#connection in Object(target))) throw new TypeError("the target of a fork is a Stream, such as bucket.stream(name)");
-    checkPosition({ offset, record });
-    const { server, path } = splitAtServer(this.place, this.client.bucket);
-    if (server !== splitAtServer(target.place, target.client.bucket).server) throw new TypeError("a fork is on the server of its source");
-    const headers = creationHeaders(this.#connection, { attrs, ttlSeconds });
-    const at = record === undefined ? undefined : await this.#before(record, signal).catch(async (error: unknown) => {
-      // If the fork exists, it has the source's numbers and offsets, and the server can confirm it.
-      if (hasStatus(error, 404, 410)) return target.#before(record, signal).catch(() => { signal?.throwIfAborted(); throw error; });
-      throw error;
-    });
-    // Every stream accepts the first offset, so only the type refuses a replacement of the source that has no numbers.
-    headersOf({ "Stream-Forked-From": path, "Stream-Fork-Offset": at?.offset ?? offset, "Content-Type": at?.contentType }).forEach((value, name) => { headers.set(name, value); });
-    const response = await target.#connection.request(target.url, { method: "PUT", headers, signal, proof: isCreated });
-    // An offset of release 0.1 names no incarnation, so a replacement takes it for its first.
-    if ((numberIn(response, "Stream-Record-Next") ?? Infinity) < (record ?? 0)) throw new Error("the source was replaced, and the fork lacks its messages: delete it");
+    await fork({ stream: this, connection: this.#connection }, { stream: target, connection: target.#connection }, options);
     return target;
-  }
-
-  /** Returns the offset at which a message begins or will begin. */
-  async #before(record: number, signal?: AbortSignal): Promise<{ offset: string; contentType: string }> {
-    const { contentType, firstRecord, retainedOffset } = await this.head({ signal });
-    if (record === firstRecord && retainedOffset !== undefined) return { offset: retainedOffset, contentType };
-    const response = await this.#connection.request(withQuery(this.url, { record: String(Math.max(record - 1, 0)), max_records: "1" }), { signal });
-    await response.arrayBuffer();
-    const next = header(response, "Stream-Record-Next");
-    // A read at the tail is empty. The server refuses only later ones, and all get the same error.
-    if (Number(next) !== record) throw new UrsulaError(400, "record-beyond-tail", `the stream has only ${next} messages`, response.headers);
-    return { offset: header(response, "Stream-Next-Offset"), contentType };
   }
 
   async attrs({ signal }: Cancel = {}): Promise<Attrs> {
@@ -150,34 +110,7 @@ export class Stream<T = unknown> {
   }
 
   async head({ signal }: Cancel = {}): Promise<Head> {
-    const response = await this.#connection.request(this.url, { method: "HEAD", signal }).catch(async (error: unknown) => {
-      throw hasStatus(error, 401, 403) ? await this.#explain(error, signal) : error;
-    });
-    return {
-      contentType: header(response, "Content-Type"),
-      offset: header(response, "Stream-Next-Offset"),
-      etag: header(response, "ETag"),
-      closed: response.headers.has("Stream-Closed"),
-      snapshotOffset: response.headers.get("Stream-Snapshot-Offset") ?? undefined,
-      snapshotDigest: response.headers.get("Stream-Snapshot-Digest") ?? undefined,
-      retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
-      compactedOffset: response.headers.get("Stream-Compacted-Offset") ?? undefined,
-      firstRecord: numberIn(response, "Stream-Record-First"),
-      nextRecord: numberIn(response, "Stream-Record-Next"),
-      digest: response.headers.get("Stream-Digest") ?? undefined,
-      digestStart: response.headers.get("Stream-Digest-Start") ?? undefined,
-      forkedFrom: response.headers.get("Stream-Fork-Source") ?? undefined,
-      forkOffset: response.headers.get("Stream-Fork-Point") ?? undefined,
-      ...originOf(response),
-    };
-  }
-
-  /** The refusal of a HEAD has no body, so this asks for its reason with a GET, and with the same token. */
-  async #explain(refusal: UrsulaError, signal?: AbortSignal): Promise<UrsulaError> {
-    const { credential, timeoutMs } = this.#connection;
-    const read = this.#connection.as(credential.current, timeoutMs).once(withQuery(this.url, { offset: "now" }), { signal });
-    const error = await read.catch((thrown: unknown) => thrown);
-    return hasStatus(error, refusal.status) ? new UrsulaError(refusal.status, refusal.code, error.detail, refusal.headers) : refusal;
+    return fetchHead(this.#connection, this.url, signal);
   }
 
   /**
