@@ -12,7 +12,7 @@ export function toBytes(data: string | Uint8Array): Bytes {
   const given: unknown = data;
   if (given instanceof ArrayBuffer) return new Uint8Array(given.slice(0));
   const isBytes = Array.isArray(given) ? given.every((n) => typeof n === "number" && n === (n & 0xff)) : ArrayBuffer.isView(given) && data.length === given.byteLength;
-  if (!isBytes) throw new TypeError("the data is a string or a Uint8Array: use JSON.stringify for other values");
+  if (!isBytes) throw new TypeError("the data is a string or a Uint8Array: use JSON.stringify for other values, or a stream's append without a contentType");
   return new Uint8Array(data);
 }
 

@@ -2,7 +2,7 @@
 import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import type { Client } from "./client.js";
 import { type Call, type Cancel, checkedHeaders, type Connection, type Delivery, header } from "./connection.js";
-import { hasCode, hasStatus, isTemporary } from "./errors.js";
+import { hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
 import type { Content } from "./messages.js";
 import { isCreated, statusIs } from "./proofs.js";
 
@@ -96,6 +96,10 @@ export async function append(client: Client, shared: Connection, url: string, { 
   };
 }
 
+/** The refusal that a new stream would give a producer that is past its first number. `Appender` then takes a new producer. */
+const gapInNewStream = (): UrsulaError =>
+  new UrsulaError(409, "producer-sequence-gap", "the stream is missing, and a new one would expect the sequence number 0", new Headers({ "Producer-Expected-Seq": "0" }));
+
 /**
  * Makes one attempt at an append that creates its stream. The POST and the PUT carry the same producer numbers, so the server
  * recognizes a retry of either. Every attempt begins with the POST, because only a PUT that creates the stream checks the producer.
@@ -107,7 +111,7 @@ async function postOrCreate(connection: Connection, url: string, post: Call, cre
   });
   const put = (call: Call, sent?: Delivery): Promise<Response | undefined> =>
     connection.once(url, { ...call, method: "PUT", signal: post.signal, proof: isCreated }, sent).catch((error: unknown) => {
-      if (hasStatus(error, 409) && !error.code.startsWith("producer-")) return undefined; // it exists with other settings
+      if (hasStatus(error, 409)) return undefined; // it exists with other settings
       throw error;
     });
   for (let creations = 0; ; creations++) {
@@ -116,12 +120,13 @@ async function postOrCreate(connection: Connection, url: string, post: Call, cre
     } catch (error) {
       if (!hasCode(error, "stream-not-found") || creations === maxCreations) throw error;
     }
+    if (!/^0\b/.test(headers.get("Producer-Seq") ?? headers.get("Producer-Seq-Range") ?? "0")) throw gapInNewStream();
     try {
       // A 201 has stored the body, even if a relay has dropped the producer's headers.
       const response = await put({ headers, body: post.body }, delivery);
       if (response?.status === 201) return response;
     } catch (error) {
-      // Below feature version 8, a server refuses a PUT with a producer.
+      // Below feature version 8, a server refuses a PUT with a producer. Every server does so if there is no data.
       if (!hasStatus(error, 400) || !["invalid-header", ""].includes(error.code)) throw error;
       await put({ headers: creation });
     }
