@@ -1,6 +1,7 @@
 // The published declarations, as a strict project sees them. This file is only compiled.
 import { Bucket, type ConnectionOptions, type Provider, signUrl, type WebhookNotification } from "@ursula/sdk";
 import { writeAnswer } from "@ursula/sdk/ai";
+import { type SessionMessage, SessionStore } from "@ursula/sdk/claude";
 import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
 import { EphemeralStore, LoroDoc } from "loro-crdt";
@@ -35,6 +36,19 @@ await bucket.work<{ n: number }>("workers", { pattern: "jobs/*", onError: consol
 export const receive = async (request: Request): Promise<WebhookNotification> => bucket.verifyWebhook(await request.text(), request.headers.get("Webhook-Signature"));
 
 await writeAnswer(bucket.stream("d"), new ReadableStream<{ type: "start" }>(), { gatherMs: 0, signal: AbortSignal.abort() });
+
+const numbers = bucket.stream<{ n: number }>("a");
+await numbers.create();
+await numbers.append({ n: 1 }, { create: { ttlSeconds: 60 }, recordMatch: 0 });
+await numbers.append('{"n":1}', { contentType: "application/json", create: true });
+// @ts-expect-error: a value has the stream's type
+await numbers.append({ n: "1" });
+// @ts-expect-error: a value is not encoded yet
+await numbers.append({ n: 1 }, { contentType: "application/json" });
+for await (const { messages, firstRecord } of numbers.read({ record: 1 })) messages[firstRecord ?? 0]?.n.toFixed();
+
+const transcript = await new SessionStore(bucket, { ttlSeconds: 60 }).streamName({ projectKey: "p", sessionId: "s" });
+(await bucket.stream<SessionMessage>(transcript).last(1)).messages[0]?.entry?.type.trim();
 
 // A backoff fits a handle's options, and its hook gets the cause.
 const options: ConnectionOptions = { backoff: { onFailedAttempt: (error) => error instanceof Error && error.message } };

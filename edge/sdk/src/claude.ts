@@ -1,0 +1,158 @@
+// A session store for the Claude Agent SDK, which the application installs.
+import type { Bucket, ListedStream } from "./bucket.js";
+import { encodeText } from "./bytes.js";
+import { Appends } from "./claude/appends.js";
+import { entriesOf, idOf, initialAttrs, isObject, segmentOf, type SessionEntry, type SessionKey, type SessionMessage } from "./claude/format.js";
+import { type Cache, cacheOf, refresh } from "./claude/summaries.js";
+import { hasCode } from "./errors.js";
+import type { Stream } from "./stream.js";
+import { escapeName } from "./urls.js";
+
+export type { SessionEntry, SessionKey, SessionMessage };
+
+export interface SessionStoreOptions {
+  /** The names of the store's streams begin with it and a slash. It has at most 128 bytes. The default is `claude`. */
+  prefix?: string;
+  /** A transcript that this store creates is deleted after so long without a read or a write. */
+  ttlSeconds?: number;
+}
+
+/** `id` is its session ID or subpath. */
+type Transcript = ListedStream & { id: string };
+
+type Session = Cache & { sessionId: string };
+
+const maxPrefixBytes = 128;
+
+/** How many transcripts a listing reads at once. */
+const parallelReads = 8;
+
+/** A `catch` handler that turns a missing stream into `undefined`. */
+function unlessMissing(error: unknown): undefined {
+  if (!hasCode(error, "stream-not-found", "stream-gone")) throw error;
+}
+
+/** The option `sessionStore` of the Claude Agent SDK. Each transcript is one JSON stream, which the Python package's store can use too. */
+export class SessionStore {
+  readonly #bucket: Bucket;
+  readonly #prefix: string;
+  readonly #ttlSeconds: number | undefined;
+  readonly #appends = new Appends();
+  /** For each session with writes in progress, the end of the last. */
+  readonly #writes = new Map<string, Promise<unknown>>();
+
+  /** The bucket's credential must permit reading, appending, creating and deleting below the prefix. */
+  constructor(bucket: Bucket, { prefix = "claude", ttlSeconds }: SessionStoreOptions = {}) {
+    escapeName(prefix);
+    if (encodeText(prefix).length > maxPrefixBytes) throw new TypeError(`the prefix has at most ${String(maxPrefixBytes)} bytes`);
+    if (ttlSeconds !== undefined && (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1)) throw new TypeError("ttlSeconds is a positive integer");
+    [this.#bucket, this.#prefix, this.#ttlSeconds] = [bucket, prefix, ttlSeconds];
+  }
+
+  /** Returns the name of a transcript's stream, for a signed URL or a live read. Its messages are of the type `SessionMessage`. */
+  async streamName(key: SessionKey): Promise<string> {
+    return key.subpath === undefined ? (await this.#sessions(key.projectKey)) + (await segmentOf(key.sessionId)) : (await this.#subpaths(key)) + (await segmentOf(key.subpath));
+  }
+
+  /** Stores the entries together, and exactly once. After a failure, a call with the same entries counts as its repetition. */
+  async append({ ...key }: SessionKey, entries: SessionEntry[]): Promise<void> {
+    const attrs = initialAttrs(key);
+    if (!entries.every(isObject)) throw new TypeError("the entries of a transcript are objects");
+    if (entries.length === 0) return;
+    const json = JSON.stringify(entries); // the caller may change them while they wait
+    await this.#inTurn(key, async () => {
+      const stream = await this.#stream(key);
+      await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
+      if (key.subpath !== undefined) return;
+      const once = stream.withoutRetries();
+      await once.attrs().then((current) => refresh(once, key, current, false)).catch(() => undefined); // the next listing repairs it
+    });
+  }
+
+  /** Returns a transcript's entries, or `null` if it has none. An entry replaces an earlier one with the same `uuid`. */
+  async load(key: SessionKey): Promise<SessionEntry[] | null> {
+    const entries = new Map<unknown, SessionEntry>();
+    try {
+      for await (const { messages } of (await this.#stream(key)).read()) {
+        for (const entry of entriesOf(messages)) entries.set(typeof entry.uuid === "string" && entry.uuid ? entry.uuid : entry, entry);
+      }
+    } catch (error) {
+      unlessMissing(error);
+      return null;
+    }
+    return entries.size > 0 ? [...entries.values()] : null;
+  }
+
+  /** `mtime` is the time of a session's last append, by its writer's clock. No read changes it. */
+  async listSessions(projectKey: string): Promise<{ sessionId: string; mtime: number }[]> {
+    return (await this.#caches(projectKey, false)).map(({ sessionId, time }) => ({ sessionId, mtime: time }));
+  }
+
+  /** It takes one request for each page of sessions, and reads only the transcripts whose cached summary is outdated or too large. */
+  async listSessionSummaries(projectKey: string): Promise<{ sessionId: string; mtime: number; data: Record<string, unknown> }[]> {
+    return (await this.#caches(projectKey, true)).map(({ sessionId, time, data = {} }) => ({ sessionId, mtime: time, data }));
+  }
+
+  async listSubkeys(key: Omit<SessionKey, "subpath">): Promise<string[]> {
+    return (await this.#transcripts(await this.#subpaths(key))).map(({ id }) => id);
+  }
+
+  /** Deletes a transcript if it exists. With the main one, it deletes those of all subpaths. */
+  async delete({ ...key }: SessionKey): Promise<void> {
+    const remove = async (stream: Stream): Promise<void> => {
+      await stream.delete({ missingOk: true });
+      this.#appends.forget(stream);
+    };
+    await this.#inTurn(key, async () => {
+      if (key.subpath === undefined) for await (const { name } of this.#bucket.list(await this.#subpaths(key))) await remove(this.#bucket.stream(name));
+      await remove(await this.#stream(key));
+    });
+  }
+
+  async #sessions(projectKey: string): Promise<string> {
+    return `${this.#prefix}/${await segmentOf(projectKey)}/main/`;
+  }
+
+  async #subpaths({ projectKey, sessionId }: SessionKey): Promise<string> {
+    return `${this.#prefix}/${await segmentOf(projectKey)}/sub/${await segmentOf(sessionId)}/`;
+  }
+
+  async #stream(key: SessionKey): Promise<Stream> {
+    return this.#bucket.stream(await this.streamName(key));
+  }
+
+  /** Runs the writes of a session in the order of the calls. They share one queue, so that a deletion follows the appends to subpaths. */
+  async #inTurn({ projectKey, sessionId }: SessionKey, write: () => Promise<void>): Promise<void> {
+    const session = JSON.stringify([projectKey, sessionId]);
+    const result = (this.#writes.get(session) ?? Promise.resolve()).then(write, write);
+    this.#writes.set(session, result);
+    try {
+      await result;
+    } finally {
+      if (this.#writes.get(session) === result) this.#writes.delete(session);
+    }
+  }
+
+  /** Returns the transcripts that have messages, and that the client may read. */
+  async #transcripts(start: string): Promise<Transcript[]> {
+    const found = [];
+    for await (const listed of this.#bucket.list(start, { attrs: true })) {
+      const id = idOf(listed.name.slice(start.length), listed.attrs);
+      if (id !== undefined && listed.attrs && listed.size > 0) found.push({ ...listed, id });
+    }
+    return found;
+  }
+
+  async #caches(projectKey: string, needsData: boolean): Promise<Session[]> {
+    const current = async ({ id: sessionId, name, offset, attrs = {} }: Transcript): Promise<Session[]> => {
+      const stored = cacheOf(attrs);
+      const usable = stored.offset === offset && (!needsData || stored.data);
+      const cache = usable ? stored : await refresh(this.#bucket.stream(name), { projectKey, sessionId }, attrs, needsData).catch(unlessMissing);
+      return cache ? [{ ...cache, sessionId }] : [];
+    };
+    const transcripts = await this.#transcripts(await this.#sessions(projectKey));
+    const caches: Session[] = [];
+    while (transcripts.length > 0) caches.push(...(await Promise.all(transcripts.splice(0, parallelReads).map(current))).flat());
+    return caches;
+  }
+}

@@ -1,0 +1,66 @@
+// Stores a batch of entries once, also if the framework repeats it after a failure.
+import { hasStatus } from "../errors.js";
+import type { Stream } from "../stream.js";
+import type { WriteOptions } from "../writing.js";
+import { ownMessages, type SessionEntry, sha256, toHex } from "./format.js";
+
+/** An append that has been sent, and has not succeeded. */
+interface Unsettled {
+  id: string;
+  /** The digest of its entries. */
+  content: string;
+  /** The lowest number that its first message can have. */
+  record: number;
+}
+
+/** The most streams whose failed append is remembered. */
+const maxFailures = 1000;
+
+async function contains(stream: Stream, record: number, id: string): Promise<boolean> {
+  for await (const { messages } of stream.read({ record })) if (ownMessages(messages).some(({ append }) => append === id)) return true;
+  return false;
+}
+
+/** The appends of one store. Its caller makes one at a time for each stream. */
+export class Appends {
+  readonly #failed = new Map<string, Unsettled>();
+
+  /** `json` is the array of the entries. */
+  async append(stream: Stream, json: string, create: WriteOptions["create"]): Promise<void> {
+    const [entries, content, failed] = [JSON.parse(json) as SessionEntry[], await sha256(json), this.#failed.get(stream.url)];
+    const write = failed?.content === content ? failed : { id: toHex(crypto.getRandomValues(new Uint8Array(16))), content, record: Infinity };
+    this.forget(stream);
+    try {
+      await send(stream, write, entries, create);
+    } catch (error) {
+      this.#failed.set(stream.url, write);
+      const [oldest] = this.#failed.keys();
+      if (oldest !== undefined && this.#failed.size > maxFailures) this.#failed.delete(oldest);
+      throw error;
+    }
+  }
+
+  forget(stream: Stream): void {
+    this.#failed.delete(stream.url);
+  }
+}
+
+/** The condition refuses an earlier attempt that arrives late, and the search finds one that has arrived. */
+async function send(stream: Stream, write: Unsettled, entries: SessionEntry[], create: WriteOptions["create"]): Promise<void> {
+  for (let refused: { etag?: string; error: unknown } | undefined; ; ) {
+    const head = await stream.head().catch((error: unknown) => {
+      if (!hasStatus(error, 404, 410)) throw error; // the append reports the reason
+    });
+    if (refused && refused.etag === head?.etag) throw refused.error; // no other writer was the cause
+    const [recordMatch, time] = [head?.nextRecord ?? 0, Date.now()];
+    if (write.record < recordMatch && (await contains(stream, Math.max(write.record, head?.firstRecord ?? 0), write.id))) return;
+    write.record = Math.min(write.record, recordMatch);
+    try {
+      await stream.appendAll(entries.map((entry) => ({ append: write.id, time, entry })), { recordMatch, create });
+      return;
+    } catch (error) {
+      if (!hasStatus(error, 404, 412)) throw error;
+      refused = { etag: head?.etag, error };
+    }
+  }
+}

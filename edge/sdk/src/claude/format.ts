@@ -1,0 +1,67 @@
+// The names and messages of docs/internals/formats/sessions.md, which the Python package shares.
+import { encodeText } from "../bytes.js";
+import type { Attrs } from "../writing.js";
+
+/** Names a transcript. Without `subpath`, it is the session's main one. */
+export interface SessionKey {
+  projectKey: string;
+  sessionId: string;
+  subpath?: string;
+}
+
+/** One line of a transcript. Its fields are the framework's. */
+export interface SessionEntry {
+  type: string;
+  uuid?: string;
+  timestamp?: string;
+  [field: string]: unknown;
+}
+
+/** A message of a transcript's stream. Readers skip those without an `entry`. */
+export interface SessionMessage {
+  /** The same for all messages of one append. */
+  append?: string;
+  /** The writer's clock, in Unix milliseconds. */
+  time?: number;
+  entry?: SessionEntry;
+}
+
+const [maxSegment, keptOfLong] = [255, 128];
+
+/** The longest session ID or subpath, which attributes may have to hold. */
+const maxId = 1024;
+
+const escape = (text: string): string => text.replace(/[^\w-]/g, (unit) => `~${unit.charCodeAt(0).toString(16).padStart(4, "0")}`) || "~";
+
+export const toHex = (bytes: Uint8Array): string => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+export const sha256 = async (text: string): Promise<string> => toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text))));
+
+/** Returns the segment of a stream's name for a project key, session ID or subpath. */
+export async function segmentOf(text: string): Promise<string> {
+  const escaped = escape(text);
+  return escaped.length <= maxSegment ? escaped : `${escaped.slice(0, keptOfLong)}~~${await sha256(escaped)}`;
+}
+
+/** Returns the session ID or subpath of a listed stream, or `undefined` if no store has created that stream. */
+export function idOf(segment: string, attrs: Attrs | undefined): string | undefined {
+  const stored = attrs?.metadata?.id;
+  if (segment.includes("~~")) return typeof stored === "string" ? stored : undefined;
+  const text = segment === "~" ? "" : segment.replace(/~([0-9a-f]{4})/g, (_, unit: string) => String.fromCharCode(parseInt(unit, 16)));
+  return escape(text) === segment ? text : undefined;
+}
+
+/** Returns the attributes with which a transcript is created. It throws if the key cannot be stored. */
+export function initialAttrs({ sessionId, subpath }: SessionKey): Attrs | undefined {
+  if (subpath === "") throw new TypeError("the subpath is empty: omit it for the main transcript");
+  if (Math.max(sessionId.length, subpath?.length ?? 0) > maxId) throw new TypeError(`a session ID or subpath has at most ${String(maxId)} characters`);
+  const id = subpath ?? sessionId;
+  return escape(id).length > maxSegment ? { metadata: { id } } : undefined;
+}
+
+export const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** Returns the messages that are objects. A stream may also have those of other writers. */
+export const ownMessages = (messages: unknown[]): SessionMessage[] => messages.filter(isObject);
+
+export const entriesOf = (messages: unknown[]): SessionEntry[] => ownMessages(messages).flatMap(({ entry }) => (isObject(entry) ? [entry] : []));
