@@ -25,7 +25,9 @@ func TestAnswers(t *testing.T) {
 	forEachClient(t, func(t *testing.T, r *rig) {
 		for _, a := range answers {
 			for _, call := range []string{"create", "append", "read"} {
-				r.run(t, a.scenario(r.client.name, call), call)
+				if r.client.has(call) {
+					r.run(t, a.scenario(r.client.name, call), call)
+				}
 			}
 		}
 	})

@@ -70,7 +70,8 @@ func clients() []client {
 		python   = common + everyday + "close list write append-buffer append-beside-readers write-and-exit"
 	)
 	return []client{
-		{"sdk", common + everyday + "list append-buffer append-beside-readers", program("node", "drivers/sdk.js")},
+		{"sdk", common + everyday + "close list append-buffer append-beside-readers", program("node", "drivers/sdk.js")},
+		{"open", "read follow", program("node", "drivers/sdk.js", "open")},
 		{"handle", common + "close write append-buffer append-beside-readers", program("node", "drivers/sdk.js", "handle")},
 		{"go", common + everyday + "close list append-beside-readers", program(os.Args[0], goDriverArgument)},
 		{"python", python, program("python3", "drivers/python_driver.py")},

@@ -1,4 +1,4 @@
-// The driver of the TypeScript SDK, or with the argument "handle" of the official client's handle that the SDK returns.
+// The driver of the TypeScript SDK. With the argument "open" it reads with `open`, and with "handle" it drives the official client's handle.
 import { createInterface } from "node:readline";
 import { Bucket, UnknownOutcomeError } from "../../../edge/sdk/dist/index.js";
 
@@ -8,7 +8,14 @@ const json = "application/json";
 const own = {
   create: (stream, { contentType = json, ttlSeconds }) => stream.create({ contentType, ttlSeconds }),
   head: (stream) => stream.head(),
+  close: (stream) => stream.close(),
   append: (stream, data) => stream.append(data, { contentType: json }),
+  async *read(stream, { maxBytes }, live, signal) {
+    for await (const batch of stream.read({ maxBytes, live, signal })) yield batch.messages;
+  },
+};
+
+const open = {
   async *read(stream, { maxBytes }, live, signal) {
     for await (const batch of stream.open({ maxBytes, signal })) {
       yield batch.messages;
@@ -27,7 +34,7 @@ const handle = {
   },
 };
 
-const client = process.argv[2] === "handle" ? handle : own;
+const client = { open, handle }[process.argv[2]] ?? own;
 
 // Resolves at the first batch, and reads on until the signal aborts.
 const startReader = (stream, signal) => new Promise((resolve, reject) => {
@@ -91,7 +98,7 @@ function failure(error) {
   let text = String(error);
   for (let { cause } = error; cause; { cause } = cause) text += `: ${cause.code ?? ""} ${cause}`;
   // The errors of the official client have codes of their own.
-  return { text, status: error.status, code: client === own ? error.code : undefined, unknownOutcome: error instanceof UnknownOutcomeError };
+  return { text, status: error.status, code: client === handle ? undefined : error.code, unknownOutcome: error instanceof UnknownOutcomeError };
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
