@@ -22,7 +22,7 @@ S3_SERVER := bin/versitygw
 export URSULA_TEST_S3_SERVER := $(abspath $(S3_SERVER))
 export URSULA_TEST_MINIO := $(abspath bin/minio/bin/minio)
 SDK := edge/sdk
-NODE_DIRS := integration/conformance integration/client integration/peer integration/relays $(SDK) docs/examples
+NODE_DIRS := integration/conformance integration/client integration/peer integration/relays integration/sessions $(SDK) docs/examples
 PEER_DIR := integration/peer
 RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
@@ -34,7 +34,7 @@ PYTHON_RELAY_DIR := bin/python-relays
 PYTHON_BUILD_DIR := bin/python-build
 PYTHON_AGENT_DIR := bin/python-agents
 CLAUDE_CLI_DIR := bin/python-claude-cli
-LONG_MODULES := integration/relays/long/node_modules
+LONG_MODULES := integration/relays/long/node_modules integration/sessions/long/node_modules
 
 # Packages below integration that start real processes, the slowest first.
 E2E := cluster client compat contract crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays sessions peers earlier front helm
@@ -240,7 +240,7 @@ test-e2e-race: s3-server
 	URSULA_TEST_BINARY=$(call absolute,$(BINARY))-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments $(REPORT)
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server helm-tools node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json $(CLAUDE_CLI_DIR)/.installed minio)
+e2e-tools: build s3-server helm-tools node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio)
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too
@@ -287,6 +287,7 @@ lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/n
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/lint-others.sh
 	cd $(SDK) && npm run --silent lint
 	cd integration/contract/drivers && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
+	cd integration/sessions/typescript && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
