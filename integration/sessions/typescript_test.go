@@ -37,7 +37,7 @@ func TestLanguagesShareSessions(t *testing.T) {
 // node is killed.
 func TestTypeScriptResumes(t *testing.T) {
 	if !harness.Long() {
-		t.Skip("only the long run installs the SDK's program")
+		t.Skip("runs in `make test-long`")
 	}
 	harness.Parallel(t)
 	cluster := deployment.Cluster(t)
@@ -46,8 +46,9 @@ func TestTypeScriptResumes(t *testing.T) {
 	runNode(t, nodeProject(t, "long"), "resume", "URSULA_URL="+cluster.URL(), "URSULA_TEST_CONTROL_URL="+killer.URL)
 }
 
-// nodeProject returns a directory with the tests, the guide's files, our SDK, and the framework that is installed in
-// the directory installed. Our SDK is a copy, because it must find the framework beside itself.
+// nodeProject returns a directory with the tests, the guide's files, our SDK, and the framework
+// that is installed in the directory installed. Our SDK is a copy, because it must find the
+// framework beside itself.
 func nodeProject(t *testing.T, installed string) string {
 	t.Helper()
 	check := func(err error) {
@@ -80,8 +81,8 @@ func nodeProject(t *testing.T, installed string) string {
 	return project
 }
 
-// runNode requires that a suite has tests, and that all pass. It inherits no credentials or proxies,
-// and the framework's telemetry is off.
+// runNode requires that a suite has tests, and that all pass. It inherits no credentials or
+// proxies, and the framework's telemetry is off.
 func runNode(t *testing.T, project, suite string, env ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "node", "--test-reporter=tap", suite+".test.js")
