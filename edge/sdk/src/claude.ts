@@ -2,9 +2,10 @@
 import type { Bucket, ListedStream } from "./bucket.js";
 import { encodeText } from "./bytes.js";
 import { Appends } from "./claude/appends.js";
-import { entriesOf, idOf, initialAttrs, isObject, segmentOf, type SessionEntry, type SessionKey, type SessionMessage } from "./claude/format.js";
+import { entriesOf, idOf, initialAttrs, isObject, type SessionEntry, type SessionKey, type SessionMessage } from "./claude/format.js";
 import { type Cache, cacheOf, refresh } from "./claude/summaries.js";
 import { hasCode } from "./errors.js";
+import { segmentOf } from "./segments.js";
 import type { Stream } from "./stream.js";
 import { escapeName } from "./urls.js";
 

@@ -1,14 +1,17 @@
 // Turns any text into one segment of a stream's name. See docs/internals/formats/sessions.md.
 import { encodeText } from "./bytes.js";
 
-const [maxLength, keptLength] = [255, 128];
+export const maxSegment = 255;
+const keptOfLong = 128;
 
-const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, "0");
+export const escape = (text: string): string => text.replace(/[^\w-]/g, (unit) => `~${unit.charCodeAt(0).toString(16).padStart(4, "0")}`) || "~";
 
-/** Different texts give different segments, of at most 255 characters. */
+export const toHex = (bytes: Uint8Array): string => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+export const sha256 = async (text: string): Promise<string> => toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text))));
+
+/** Different texts give different segments. */
 export async function segmentOf(text: string): Promise<string> {
-  const escaped = text.replace(/[^\w-]/g, (unit) => `~${hex(unit.charCodeAt(0), 4)}`) || "~";
-  if (escaped.length <= maxLength) return escaped;
-  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(escaped)));
-  return `${escaped.slice(0, keptLength)}~~${Array.from(digest, (byte) => hex(byte, 2)).join("")}`;
+  const escaped = escape(text);
+  return escaped.length <= maxSegment ? escaped : `${escaped.slice(0, keptOfLong)}~~${await sha256(escaped)}`;
 }

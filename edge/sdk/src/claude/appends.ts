@@ -1,8 +1,9 @@
 // Stores a batch of entries once, also if the framework repeats it after a failure.
 import { hasStatus } from "../errors.js";
+import { sha256, toHex } from "../segments.js";
 import type { Stream } from "../stream.js";
 import type { WriteOptions } from "../writing.js";
-import { ownMessages, type SessionEntry, sha256, toHex } from "./format.js";
+import { ownMessages, type SessionEntry } from "./format.js";
 
 /** An append that has been sent, and has not succeeded. */
 interface Unsettled {

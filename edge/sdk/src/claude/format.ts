@@ -1,5 +1,5 @@
 // The names and messages of docs/internals/formats/sessions.md, which the Python package shares.
-import { encodeText } from "../bytes.js";
+import { escape, maxSegment } from "../segments.js";
 import type { Attrs } from "../writing.js";
 
 /** Names a transcript. Without `subpath`, it is the session's main one. */
@@ -26,22 +26,8 @@ export interface SessionMessage {
   entry?: SessionEntry;
 }
 
-const [maxSegment, keptOfLong] = [255, 128];
-
 /** The longest session ID or subpath, which attributes may have to hold. */
 const maxId = 1024;
-
-const escape = (text: string): string => text.replace(/[^\w-]/g, (unit) => `~${unit.charCodeAt(0).toString(16).padStart(4, "0")}`) || "~";
-
-export const toHex = (bytes: Uint8Array): string => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-
-export const sha256 = async (text: string): Promise<string> => toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text))));
-
-/** Returns the segment of a stream's name for a project key, session ID or subpath. */
-export async function segmentOf(text: string): Promise<string> {
-  const escaped = escape(text);
-  return escaped.length <= maxSegment ? escaped : `${escaped.slice(0, keptOfLong)}~~${await sha256(escaped)}`;
-}
 
 /** Returns the session ID or subpath of a listed stream, or `undefined` if no store has created that stream. */
 export function idOf(segment: string, attrs: Attrs | undefined): string | undefined {
