@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Bucket } from "@ursula/sdk";
-import { chatClient, chatHandler } from "@ursula/sdk/ai";
+import { chatClient, chatHandler, chatTransport } from "@ursula/sdk/ai";
 import { bucket, fresh, json, secret, server, token, until } from "./setup.js";
 import { Backend, chatOf, stackOf, withHandler } from "./tools.js";
 
@@ -51,7 +51,7 @@ async function tab(t, { id, send }, ai = stacks[6].ai, options = {}) {
   const page = { loads: 0, requests: [] };
   const client = chatClient({ fetch: (url, init) => (page.requests.push({ url, ...init }), send(url, init)) });
   const chat = chatOf(ai, { id, transport: client, ...options });
-  t.after(client.follow(chat, { onLoad: () => page.loads++, onError: (error) => (page.refusal = error) }));
+  t.after(client.follow(chat, { onLoad: () => (page.loads++, (page.statusAtLoad = chat.status)), onError: (error) => (page.refusal = error) }));
   await until(() => page.loads > 0 || page.refusal);
   const shows = (...texts) => until(() => JSON.stringify(textsOf(chat.messages)) === JSON.stringify(texts));
   return Object.assign(page, { client, chat, shows });
@@ -68,6 +68,7 @@ for (const [version, { ai }] of Object.entries(stacks)) {
     const held = first.chat.sendMessage({ text: "hold" });
     await second.shows("one", "re one", "hold", "re hold");
     const third = await tab(t, backend, ai);
+    assert.equal(third.statusAtLoad, "submitted");
     await until(() => third.chat.status === "streaming");
     await third.client.stop(backend.id);
     await held;
@@ -119,6 +120,26 @@ for (const [version, { ai }] of Object.entries(stacks)) {
     // Version 6 keeps an invalid input in another field, and reads both.
     for (const part of want.parts) if ("rawInput" in part) [part.input] = [part.rawInput, delete part.rawInput];
     assert.deepEqual(got, want);
+  });
+
+  test(`AI SDK ${version}: an application keeps its own history, also for a chat that began before the handler`, async () => {
+    const { model, prompts } = new Backend(stacks[version], { turns: [[], []] });
+    const saved = [question("old"), { id: "m", role: "assistant", parts: [{ type: "text", text: "from the database" }] }];
+    const { id, send, idle } = site({
+      async answer({ messages, ...run }) {
+        saved.push(messages.at(-1));
+        const result = ai.streamText({ ...run, model, messages: await ai.convertToModelMessages(saved) });
+        return result.toUIMessageStream({ originalMessages: messages, generateMessageId: () => "own", onFinish: ({ responseMessage }) => void saved.push(responseMessage) });
+      },
+    });
+    const [first, second] = [0, 1].map(() => chatOf(ai, { id, transport: chatTransport({ fetch: send }) }));
+    first.messages = [...saved];
+    await first.sendMessage({ text: "new" });
+    await idle();
+    second.messages = saved.slice(0, 3);
+    await second.resumeStream();
+    assert.match(prompts[0], /from the database/);
+    for (const messages of [saved, first.messages, second.messages]) assert.deepEqual([textsOf(messages), messages[3].id], [["old", "from the database", "new", "The END"], "own"]);
   });
 
   /** Returns a chat whose first answer has called each of the tools, and the message of that answer. */
@@ -241,13 +262,14 @@ test("repeats of a POST, at once or late, call the model once and leave the late
 });
 
 test("a question stops the open answer that its page has seen, and no other", async () => {
-  const { post, ask, texts, errors } = site();
+  const { post, ask, texts, history, errors } = site();
   await post("a", [question("hold")]);
   await until(async () => (await texts())[1] === "re hold");
   assert.equal((await post("b", [question("stale")])).status, 409);
   await ask("c", [question("hold"), question("next")]);
   await ask("b", [question("stale")]);
   assert.deepEqual([await texts(), errors], [["hold", "re hold", "next", "re next", "stale", "re stale"], []]);
+  assert.equal((await history()).messages[1].parts[0].state, "done");
 });
 
 test("a backend that dies at any write of a POST leaves a chat that goes on", async () => {

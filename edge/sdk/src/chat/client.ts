@@ -127,6 +127,8 @@ class Follower<M extends { id: string }> {
     if (isBusy(chat)) return this.#idle();
     [chat.messages, this.#offset] = [history.messages, history.offset];
     chat.clearError();
+    // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent meanwhile. The method is protected.
+    if (history.resume !== undefined) (chat as { setStatus?: (change: { status: string }) => void }).setStatus?.({ status: "submitted" });
     const resumed = history.resume === undefined ? undefined : chat.resumeStream({ headers: { [answerHeader]: history.resume } });
     this.options.onLoad?.(history);
     await resumed;
@@ -145,6 +147,7 @@ class Follower<M extends { id: string }> {
       }
     } catch (error) {
       if (!hasStatus(error, 400, 404, 410)) throw error; // the log was deleted, trimmed or restored
+      await pause(retryMs, signal); // or the URL is wrong, and the next one will be too
     }
     this.#offset = undefined;
     await this.#idle();

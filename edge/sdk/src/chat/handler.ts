@@ -16,7 +16,7 @@ import { Refusal } from "./refusal.js";
 import { StoredChat } from "./store.js";
 
 /** The options of `streamText` that the handler supplies. Convert `messages`, and pass on the others. */
-export interface ChatRun<M, T> {
+export interface ChatRun<M, T = never> {
   /** The stored conversation, as UI messages. It ends with the question, or with the message that a follow-up continues. */
   messages: M[];
   tools: T | undefined;

@@ -83,9 +83,10 @@ export function continued(stored: Message, failed: boolean, posted: Message, too
   return failed ? withoutOpenCalls(message) : message;
 }
 
-/** Returns a message that gets no more follow-ups. Each call has a result, because models refuse a call without one. */
+/** Returns a message that gets no more follow-ups. Each call has a result, because models refuse a call without one, and no text is still streaming. */
 export function settled(message: Message): Message {
   const parts = message.parts.flatMap((part): Fields[] => {
+    if (part.state === "streaming") return part.text === "" ? [] : [{ ...part, state: "done" }];
     if (part.toolCallId === undefined || hasResult(part)) return [part];
     if (part.state === "input-streaming") return [];
     if (isDenied(part)) return [{ ...part, state: "output-denied" }];
