@@ -13,7 +13,8 @@ const server = `http://${process.env.URSULA_LISTEN}`;
 const pidFiles = {};
 let browser, context, example, address;
 
-// The backend reaches Ursula through this proxy. It passes the requests for answers to `intercept`, which throws to lose one.
+// The backend reaches Ursula through this proxy. It passes the appends to answers, and the listings with which closeIfStale begins, to `intercept`,
+// which throws to lose one.
 let intercept;
 const proxy = createServer(async (incoming, outgoing) => {
   const { method, url, headers } = incoming;
@@ -23,7 +24,7 @@ const proxy = createServer(async (incoming, outgoing) => {
       const response = await new Promise((resolve, reject) => request(server + url, { method, headers }, resolve).on("error", reject).end(body));
       return { response, content: await buffer(response) };
     };
-    const watched = url.includes("/answers/") && ["POST", "HEAD"].includes(method);
+    const watched = method === "POST" ? url.includes("/answers/") : url.includes("/__ds/streams");
     const { response, content } = await (watched ? intercept({ method, url, headers, body: String(body) }, forward) : forward());
     outgoing.writeHead(response.statusCode, response.headers).end(content);
   } catch {
@@ -155,11 +156,11 @@ test("an answer outlives its signed URL, which grants nothing else", async () =>
 
 test("a page that loads while the backend restarts opens afterwards, unless it is refused", async () => {
   const answers = [502, 502];
-  await context.route(/\/open$/, (route) => (answers.length > 0 ? route.fulfill({ status: answers.pop() }) : route.continue()));
+  await context.route(/\/messages$/, (route) => (answers.length > 0 ? route.fulfill({ status: answers.pop() }) : route.continue()));
   const page = await visit();
   await ask(page, "Why?");
   await expectRows(page, conversation("Why?"));
-  await context.route(/\/open$/, (route) => route.fulfill({ status: 403 }));
+  await context.route(/\/messages$/, (route) => route.fulfill({ status: 403 }));
   await page.reload();
   await page.getByText("This chat cannot be opened").waitFor();
 });
@@ -168,14 +169,14 @@ test("a tab goes on if a renewed URL has expired too, and reports a lasting refu
   const [writer, reader] = [await visit(), await context.newPage()];
   await ask(writer, "Why?");
   let refusals = 0;
-  await reader.route(/\/questions\?.*live=sse/, (route) => (refusals-- > 0 ? route.fulfill({ status: 401, headers: { "Access-Control-Allow-Origin": "*" } }) : route.continue()));
+  await reader.route(/\/log\?.*live=sse/, (route) => (refusals-- > 0 ? route.fulfill({ status: 401, headers: { "Access-Control-Allow-Origin": "*" } }) : route.continue()));
   await reader.goto(writer.url());
   await expectRows(reader, conversation("Why?"));
   refusals = 2;
   await expect.poll(() => refusals, { timeout: 120_000 }).toBeLessThan(0);
   await ask(writer, "How?");
   await expectRows(reader, conversation("Why?", "How?"));
-  refusals = Infinity;
+  await reader.route(/\/follow$/, (route) => route.fulfill({ status: 403 }));
   await status(reader, "Unavailable");
 });
 
@@ -230,9 +231,14 @@ test("a tab that asks second gets its text back", async () => {
   const sent = new Promise((resolve) => late.route("**/api/chat", resolve, { times: 1 }));
   await ask(late, "And?");
   const route = await sent;
-  await ask(first, "Why?");
-  await expectRows(first, conversation("Why?"));
+  await new Promise((resolve, reject) => {
+    intercept = ({ url }, forward) => (url.includes(new URL(first.url()).searchParams.get("chat")) ? (resolve(), Promise.reject(new Error("held"))) : forward());
+    ask(first, "Why?").catch(reject);
+  });
   await route.continue();
+  await late.getByText("Another tab has asked first.").waitFor();
+  intercept = passOn;
+  await expectRows(first, conversation("Why?"));
   await expectRows(late, conversation("Why?"));
   expect(await late.getByRole("alert").textContent()).toContain("Another tab has asked first.");
   expect(await late.getByLabel("Message", { exact: true }).inputValue()).toBe("And?");
@@ -244,12 +250,15 @@ test("a tool runs once after its approval, whatever tabs and reloads do, and not
   const second = await visit(first.url());
   const approve = (page) => page.getByRole("button", { name: "Approve" });
   await Promise.all([approve(first).waitFor(), approve(second).waitFor()]);
+  const sent = new Promise((resolve) => second.route("**/api/chat", resolve, { times: 1 }));
+  await approve(second).click();
+  const late = await sent;
   await approve(first).click();
   const paid = await first.locator(".tool", { hasText: "receipt" }).textContent();
   await first.reload();
   const want = ["Pay?", "I need your approval for that.", paid, replyTo(["Pay?"])];
   await expectRows(first, want);
-  await approve(second).click();
+  await late.continue();
   await expectRows(second, want);
 
   await ask(first, "Pay again?");
@@ -257,6 +266,7 @@ test("a tool runs once after its approval, whatever tabs and reloads do, and not
   await first.getByRole("button", { name: "Deny" }).click();
   want.push("Pay again?", want[1], 'pay {"euros":20}: denied', replyTo(["Pay?", "Pay again?"]));
   await expectRows(first, want);
+  await second.getByText("denied").waitFor();
   await ask(second, "Why?");
   want.push("Why?", replyTo(["Pay?", "Pay again?", "Why?"]));
   await expectRows(second, want);

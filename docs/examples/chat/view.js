@@ -4,9 +4,9 @@ import { getToolName, isToolUIPart } from "ai";
 /**
  * @typedef {object} View
  * @property {import("ai").UIMessage[]} messages
- * @property {Map<string, string>} failures why an answer is incomplete, by the ID of its question
+ * @property {import("ai").ChatStatus} status
+ * @property {Record<string, string>} errors why an answer is incomplete, by the ID of its question
  * @property {boolean} loaded
- * @property {number} turns questions whose answers have not ended
  * @property {boolean} stalled
  * @property {string} notice
  */
@@ -27,7 +27,7 @@ function describe(part) {
 }
 
 /** Returns the kind and text of each row. @param {View} view */
-function rowsOf({ messages, failures }) {
+function rowsOf({ messages, errors }) {
   const rows = [];
   let question = "";
   for (const [index, { id, role, parts }] of messages.entries()) {
@@ -36,17 +36,17 @@ function rowsOf({ messages, failures }) {
       if (part.type === "text" && part.text) rows.push([role, part.text]);
       if (isToolUIPart(part)) rows.push(["tool", describe(part)]);
     }
-    const failure = failures.get(question);
+    const failure = errors[question];
     if (failure !== undefined && messages[index + 1]?.role !== "assistant") rows.push(["failure", failure]);
   }
   return rows;
 }
 
 /** @param {View} view */
-function statusOf({ loaded, turns, stalled, notice }) {
+function statusOf({ loaded, status, stalled, notice }) {
   if (!loaded) return notice ? "Unavailable" : "Loading";
   if (stalled) return "Reconnecting";
-  return turns > 0 ? "Answering" : "Ready";
+  return status === "submitted" || status === "streaming" ? "Answering" : "Ready";
 }
 
 /** Changes only what differs, which keeps the user's selection. @param {Element} element @param {string} text */
@@ -64,7 +64,7 @@ export function draw(view) {
     row.className = kind;
     setText(row, text);
   }
-  list.ariaBusy = String(view.turns > 0);
+  list.ariaBusy = String(status === "Answering");
   document.body.dataset.status = status;
   setText(byId("status"), status);
   setText(byId("notice"), view.notice);
