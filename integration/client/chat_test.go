@@ -33,3 +33,12 @@ func TestChatReplayCPU(t *testing.T) {
 	env = append(env, chromiumVar+"="+chromium(t), "URSULA_TEST_SDK="+harness.Path(t, "edge", "sdk"))
 	t.Log(runIn(t, installPacked(t, ""), env, "node", "chat-bench.js"))
 }
+
+// TestChatPageOfRelease runs the transport of release 0.8, the last one without chatHandler, against
+// that handler.
+func TestChatPageOfRelease(t *testing.T) {
+	harness.Parallel(t)
+	c := credentials.New(t)
+	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)
+	runSuite(t, installPacked(t, ""), append(env, "URSULA_TEST_RELEASE="+harness.Source(t, harness.EighthRelease)), "handler-release.js")
+}

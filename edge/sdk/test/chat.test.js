@@ -12,8 +12,8 @@ import { answers, manyParts } from "./answers.js";
 import { replay, textOf } from "./chat.js";
 import { load, serve } from "./devices.js";
 import { launch } from "./engines.js";
-import { create, fresh, json, secret, server } from "./setup.js";
-import { Backend, scriptOf, stackOf } from "./tools.js";
+import { create, fresh, json, secret, server, until } from "./setup.js";
+import { Backend, scriptOf, stackOf, withHandler } from "./tools.js";
 
 test("a reload shows the whole answer after a few updates for each part", async (t) => {
   const browser = await launch();
@@ -30,6 +30,48 @@ test("a reload shows the whole answer after a few updates for each part", async 
 
 const { resolve } = createRequire(`${process.env.URSULA_TEST_SDK}/../../integration/client/`);
 const versions = [[6, "ai", {}], [7, "ai7", { ai: resolve("ai7"), "@ai-sdk/react": resolve("ai7-react") }]];
+
+/** Passes a request of Node's server to a function of the Fetch API. */
+async function respond(incoming, outgoing, handle) {
+  const { method, headers, url } = incoming;
+  const response = await handle(new Request(`http://${headers.host}${url}`, { method, headers, body: method === "POST" ? await buffer(incoming) : undefined }));
+  return outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
+}
+
+for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guide's backend and page show a chat to another tab and after a reload, in mid-answer`, async (t) => {
+  const [stack, browser, file] = [await stackOf(name), await launch(), fresh()];
+  t.after(() => browser.close());
+  const guide = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/ai-chat.md`, "utf8");
+  const [route, component] = ["js", "jsx"].map((language) => new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(guide)[1]);
+  // The second answer waits before its second word.
+  let held = true;
+  globalThis.model = new Backend(stack, { turns: [[], []] }, (step) => step === 7 && until(() => !held)).model;
+  const write = (suffix, text) => writeFileSync(new URL(file + suffix, import.meta.url), text);
+  write("-app.js", 'export const { model } = globalThis, userOf = () => "ann@example.com";');
+  write("-route.js", route.replace('"ai"', JSON.stringify(resolve(name))).replace("./app.js", `./${file}-app.js`));
+  write(".jsx", `${component}
+    import * as React from "react";
+    import { createRoot } from "react-dom/client";
+    createRoot(document.body.appendChild(document.createElement("div"))).render(<React.StrictMode><Conversation id="${file}" /></React.StrictMode>);
+    window.texts = () => [...document.querySelectorAll("p, output")].map((element) => element.textContent).join("|");`);
+  const methods = await import(`./${file}-route.js`);
+  write(".js", `import "./${file}.jsx";`);
+  const site = await serve(`${file}.js`, (incoming, outgoing) => incoming.url.startsWith("/api/") && respond(incoming, outgoing, methods[incoming.method]), { alias });
+  const context = await browser.newContext();
+  const [first, second] = [await load(await context.newPage(), site, "texts"), await load(await context.newPage(), site, "texts")];
+  const shows = (page, want) => until(async () => (await page.evaluate(() => window.texts())) === want);
+  async function ask(page, text) {
+    await page.waitForFunction(() => document.forms[0], undefined, { polling: 20 });
+    await page.evaluate((value) => ((document.forms[0].elements.text.value = value), document.forms[0].requestSubmit()), text);
+  }
+  await ask(first, "One");
+  for (const page of [first, second]) await shows(page, "One|The END|");
+  await ask(second, "Two");
+  await shows(first, "One|The END|Two|The |");
+  await shows(await load(second, site, "texts"), "One|The END|Two|The |");
+  held = false;
+  for (const page of [first, second]) await shows(page, "One|The END|Two|The END|");
+});
 
 for (const [version, , alias] of versions) test(`AI SDK ${version}: the reference's page repeats no part when it resumes within a tool's input`, async (t) => {
   const [name, browser] = [fresh(), await launch()];
@@ -54,14 +96,11 @@ for (const [version, , alias] of versions) test(`AI SDK ${version}: the referenc
 });
 
 for (const [version, name, alias] of versions) test(`AI SDK ${version}: a chat with tools, whose backend is on another origin, is the same after reloads`, async (t) => {
-  const [stack, browser] = [await stackOf(name), await launch()];
+  const [pasted, browser] = [await stackOf(name), await launch()];
+  const stack = version === 6 ? pasted : withHandler(pasted);
   let backend;
-  const other = createServer(async (incoming, outgoing) => {
-    const { method, headers, url } = incoming;
-    const request = new Request(api + url, { method, headers, body: method === "POST" ? await buffer(incoming) : undefined });
-    const response = await stack.withCors(request, () => backend.handle(request));
-    outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
-  }).listen(0, "127.0.0.1");
+  const handle = (request) => (stack === pasted ? pasted.withCors(request, () => backend.handle(request)) : backend.handle(request));
+  const other = createServer((incoming, outgoing) => respond(incoming, outgoing, handle)).listen(0, "127.0.0.1");
   t.after(() => (other.close().closeAllConnections(), browser.close()));
   await once(other, "listening");
   const api = `http://127.0.0.1:${other.address().port}`;

@@ -102,7 +102,7 @@ export class Backend {
 
   async #answer(request) {
     if (request.method === "POST") [this.saved, this.#posted] = [(await request.clone().json()).messages, request.headers.get("Answer-Id")];
-    if (this.stack.usesHandler) return chatHandler({ server, token, secret, user: () => "ann", ...this.options() })(request);
+    if (this.stack.usesHandler) return chatHandler({ server, token, secret, user: () => "ann", origin: process.env.PAGE_ORIGIN, ...this.options() })(request);
     if (request.method === "GET") return this.stack.resumeAnswer(request, "ann", this.id, this.#latest);
     const set = (_, id, message) => ([this.#latest, this.#message] = [id, message]);
     return this.stack.startAnswer(request, "ann", this.model, this.tools, set, (...args) => args[2] === this.#message && set(...args));

@@ -1,6 +1,6 @@
 // The published declarations, as a strict project sees them. This file is only compiled.
 import { Bucket, type ConnectionOptions, type Provider, signUrl, type WebhookNotification } from "@ursula/sdk";
-import { writeAnswer } from "@ursula/sdk/ai";
+import { chatClient, chatHandler, writeAnswer } from "@ursula/sdk/ai";
 import { type SessionMessage, SessionStore } from "@ursula/sdk/claude";
 import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
@@ -54,3 +54,8 @@ const transcript = await new SessionStore(bucket, { ttlSeconds: 60 }).streamName
 const options: ConnectionOptions = { backoff: { onFailedAttempt: (error) => error instanceof Error && error.message } };
 bucket.stream("a").handle({ backoffOptions: { initialDelay: 10, maxDelay: 100, multiplier: 2, ...options.backoff } });
 options.backoff = { onFailedAttempt: (error: unknown) => String(error) };
+
+export const chat: (request: Request) => Promise<Response> = chatHandler({
+  server: "http://127.0.0.1:4437", secret: undefined, user: ({ headers }) => headers.get("User"), answer: () => new ReadableStream<{ type: string }>(),
+});
+export const stopped: Promise<void> = chatClient().stop("chat");
