@@ -34,8 +34,8 @@ func TestChatReplayCPU(t *testing.T) {
 	t.Log(runIn(t, installPacked(t, ""), env, "node", "chat-bench.js"))
 }
 
-// TestChatPageOfRelease runs the transport of release 0.8, the last one without chatHandler, against
-// that handler.
+// TestChatPageOfRelease runs the transport of release 0.8, the last one without chatHandler,
+// against that handler.
 func TestChatPageOfRelease(t *testing.T) {
 	harness.Parallel(t)
 	c := credentials.New(t)
