@@ -144,6 +144,61 @@ class Appends(ClaudeCase):
         self.assertEqual(await self.store.load(KEY), entries)
         await self.assert_listed_cheaply(["9"])
 
+    async def test_repeat_after_a_cancellation(self) -> None:
+        async def cancel(_: object) -> Any:
+            call.cancel()
+            await asyncio.Event().wait()
+
+        self.link.on("GET", "/attrs/", cancel)  # the entries are stored by then
+        call = asyncio.create_task(self.store.append(KEY, [title("a")]))
+        with self.assertRaises(asyncio.CancelledError):
+            await call
+        await self.store.append(KEY, [title("a")])
+        self.assertEqual(await self.store.load(KEY), [title("a")])
+
+    async def test_deletion_keeps_its_place_among_appends(self) -> None:
+        await asyncio.gather(
+            self.store.append(KEY, [title("a")]),
+            self.store.append({**KEY, "subpath": "s"}, [title("a")]),
+            self.store.delete(KEY),
+            self.store.append(KEY, [title("b")]),
+        )
+        self.assertEqual(await self.store.load(KEY), [title("b")])
+        self.assertEqual(await self.store.list_subkeys(KEY), [])
+
+    async def test_late_attempt_spares_a_later_stream(self) -> None:
+        await self.store.append(KEY, [title("a")])
+        self.link.on("POST", "", self.link.hold)
+        with self.assertRaises(UnknownOutcomeError):  # from a new producer
+            http = self.client(self.link)
+            bucket = AsyncBucket(server, bucket=self.name, http=http, retry_for=0)
+            await SessionStore(bucket).append(KEY, [title("deleted")])
+        await self.store.delete(KEY)
+        await self.store.append(KEY, [title("b")])
+        await self.link.forward(self.link.held[0])
+        self.assertEqual(await self.store.load(KEY), [title("b")])
+
+    async def test_append_to_a_hidden_stream_ends(self) -> None:
+        await self.second.append(KEY, [title("a")])
+        for _ in range(5):
+            self.link.on("HEAD", "", self.link.hide)
+        with self.assertRaisesRegex(UrsulaError, "permission read"):
+            await self.store.append(KEY, [title("b")])
+
+    async def test_foreign_messages_are_skipped(self) -> None:
+        await self.store.append(KEY, [title("a")])
+        await self.store.stream(KEY).append(None, "text", {"entry": 1})
+        self.assertEqual(await self.store.load(KEY), [title("a")])
+        self.assertEqual(await titles(self.store), ["a"])
+
+    async def test_append_does_not_read_its_entries_back(self) -> None:
+        await self.store.append(KEY, [title("a")])
+        self.link.reset()
+        await self.store.append(KEY, [title("b")])
+        methods = [request.method for request in self.link.requests]
+        self.assertEqual(methods, ["HEAD", "POST", "GET", "PUT"])
+        await self.assert_listed_cheaply(["b"])
+
     async def test_load_has_each_uuid_once(self) -> None:
         entries: Any = [{"type": "x", "uuid": u, "n": n} for n, u in enumerate("aba")]
         await self.store.append(KEY, entries[:2])

@@ -6,13 +6,13 @@ import multiprocessing
 import random
 import unittest
 import uuid
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 
 import agents
 from agents.testing import ScriptedModel, assistant_message, function_call
 from store_setup import Case, lossy, server
-from ursula import AsyncBucket, UnavailableError, UnknownOutcomeError
+from ursula import AsyncBucket, UnavailableError, UnknownOutcomeError, UrsulaError
 from ursula.openai import Session
 
 
@@ -106,7 +106,7 @@ class Items(OpenAICase):
         self.link.reset()
         self.assertEqual(await self.session.pop_item(), added.pop())
         self.assertEqual(await self.session.get_items(5), added[-5:])
-        self.assertLessEqual(len(self.link.requests), 5)
+        self.assertLessEqual(len(self.link.requests), 6)
         self.assertLess(self.link.received, 10_000)
         self.assertEqual(await self.session.get_items(), added)
 
@@ -124,6 +124,31 @@ class Items(OpenAICase):
         self.assertEqual([await self.session.pop_item()], items(2))
         self.link.on("POST", "", self.link.after(self.second.clear_session))
         self.assertIsNone(await self.session.pop_item())
+
+    async def test_pop_spares_a_later_stream(self) -> None:
+        async def replace() -> None:
+            await self.second.stream.delete()
+            await self.second.add_items(items(3, 4))
+
+        await self.second.add_items(items(1, 2))
+        self.link.on("POST", "", self.link.after(replace))
+        self.assertEqual([await self.session.pop_item()], items(4))
+        self.assertEqual(await self.session.get_items(), items(3))
+
+    async def test_fork_into_a_hidden_session_ends(self) -> None:
+        await self.session.add_items(items(1))
+        await self.session.fork("hidden")
+        for _ in range(5):
+            self.link.on("GET", "hidden", self.link.hide)
+        with self.assertRaisesRegex(UrsulaError, "permission read"):
+            await self.session.fork("hidden")
+
+    async def test_cancelled_call_gives_up_its_turn(self) -> None:
+        calls = [asyncio.create_task(self.session.add_items(items(n))) for n in "abc"]
+        await asyncio.sleep(0)
+        calls[1].cancel()
+        await asyncio.wait(calls)
+        self.assertEqual(await self.session.get_items(), items("a", "c"))
 
     async def test_read_that_a_clear_overtakes(self) -> None:
         await self.session.add_items(items(1, 2, 3))
@@ -197,6 +222,21 @@ def add_and_pop(session_id: str, name: str) -> list[Any]:
             return popped
 
     return asyncio.run(work())
+
+
+class Loops(unittest.TestCase):
+    def test_event_loops_share_a_session(self) -> None:
+        """Runner.run_sync has a loop for each thread."""
+        session = Session(str(uuid.uuid4()), AsyncBucket(server))
+
+        async def add() -> None:
+            await asyncio.gather(*(session.add_items(items("x")) for _ in range(3)))
+
+        for _ in range(2):
+            asyncio.run(add())
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(asyncio.run, [add(), add()]))
+        self.assertEqual(asyncio.run(session.get_items()), items("x") * 12)
 
 
 class Processes(unittest.TestCase):

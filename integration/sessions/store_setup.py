@@ -62,6 +62,10 @@ class Link(httpx.AsyncBaseTransport):
 
         return fault
 
+    async def hide(self, request: httpx.Request) -> httpx.Response:
+        """Answer as the server does if the token lacks the permission read."""
+        return httpx.Response(404)
+
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         self.requests.append(request)
         for selected in self._faults:

@@ -24,7 +24,8 @@ def metadata_of(attrs: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def entries_of(messages: list[Any]) -> list[Any]:
-    return [m["entry"] for m in messages if isinstance(m, dict) and "entry" in m]
+    entries = (m.get("entry") for m in messages if isinstance(m, dict))
+    return [entry for entry in entries if isinstance(entry, dict)]
 
 
 @dataclass(frozen=True)
@@ -47,26 +48,30 @@ class Cache:
                 return cls(offset, time, _data_of(rest.get("summary")))
         return cls.empty()
 
+    def extended(self, key: SessionKey, messages: list[Any], offset: str) -> "Cache":
+        """Return the cache for offset. The messages lie between the two offsets."""
+        times = (m.get("time") for m in messages if isinstance(m, dict))
+        time = max([self.time, *(t for t in times if isinstance(t, int))])
+        if self.data is None:
+            return Cache(offset, time, None)
+        before = SessionSummaryEntry(
+            session_id=key["session_id"], mtime=time, data=self.data
+        )
+        after = fold_session_summary(before, key, entries_of(messages))
+        return Cache(offset, time, after["data"])
+
     async def advanced(self, stream: AsyncStream, key: SessionKey) -> "Cache":
         """Return the cache for the tail. The read renews the stream's TTL."""
-        offset, time, data = self.offset, self.time, self.data
+        cache = self
         try:
-            async for batch in stream.read(offset):
-                offset, messages = batch.offset, batch.messages
-                times = (m.get("time") for m in messages if isinstance(m, dict))
-                time = max([time, *(t for t in times if isinstance(t, int))])
-                if data is not None:
-                    before = SessionSummaryEntry(
-                        session_id=key["session_id"], mtime=time, data=data
-                    )
-                    entries = entries_of(messages)
-                    data = fold_session_summary(before, key, entries)["data"]
+            async for batch in stream.read(self.offset):
+                cache = cache.extended(key, batch.messages, batch.offset)
         except UrsulaError as error:
             if self.offset == START or error.status not in (400, 410):
                 raise
             # The offset is trimmed, or belongs to an earlier stream of this name.
             return await Cache.empty().advanced(stream, key)
-        return Cache(offset, time, data)
+        return cache
 
     async def store(self, stream: AsyncStream, attrs: Mapping[str, Any]) -> None:
         """Replace the cache in attrs, which the stream had before the read."""

@@ -8,8 +8,10 @@ import hashlib
 import random
 import re
 import secrets
+import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Hashable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -19,6 +21,7 @@ from ._json import encode
 from ._reader import read_proof, read_request
 from ._responses import Batch, Head
 from ._stream import AsyncStream
+from ._turns import Turns
 
 MAX_PREFIX_BYTES = 128
 MAX_SEGMENT = 255
@@ -92,9 +95,30 @@ async def read_range(stream: AsyncStream, start: int, end: int) -> list[Any]:
     return messages
 
 
-async def pause(conflicts: int) -> None:
-    """Wait after a lost race, so that the writers do not collide again."""
-    await asyncio.sleep(random.uniform(0, 0.002 * min(conflicts, 50)))
+class Conflicts:
+    """The refusals of one call's conditional appends."""
+
+    def __init__(self) -> None:
+        self._number = 0
+        self._last: tuple[str | None, int] | None = None
+
+    async def pause(self, count: int, identity: str | None = None) -> None:
+        """Wait, so that the writers do not collide again. Raise if none was the cause."""
+        if self._last == (identity, count):
+            detail = (
+                "reads miss the stream's tail: does the token have the permission read?"
+            )
+            raise UrsulaError(412, "", detail)
+        self._number, self._last = self._number + 1, (identity, count)
+        await asyncio.sleep(random.uniform(0, 0.002 * min(self._number, 50)))
+
+
+@dataclass(frozen=True)
+class Appended:
+    """The JSON array of an append, and the offset after it. A repeat may know neither."""
+
+    body: bytes | None = None
+    offset: str | None = None
 
 
 @dataclass(frozen=True)
@@ -105,67 +129,83 @@ class _Attempt:
 
 
 class Appends:
-    """Appends on the condition of a record count, and recognizes repeated calls.
-
-    The caller runs one append to a stream at a time.
-    """
+    """Appends on the condition of a record count, and recognizes repeated calls."""
 
     def __init__(self, ttl_seconds: float | None) -> None:
         self._ttl_seconds = ttl_seconds
+        self._turns = Turns()
+        self._lock = threading.Lock()  # for changes of _failed
         self._failed: dict[str, _Attempt] = {}  # by the stream's name, oldest first
+
+    @asynccontextmanager
+    async def call(
+        self, stream: AsyncStream, session: Hashable = None
+    ) -> AsyncIterator[None]:
+        """Enclose a call that writes. The calls of a session run in their order.
+
+        An append counts as failed until the block ends without an exception.
+        """
+        async with self._turns.take(session):
+            yield
+            self.forget(stream)
 
     async def append(
         self,
         stream: AsyncStream,
         fields: Fields,
         attrs: Mapping[str, object] | None = None,
-    ) -> Head | None:
-        """Append at the tail, and return the state before. A new stream gets attrs."""
-        conflicts = 0
+    ) -> tuple[Head | None, Appended]:
+        """Append at the tail, whose state is returned too. A new stream gets attrs."""
+        conflicts = Conflicts()
         while True:
             head = await head_of(stream)
             count = (head.next_record or 0) if head else 0
-            if await self.append_at(count, stream, fields, attrs):
-                return head
-            await pause(conflicts := conflicts + 1)
+            identity = head.identity if head else None
+            if appended := await self.append_at(count, identity, stream, fields, attrs):
+                return head, appended
+            await conflicts.pause(count, identity)
 
     async def append_at(
         self,
         count: int,
+        identity: str | None,
         stream: AsyncStream,
         fields: Fields,
         attrs: Mapping[str, object] | None = None,
-    ) -> bool:
-        """Append if the stream has count messages, and report whether it had."""
+    ) -> Appended | None:
+        """Append if the stream has this identity and count messages, or return None."""
         digest = hashlib.sha256(encode(fields, stream._default)).digest()
         failed, append_id = self._failed.get(stream.name), secrets.token_hex(8)
         if failed and failed.digest == digest:
             if failed.record < count and await _is_stored(failed, stream):
-                self.forget(stream)
-                return True
+                return Appended()
             append_id = failed.id
         self.forget(stream)
-        self._failed[stream.name] = _Attempt(append_id, digest, count)
-        if len(self._failed) > MAX_FAILURES:
-            del self._failed[next(iter(self._failed))]
+        with self._lock:
+            self._failed[stream.name] = _Attempt(append_id, digest, count)
+            if len(self._failed) > MAX_FAILURES:
+                del self._failed[next(iter(self._failed))]
         stamp = {"append": append_id, "time": time.time_ns() // 1_000_000}
+        body = encode([{**stamp, **message} for message in fields], stream._default)
+        create = {"ttl_seconds": self._ttl_seconds, "attrs": attrs}
         try:
-            await stream.append(
-                *({**stamp, **message} for message in fields),
+            offset = await stream._append(
+                body,
                 record_match=count,
-                create={"ttl_seconds": self._ttl_seconds, "attrs": attrs},
+                identity=identity,
+                create=False if identity else create,
             )
         except UrsulaError as error:
             # The attempt stays noted: its predecessor may have won the race.
-            if error.status == 412 or (count > 0 and is_missing(error)):
-                return False
+            if error.status == 412 or ((count or identity) and is_missing(error)):
+                return None
             raise
-        self.forget(stream)
-        return True
+        return Appended(body, offset)
 
     def forget(self, stream: AsyncStream) -> None:
         """Make the next append to the stream a new one, whatever its content."""
-        self._failed.pop(stream.name, None)
+        with self._lock:
+            self._failed.pop(stream.name, None)
 
 
 async def _is_stored(attempt: _Attempt, stream: AsyncStream) -> bool:

@@ -1,10 +1,9 @@
 """A session store for the Claude Agent SDK. It needs the extra "claude"."""
 
-import asyncio
+import json
 import re
 from collections.abc import AsyncIterator
 from typing import Any
-from weakref import WeakValueDictionary
 
 from claude_agent_sdk import (
     SessionKey,
@@ -19,8 +18,16 @@ from ._bucket import AsyncBucket
 from ._connection import log
 from ._errors import FAILURES, UnavailableError, UrsulaError, describe
 from ._stream import AsyncStream
-from ._summaries import Cache, entries_of, metadata_of
-from ._transcripts import Appends, check_store, is_missing, segment, text_of, utf16
+from ._summaries import START, Cache, entries_of, metadata_of
+from ._transcripts import (
+    Appended,
+    Appends,
+    check_store,
+    is_missing,
+    segment,
+    text_of,
+    utf16,
+)
 
 __all__ = ["SessionStore"]
 
@@ -44,7 +51,6 @@ class SessionStore(_Protocol):
         check_store(bucket, prefix, ttl_seconds)
         self._bucket, self._prefix = bucket, prefix
         self._appends = Appends(ttl_seconds)
-        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     def stream(self, key: SessionKey) -> AsyncStream:
         """Return the stream of a transcript. Each message has an entry as "entry"."""
@@ -67,10 +73,10 @@ class SessionStore(_Protocol):
         if not entries:
             return
         stream, fields = self.stream(key), [{"entry": entry} for entry in entries]
-        async with self._lock(stream):
-            await self._appends.append(stream, fields, attrs)
+        async with self._appends.call(stream, self._subpaths(key)):
+            head, appended = await self._appends.append(stream, fields, attrs)
             if key.get("subpath") is None:
-                await _refresh(stream, key)
+                await _refresh(stream, key, head.offset if head else START, appended)
 
     async def load(self, key: SessionKey) -> list[SessionStoreEntry] | None:
         """Return the entries, or None. A later entry replaces one with its uuid."""
@@ -112,15 +118,15 @@ class SessionStore(_Protocol):
 
     async def delete(self, key: SessionKey) -> None:
         """Delete a transcript, and with a main transcript those of its subpaths."""
-        streams = [self.stream(key)]
-        if key.get("subpath") is None:
-            async for listed in self._bucket.streams(self._subpaths(key)):
-                streams.append(self._bucket.stream(listed["stream_id"]))
-        # The main transcript goes last, so a failure leaves the session listed.
-        for stream in reversed(streams):
-            async with self._lock(stream):
-                await stream.delete(missing_ok=True)
-                self._appends.forget(stream)
+        stream, subpaths = self.stream(key), self._subpaths(key)
+        async with self._appends.call(stream, subpaths):
+            if key.get("subpath") is None:
+                async for listed in self._bucket.streams(subpaths):
+                    below = self._bucket.stream(listed["stream_id"])
+                    await below.delete(missing_ok=True)
+                    self._appends.forget(below)
+            # The main transcript goes last, so a failure leaves the session listed.
+            await stream.delete(missing_ok=True)
 
     def _sessions(self, project_key: str) -> str:
         return f"{self._prefix}/{segment(project_key)}/main/"
@@ -128,9 +134,6 @@ class SessionStore(_Protocol):
     def _subpaths(self, key: SessionListSubkeysKey) -> str:
         project, session = segment(key["project_key"]), segment(key["session_id"])
         return f"{self._prefix}/{project}/sub/{session}/"
-
-    def _lock(self, stream: AsyncStream) -> asyncio.Lock:
-        return self._locks.setdefault(stream.name, asyncio.Lock())
 
     async def _below(self, prefix: str) -> AsyncIterator[tuple[str, dict[str, Any]]]:
         """Yield the ID and the listing's entry of each readable transcript with data."""
@@ -184,11 +187,17 @@ def _creation_attrs(key: SessionKey) -> dict[str, object] | None:
     return {"metadata": {"id": last}}
 
 
-async def _refresh(stream: AsyncStream, key: SessionKey) -> None:
+async def _refresh(
+    stream: AsyncStream, key: SessionKey, start: str, appended: Appended
+) -> None:
     """Never fail the append, which the framework would then store again."""
     try:
         attrs = await stream.attrs()
-        cache = await Cache.of(attrs).advanced(stream, key)
+        cache = Cache.of(attrs)
+        if cache.offset == start and appended.body and appended.offset:
+            cache = cache.extended(key, json.loads(appended.body), appended.offset)
+        else:
+            cache = await cache.advanced(stream, key)
         await cache.store(stream, attrs)
     except Exception as error:  # noqa: BLE001
         log.warning(

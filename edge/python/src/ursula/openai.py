@@ -1,6 +1,5 @@
 """A session for the OpenAI Agents SDK. It needs the extra "openai"."""
 
-import asyncio
 from typing import Any
 
 from agents import SessionSettings, TResponseInputItem
@@ -16,10 +15,10 @@ from ._json import JSON
 from ._stream import AsyncStream
 from ._transcripts import (
     Appends,
+    Conflicts,
     check_store,
     head_of,
     is_missing,
-    pause,
     read_range,
     segment,
 )
@@ -58,7 +57,7 @@ class Session:
         self.session_settings = coerce_session_settings(session_settings or {})
         self.stream = bucket.stream(f"{prefix}/items/{segment(session_id)}")
         self._bucket, self._prefix, self._ttl_seconds = bucket, prefix, ttl_seconds
-        self._appends, self._lock = Appends(ttl_seconds), asyncio.Lock()
+        self._appends = Appends(ttl_seconds)
 
     async def get_items(self, limit: int | None = None) -> list[TResponseInputItem]:
         """Return the last limit items, or all, the oldest first."""
@@ -75,7 +74,7 @@ class Session:
         the items are stored once.
         """
         if fields := [{"item": item} for item in items]:
-            async with self._lock:
+            async with self._appends.call(self.stream):
                 await self._appends.append(self.stream, fields)
 
     async def pop_item(self) -> TResponseInputItem | None:
@@ -84,18 +83,22 @@ class Session:
         No two callers get the same item. After an UnknownOutcomeError, get_items
         shows whether it is removed.
         """
-        conflicts = 0
-        async with self._lock:
+        conflicts = Conflicts()
+        async with self._appends.call(self.stream):
             while True:
                 self._appends.forget(self.stream)
+                if not (head := await head_of(self.stream)):
+                    return None
                 items, count = await _last(self.stream, 2)
                 if not items:
                     return None
                 # Readers jump straight to the item that is then the last.
                 drop = items[1][0] + 1 if items[1:] else 0
-                if await self._appends.append_at(count, self.stream, [{"drop": drop}]):
+                if await self._appends.append_at(
+                    count, head.identity, self.stream, [{"drop": drop}]
+                ):
                     return items[0][1]
-                await pause(conflicts := conflicts + 1)
+                await conflicts.pause(count, head.identity)
 
     async def clear_session(self) -> None:
         """Remove all items, and delete their data. It takes the permission delete.
@@ -103,7 +106,7 @@ class Session:
         The stream stays, so its readers and signed URLs keep working. If a failure
         leaves data stored, call it again.
         """
-        async with self._lock:
+        async with self._appends.call(self.stream):
             await await_session_mutation(self._clear())
 
     async def fork(self, session_id: str) -> "Session":
@@ -121,19 +124,21 @@ class Session:
         )
         items, _ = await _last(self.stream, _ALL)
         fields = [{"item": item} for _, item in reversed(items)]
+        conflicts, appends = Conflicts(), Appends(self._ttl_seconds)
         while True:
             present, count = await _last(fork.stream, 1)
             if present:
                 raise ValueError(f"the session {session_id!r} already has items")
-            if not fields or await fork._appends.append_at(count, fork.stream, fields):
+            if not fields or await appends.append_at(count, None, fork.stream, fields):
                 return fork
+            await conflicts.pause(count)
 
     async def _clear(self) -> None:
         stream = self.stream
         self._appends.forget(stream)
         if await head_of(stream) is None:
             return
-        before = await self._appends.append(stream, [{"drop": 0}])
+        before, _ = await self._appends.append(stream, [{"drop": 0}])
         if before is None or not before.next_record:
             return
         for step, body in ("snapshot", b"[]"), ("retention", None):
