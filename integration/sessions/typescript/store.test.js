@@ -42,6 +42,17 @@ test("an attempt that arrives after its repetition, or just before it, is not st
   }
 });
 
+test("a late attempt spares a later stream of the same name", async () => {
+  const key = freshKey();
+  await store.append(key, titled("a"));
+  let delayed;
+  await assert.rejects(storeThrough((send, method) => (method === "POST" ? ((delayed = send), lost()) : send())).append(key, titled("deleted")));
+  await store.delete(key);
+  await store.append(key, titled("b"));
+  await delayed();
+  assert.deepEqual(await store.load(key), titled("b"));
+});
+
 test("concurrent appends keep the order of each store's calls", async () => {
   const [key, numbers] = [freshKey(), [0, 1, 2, 3, 4]];
   await Promise.all([store, new SessionStore(bucket)].flatMap((writer, w) => numbers.map((n) => writer.append(key, [{ type: `${w}`, n }]))));
@@ -90,6 +101,20 @@ test("a summary that is too large for the attributes comes from the transcript",
   const [key, title] = [freshKey(), "x".repeat(9000)];
   for (const entries of [titled(title), [{ type: "other" }]]) await store.append(key, entries);
   assert.deepEqual([(await (await streamOf(key)).attrs()).metadata.summary, await titles(store, key)], [null, [title]]);
+});
+
+test("a summary that does not fit beside the application's attributes leaves the time cached", async () => {
+  const [key, counted] = [freshKey(), storeThrough()];
+  await store.append(key, titled("a"));
+  await (await streamOf(key)).setAttrs({ metadata: { mine: "m".repeat(12000) } });
+  await store.append(key, titled("b".repeat(8000)));
+  await counted.listSessions(key.projectKey);
+  assert.deepEqual(counted.methods, ["GET"]); // a read would renew the TTL
+});
+
+test("a long ID that a listing would change is refused", async () => {
+  const id = `${"x".repeat(300)}\ud800`;
+  for (const key of [{ sessionId: id }, { subpath: id }]) await assert.rejects(store.append({ ...freshKey(), ...key }, titled("a")), TypeError);
 });
 
 test("a read that renews a TTL does not make a session the newest", async () => {

@@ -57,7 +57,7 @@ async function send(stream: Stream, write: Unsettled, entries: SessionEntry[], c
     if (write.record < recordMatch && (await contains(stream, Math.max(write.record, head?.firstRecord ?? 0), write.id))) return;
     write.record = Math.min(write.record, recordMatch);
     try {
-      await stream.appendAll(entries.map((entry) => ({ append: write.id, time, entry })), { recordMatch, create });
+      await stream.appendAll(entries.map((entry) => ({ append: write.id, time, entry })), { recordMatch, identityMatch: head?.identity, create });
       return;
     } catch (error) {
       if (!hasStatus(error, 404, 412)) throw error;

@@ -42,7 +42,9 @@ export function initialAttrs({ sessionId, subpath }: SessionKey): Attrs | undefi
   if (subpath === "") throw new TypeError("the subpath is empty: omit it for the main transcript");
   if (Math.max(sessionId.length, subpath?.length ?? 0) > maxId) throw new TypeError(`a session ID or subpath has at most ${String(maxId)} characters`);
   const id = subpath ?? sessionId;
-  return escape(id).length > maxSegment ? { metadata: { id } } : undefined;
+  if (escape(id).length <= maxSegment) return undefined;
+  if (/\p{Surrogate}/u.test(id)) throw new TypeError("a long session ID or subpath cannot have a lone surrogate");
+  return { metadata: { id } };
 }
 
 export const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);

@@ -1,7 +1,7 @@
 // Keeps the cache in a main transcript's attributes, from which a listing takes the session's time and summary.
 import { foldSessionSummary } from "@anthropic-ai/claude-agent-sdk";
 import { encodeText } from "../bytes.js";
-import { hasStatus } from "../errors.js";
+import { hasCode, hasStatus } from "../errors.js";
 import type { Attrs, Stream } from "../stream.js";
 import { entriesOf, isObject, ownMessages, type SessionKey } from "./format.js";
 
@@ -52,6 +52,9 @@ export async function refresh(stream: Stream, key: SessionKey, attrs: Attrs, nee
   const whole = data && { sdk: "typescript", data };
   const summary = whole && encodeText(JSON.stringify(whole)).length <= maxSummaryBytes ? whole : null;
   if (offset === old.offset && !summary) return cache;
-  await stream.withoutRetries().setAttrs({ ...attrs, metadata: { ...attrs.metadata, offset, time, summary } }).catch(() => undefined); // the next listing repairs it
+  const put = (value: typeof summary): Promise<void> => stream.withoutRetries().setAttrs({ ...attrs, metadata: { ...attrs.metadata, offset, time, summary: value } });
+  await put(summary)
+    .catch((error: unknown) => (summary && hasCode(error, "invalid-attributes") ? put(null) : undefined)) // other attributes may take the room
+    .catch(() => undefined); // the next listing repairs it
   return cache;
 }
