@@ -1,6 +1,7 @@
 // The page's side of `chatHandler`: a transport that also loads, follows, stops and deletes chats.
 import { type BackendOptions, combine, type Question, resolve } from "../answer/backend.js";
-import type { Chunk, Message } from "../answer/format.js";
+import { download } from "../answer/download.js";
+import type { Chunk, Message, Stored } from "../answer/format.js";
 import type { ResumeOptions } from "../answer/reader.js";
 import { BackendError, isLasting } from "../answer/refusal.js";
 import { answerHeader } from "../answer/request.js";
@@ -10,7 +11,6 @@ import type { Cancel } from "../connection.js";
 import { asError, hasStatus } from "../errors.js";
 import { json } from "../media.js";
 import { Outage } from "../outage.js";
-import { Stream } from "../stream.js";
 import type { Entry, History } from "./log.js";
 import { targetIn } from "./posted.js";
 
@@ -134,20 +134,25 @@ class Follower<M extends { id: string }> {
     await resumed;
   }
 
-  /** Returns when the log has an entry that the chat lacks, or is closed. */
+  /** Returns when the log has an entry that the chat lacks, or is closed, or when its URL has expired. */
   async #watch(offset: string): Promise<void> {
     const { chat, routes, signal } = this;
     const url = (await routes.ask("POST", chat.id, "follow", signal)).headers.get("Location") ?? "";
-    const renew = async (): Promise<string> => (await routes.ask("POST", chat.id, "follow", signal).catch(rethrowCause)).headers.get("Location") ?? "";
     const isNew = ({ answer, question }: Entry): boolean => !routes.seen.has(answer) || (question !== undefined && !chat.messages.some(({ id }) => id === question.id));
+    let reader: ReadableStreamDefaultReader<Stored> | undefined;
     try {
-      for await (const batch of new Stream<Entry>(url, { renew }).read({ offset, live: true, signal })) {
-        if (batch.messages.some(isNew)) break;
-        this.#offset = batch.offset;
+      // The transport's reader, because a `Stream` would more than double the page's bundle.
+      reader = (await download(url, { path: new URL(url).pathname, offset, upToDate: false, closed: false }, signal)).getReader();
+      for (let next; !(next = await reader.read()).done; ) {
+        if (next.value.position) this.#offset = next.value.position.offset;
+        else if (isNew(next.value as unknown as Entry)) break;
       }
     } catch (error) {
+      if (reader && hasStatus(error, 401)) return; // the URL has expired
       if (!hasStatus(error, 400, 404, 410)) throw error; // the log was deleted, trimmed or restored
       await pause(retryMs, signal); // or the URL is wrong, and the next one will be too
+    } finally {
+      reader?.cancel().catch(() => undefined);
     }
     this.#offset = undefined;
     await this.#idle();
@@ -157,11 +162,6 @@ class Follower<M extends { id: string }> {
     this.signal.throwIfAborted();
     while (isBusy(this.chat)) await pause(pollMs, this.signal);
   }
-}
-
-/** A connection retries `renew` unless it throws an `UrsulaError`. */
-function rethrowCause(error: unknown): never {
-  throw error instanceof BackendError ? error.cause : error;
 }
 
 /** Returns the transport for a backend that is a `chatHandler`. It is a `chatTransport` that uploads only the last message, and has calls for the other routes. */
