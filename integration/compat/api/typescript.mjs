@@ -49,7 +49,8 @@ function brokenPrograms(compile, old, current, files) {
     const program = compile(files, { paths });
     return names.flatMap((name) => program.getSemanticDiagnostics(program.getSourceFile(name)));
   }
-  const keyOf = ({ file, start, code }) => `${file.fileName} ${start} ${code}`;
+  // A call that was wrong before gets another code and position once its function has overloads.
+  const keyOf = (error) => `${error.file.fileName} ${lineOf(error)}`;
   const errors = errorsWith(current, files);
   const known = new Set(errorsWith(old, [...new Set(errors.map(({ file }) => file.fileName))]).map(keyOf));
   return errors.filter((error) => !known.has(keyOf(error))).map((error) => `${relative(".", error.file.fileName)}:${lineOf(error) + 1}: ${messageOf(error)}`);
