@@ -115,6 +115,9 @@ func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err er
 	if err := ctx.Err(); err != nil {
 		return "", err
 	}
+	if p.create != nil && p.create.Closed {
+		return "", errors.New("append: CreatingProducer cannot append to a stream that it creates with CreateOptions.Closed")
+	}
 	if p.reporting.Load() && calledBy((*Producer).report) {
 		return "", errInOnFailure
 	}

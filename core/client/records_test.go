@@ -74,3 +74,11 @@ func TestACreatingProducerDoesNotReviveItsStream(t *testing.T) {
 		t.Errorf("the error is %v after %q, want ErrNotFound after two appends", err, f.log())
 	}
 }
+
+func TestACreatingProducerRefusesAClosedStream(t *testing.T) {
+	f := &fake{refuse: []http.Handler{http.NotFoundHandler()}}
+	_, err := serve(t, f).CreatingProducer("p", 0, CreateOptions{Closed: true}).AppendJSON(t.Context(), 1)
+	if err == nil || f.sent() != 0 {
+		t.Errorf("the error is %v after %q, want one before any request", err, f.log())
+	}
+}
