@@ -35,6 +35,14 @@ def after(action: Any, fault: Fault = forward) -> Fault:
     return act
 
 
+def anonymous(request: httpx.Request, fault: Fault = forward) -> httpx.Response:
+    """Ignore the producer of a PUT, as releases 0.1 and 0.2 and some relays do."""
+    if request.method == "PUT":
+        for name in "Id", "Epoch", "Seq":
+            del request.headers[f"Producer-{name}"]
+    return fault(request)
+
+
 class Everyday(Case):
     def setUp(self) -> None:
         super().setUp()
@@ -122,15 +130,19 @@ class Creation(Everyday):
             self.open(retry_for=0).stream("s").append(1, create=True)
 
     def test_a_relay_drops_the_producer_of_the_put(self) -> None:
-        def relay(request: httpx.Request) -> httpx.Response:
-            for name in "Id", "Epoch", "Seq":
-                del request.headers[f"Producer-{name}"]
-            return forward(request)
-
-        stream, self.link.faults = self.bucket.stream("s"), [forward, relay]
+        stream, self.link.faults = self.bucket.stream("s"), [forward, anonymous]
         stream.append(1, create=True)
         stream.append(2, create=True)
         self.assertEqual(messages(stream), [1, 2])
+
+    def test_a_lost_put_without_its_producer_is_not_repeated(self) -> None:
+        for i, change in enumerate(({}, {"title": "changed"})):
+            stream, rival = self.bucket.stream(f"s{i}"), self.other.stream(f"s{i}")
+            retry = after(partial(rival.set_attrs, change), anonymous)
+            lost = partial(anonymous, fault=lose)
+            self.link.faults = [forward, lost, retry, anonymous]
+            self.assertRaises(UnknownOutcomeError, stream.append, 1, create=True)
+            self.assertEqual(messages(stream), [1])
 
     def test_a_refusal_of_the_put_settles_no_earlier_attempt(self) -> None:
         stream, refuse = self.bucket.stream("s"), answer(403, "not-allowed")

@@ -138,18 +138,39 @@ class _Append:
             try:
                 response = await self._send("PUT", headers, has_offset)
                 # A 201 has stored the data even if a relay has dropped the producer.
-                return response if response.status_code == 201 else None
+                if response.status_code == 201:
+                    return response
             except UrsulaError as error:
-                # Before feature version 8, the server refuses a producer in a PUT.
-                if error.status != 400 or error.code not in ("invalid-header", ""):
+                if not _refuses_producer(error):  # as before feature version 8
                     raise
-            await self._send("PUT", creation, has_offset, with_data=False)
+                await self._send("PUT", creation, has_offset, with_data=False)
         except UrsulaError as error:
             if error.status != 409:  # or the stream exists, with other settings
                 if self.uncertain:
                     raise _unknown(error) from error
                 raise
+        if self.uncertain:
+            await self._check_deduplication(creation)
         return None
+
+    async def _check_deduplication(self, creation: Mapping[str, object]) -> None:
+        """Raise UnknownOutcomeError if a POST could store a lost PUT's data again.
+
+        Releases 0.1 and 0.2 ignore the producer of a PUT, and a relay may drop it.
+        Any server that sees the producer refuses a PUT without data.
+        """
+        headers = {**creation, **self.producer.headers()}
+        try:
+            await self._send("PUT", headers, has_offset, with_data=False)
+        except UrsulaError as error:
+            if _refuses_producer(error):
+                return
+            if error.status != 409:
+                raise _unknown(error) from error
+        raise UnknownOutcomeError(
+            "the append may have been stored: a response was lost, and the server"
+            " or a relay ignores the producer headers of a PUT"
+        )
 
     async def _send(
         self,
@@ -218,6 +239,10 @@ def _is_appended(response: httpx.Response) -> bool:
 def _forgot(error: Exception) -> bool:
     """The server has forgotten the producer, or the stream was restored or replaced."""
     return isinstance(error, UrsulaError) and error.code == "producer-sequence-gap"
+
+
+def _refuses_producer(error: UrsulaError) -> bool:
+    return error.status == 400 and error.code in ("invalid-header", "")
 
 
 def _settles(error: Exception) -> bool:
