@@ -123,31 +123,44 @@ func (s *Stream) Delete(ctx context.Context) error {
 // DeleteIfExists deletes the stream, and reports whether it existed. Unlike Delete, it retries. If
 // the client may read the stream, no attempt deletes a later stream of the same name.
 func (s *Stream) DeleteIfExists(ctx context.Context) (existed bool, err error) {
+	return s.deleteIfExists(ctx, noIdentity)
+}
+
+// noIdentity matches no stream, so a DELETE with it only shows whether there is one.
+const noIdentity = "__ds-no-stream"
+
+// deleteIfExists matches the identity that HEAD shows, or ifMissing if HEAD shows no stream.
+func (s *Stream) deleteIfExists(ctx context.Context, ifMissing string) (existed bool, err error) {
 	info, err := s.Head(ctx)
 	if refused, ok := errors.AsType[*Error](err); err != nil && (!ok || refused.temporary()) {
 		return false, err
 	}
 	// Deleting needs no permission to read, so the DELETE also follows a refusal.
 	wasMissing := errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone)
+	if wasMissing {
+		info.Identity = ifMissing
+	}
 	r := request{op: "delete", method: http.MethodDelete, confirms: noContent}
 	if info.Identity != "" {
 		r.header = http.Header{"Stream-Identity-Match": {info.Identity}}
 	}
-	retried := false
+	retried, other := false, false
 	err = s.withRetries(ctx, func() error {
 		_, _, err := s.roundTrip(ctx, r)
-		if isMissing(err) {
-			existed = retried && !wasMissing
+		if refused, ok := errors.AsType[*Error](err); ok && isMissing(refused) {
+			existed, other = retried && !wasMissing, refused.Code == "identity-mismatch"
 			return nil
 		}
 		existed, retried = err == nil, true
 		return err
 	})
+	if other && wasMissing && ifMissing != "" { // the stream is hidden from HEAD, or new
+		return s.deleteIfExists(ctx, "")
+	}
 	return existed, err
 }
 
 // isMissing reports whether the server, not a proxy, says that the stream in question is missing.
-func isMissing(err error) bool {
-	refused, ok := errors.AsType[*Error](err)
-	return ok && (refused.Code == "stream-not-found" || refused.Code == "stream-gone" || refused.Code == "identity-mismatch")
+func isMissing(refused *Error) bool {
+	return refused.Code == "stream-not-found" || refused.Code == "stream-gone" || refused.Code == "identity-mismatch"
 }

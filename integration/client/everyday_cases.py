@@ -221,6 +221,20 @@ class Others(Everyday):
         self.link.faults = [forward, answer(404)]  # of a proxy
         self.refused(lambda: self.stream.delete(missing_ok=True))
 
+    def test_a_late_delete_of_a_missing_stream_spares_a_new_one(self) -> None:
+        stream = self.bucket.stream("s")
+        self.link.faults = [forward, fail(httpx.ReadTimeout("delayed"))]
+        self.assertFalse(stream.delete(missing_ok=True))
+        delayed = self.link.requests[1]
+        stream.append(1, create=True)
+        forward(delayed)
+        self.assertEqual(messages(stream), [1])
+
+    def test_a_stream_that_head_hides_is_deleted(self) -> None:
+        self.link.faults = [answer(404), forward, answer(404)]
+        self.assertTrue(self.stream.delete(missing_ok=True))
+        self.assertEqual(self.refused(self.stream.head).status, 404)
+
     def test_a_listing_has_attributes(self) -> None:
         self.other.stream("b").create(attrs={"title": "B"})
         listed = [entry["attrs"] for entry in self.bucket.streams(attrs=True)]

@@ -25,6 +25,9 @@ from ._steps import AsyncSteps
 from ._urls import stream_path
 from ._writer import Append, AsyncWriter
 
+_NO_IDENTITY = "__ds-no-stream"
+"""Matches no stream, so a DELETE with it only shows whether there is one."""
+
 
 class AsyncStream:
     """One stream, from a bucket's stream or stream_at. Tasks may share it."""
@@ -116,11 +119,17 @@ class AsyncStream:
         With missing_ok, the result is then False. If a response is lost, the result
         is whether the stream existed when the call began.
         """
+        # Only a DELETE without an identity cancels a pending fork, as delete() does.
+        return await self._delete(missing_ok, _NO_IDENTITY if missing_ok else None)
+
+    async def _delete(self, missing_ok: bool, if_missing: str | None) -> bool:
+        """if_missing is the identity to match if HEAD shows no stream."""
         retries = Retries(self._connection, self._connection.retry_for)
         try:
             identity, existed = (await self.head()).identity, True
         except UrsulaError as error:  # deleting needs no permission to read
-            identity, existed = None, error.status not in (404, 410)
+            existed = error.status not in (404, 410)
+            identity = None if existed else if_missing
         # A repeated or delayed request must spare a later stream of this name.
         headers = {"Stream-Identity-Match": identity}
         request = self._connection.build("DELETE", self._path, headers)
@@ -130,6 +139,8 @@ class AsyncStream:
                 await retries.attempt(request, _is_done)
                 return True
             except FAILURES as error:
+                if if_missing and not existed and _is_other(error):
+                    return await self._delete(missing_ok, None)  # it is hidden or new
                 if (uncertain or missing_ok) and _is_missing(error):
                     return uncertain and existed
                 if is_lasting(error):
@@ -266,6 +277,10 @@ class AsyncStream:
 
 def _is_done(response: httpx.Response) -> bool:
     return response.status_code == 204
+
+
+def _is_other(error: Exception) -> bool:
+    return isinstance(error, UrsulaError) and error.code == "identity-mismatch"
 
 
 def _is_missing(error: Exception) -> bool:
