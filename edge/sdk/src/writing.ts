@@ -2,7 +2,7 @@
 import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import type { Client } from "./client.js";
 import { type Call, type Cancel, checkedHeaders, type Connection, type Delivery, header } from "./connection.js";
-import { hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
+import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
 import type { Content } from "./messages.js";
 import { isCreated, statusIs } from "./proofs.js";
 
@@ -87,7 +87,7 @@ export async function append(client: Client, shared: Connection, url: string, { 
   const connection = maxRetryAfter === undefined ? shared : shared.with({ maxRetryAfter });
   const { attrs, ttlSeconds } = typeof create === "object" ? { ...create } : {};
   const creation = create && (ifMatch ?? identityMatch) === undefined && !recordMatch ? creationHeaders(connection, { contentType, attrs, ttlSeconds }) : undefined;
-  const send = creation && ((post: Call, delivery: Delivery) => postOrCreate(connection, url, post, creation, delivery));
+  const send = creation && postOrCreate(connection, url, creation);
   const response = await client.post(url, { method: "POST", headers, body, signal }, body.length > 0, connection, send);
   return {
     offset: header(response, "Stream-Next-Offset"),
@@ -100,58 +100,76 @@ export async function append(client: Client, shared: Connection, url: string, { 
 const gapInNewStream = (): UrsulaError =>
   new UrsulaError(409, "producer-sequence-gap", "the stream is missing, and a new one would expect the sequence number 0", new Headers({ "Producer-Expected-Seq": "0" }));
 
+/** Below feature version 8, a server refuses a PUT with a producer. Every server that sees the producer does so if there is no data. */
+const refusesProducer = (error: unknown): boolean => hasStatus(error, 400) && ["invalid-header", ""].includes(error.code);
+
 /**
- * Makes one attempt at an append that creates its stream. The POST and the PUT carry the same producer numbers, so the server
- * recognizes a retry of either. Every attempt begins with the POST, because only a PUT that creates the stream checks the producer.
+ * Returns the function that makes one attempt at an append that creates its stream. The POST and the PUT carry the same producer numbers,
+ * so the server recognizes a retry of either. Every attempt begins with the POST, because only a PUT that creates the stream checks the producer.
  */
-async function postOrCreate(connection: Connection, url: string, post: Call, creation: Headers, delivery: Delivery): Promise<Response> {
-  const headers = new Headers(creation);
-  new Headers(post.headers).forEach((value, name) => {
-    if (name.startsWith("producer-") || name === "stream-closed") headers.set(name, value);
-  });
-  const put = (call: Call, sent?: Delivery): Promise<Response | undefined> =>
-    connection.once(url, { ...call, method: "PUT", signal: post.signal, proof: isCreated }, sent).catch((error: unknown) => {
-      if (hasStatus(error, 409)) return undefined; // it exists with other settings
-      throw error;
+function postOrCreate(connection: Connection, url: string, creation: Headers): (post: Call, delivery: Delivery) => Promise<Response> {
+  let isPutLost = false;
+  return async (post, delivery) => {
+    const headers = new Headers(creation);
+    new Headers(post.headers).forEach((value, name) => {
+      if (name.startsWith("producer-") || name === "stream-closed") headers.set(name, value);
     });
-  for (let creations = 0; ; creations++) {
-    try {
-      return await connection.once(url, post, delivery);
-    } catch (error) {
-      if (!hasCode(error, "stream-not-found") || creations === maxCreations) throw error;
+    const put = (call: Call, sent?: Delivery): Promise<Response | undefined> =>
+      connection.once(url, { ...call, method: "PUT", signal: post.signal, proof: isCreated }, sent).catch((error: unknown) => {
+        if (hasStatus(error, 409)) return undefined; // it exists with other settings
+        throw error;
+      });
+    // If the lost PUT has stored the data without its producer, a POST would store it again. The appender makes this error an unknown outcome.
+    if (isPutLost && !(await put({ headers }).then(() => false, (error: unknown) => refusesProducer(error) || Promise.reject(asError(error))))) {
+      throw new UrsulaError(400, "", "a response was lost, and the server or a relay ignores the producer headers of a PUT");
     }
-    if (!/^0\b/.test(headers.get("Producer-Seq") ?? headers.get("Producer-Seq-Range") ?? "0")) throw gapInNewStream();
-    try {
-      // A 201 has stored the body, even if a relay has dropped the producer's headers.
-      const response = await put({ headers, body: post.body }, delivery);
-      if (response?.status === 201) return response;
-    } catch (error) {
-      // Below feature version 8, a server refuses a PUT with a producer. Every server does so if there is no data.
-      if (!hasStatus(error, 400) || !["invalid-header", ""].includes(error.code)) throw error;
-      await put({ headers: creation });
+    isPutLost = false;
+    for (let creations = 0; ; creations++) {
+      try {
+        return await connection.once(url, post, delivery);
+      } catch (error) {
+        if (!hasCode(error, "stream-not-found") || creations === maxCreations) throw error;
+      }
+      if (!/^0\b/.test(headers.get("Producer-Seq") ?? headers.get("Producer-Seq-Range") ?? "0")) throw gapInNewStream();
+      try {
+        // A 201 has stored the body, even if a relay has dropped the producer's headers.
+        const response = await put({ headers, body: post.body }, delivery);
+        if (response?.status === 201) return response;
+      } catch (error) {
+        isPutLost = !refusesProducer(error) && delivery.possible && headers.has("Producer-Id");
+        if (!refusesProducer(error)) throw error;
+        await put({ headers: creation });
+      }
     }
-  }
+  };
 }
 
-/** Deletes a stream, and reports whether there was one. */
-export async function remove(connection: Connection, url: string, { missingOk, signal }: DeleteOptions): Promise<boolean> {
+/** Matches no stream, so a DELETE with it only shows whether there is one. */
+const noIdentity = "__ds-no-stream";
+
+/** Deletes a stream, and reports whether there was one. `ifMissing` is the identity to match if a HEAD shows no stream. */
+export async function remove(connection: Connection, url: string, options: DeleteOptions, ifMissing: string | null = noIdentity): Promise<boolean> {
+  const { missingOk, signal } = options;
   // The identity makes a repeated or delayed request spare a later stream of this name.
-  let seen = true;
   const head = await connection.request(url, { method: "HEAD", signal }).catch((error: unknown) => {
     if (isTemporary(error)) throw error;
-    seen = !hasStatus(error, 404, 410); // a deletion needs no permission to read, and gets its own refusal
+    return hasStatus(error, 404, 410) ? "missing" : "refused"; // a deletion needs no permission to read, and gets its own refusal
   });
-  const headers = headersOf({ "Stream-Identity-Match": head?.headers.get("Stream-Identity") ?? undefined });
+  const seen = head !== "missing";
+  const identity = typeof head === "object" ? head.headers.get("Stream-Identity") : seen ? null : ifMissing;
+  const headers = headersOf({ "Stream-Identity-Match": identity ?? undefined });
   let uncertain = false; // an earlier attempt may have deleted it
-  return connection.retry(url, signal, async () => {
+  const deleted = await connection.retry(url, signal, async () => {
     const delivery = { possible: false };
     try {
       await connection.once(url, { method: "DELETE", headers, signal, proof: statusIs(204) }, delivery);
       return true;
     } catch (error) {
+      if (identity === noIdentity && hasCode(error, "identity-mismatch")) return undefined; // the stream is new, or hidden from HEAD
       if ((uncertain || missingOk) && hasCode(error, "stream-not-found", "stream-gone", "identity-mismatch")) return uncertain;
       uncertain ||= seen && delivery.possible;
       throw error;
     }
   });
+  return deleted ?? remove(connection, url, options, null);
 }

@@ -101,6 +101,26 @@ test("an append that a relay has stripped of its producer is not sent again afte
   assert.deepEqual(await stored(name), [1, 2]);
 });
 
+test("a lost PUT whose producer was ignored is an unknown outcome, and is not stored again", async () => {
+  const name = fresh();
+  const stream = through((send, init, n) => {
+    const sent = send(init.method === "PUT" && { headers: [...init.headers].filter(([header]) => !header.startsWith("producer-")) });
+    return n === 2 ? sent.then(lost) : sent;
+  }).stream(name);
+  await assert.rejects(stream.append(1, { create: true }), UnknownOutcomeError);
+  assert.deepEqual(await stored(name), [1]);
+});
+
+test("a late DELETE of a missing stream spares the one that is created next", async () => {
+  const name = fresh();
+  let late;
+  const stream = through((send, _, n) => (n === 2 ? ((late = send), lost()) : send())).stream(name);
+  assert.equal(await stream.delete({ missingOk: true }), false);
+  await stream.append(1, { create: true });
+  await late({ signal: null });
+  assert.deepEqual(await stored(name), [1]);
+});
+
 test("an append that cannot succeed creates no stream", async () => {
   const name = fresh();
   const stream = bucket.stream(name);
