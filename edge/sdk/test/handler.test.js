@@ -2,63 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Bucket } from "@ursula/sdk";
-import { chatClient, chatHandler, chatTransport } from "@ursula/sdk/ai";
-import { bucket, fresh, json, secret, server, token, until } from "./setup.js";
-import { Backend, chatOf, stackOf, withHandler } from "./tools.js";
-
-const stacks = { 6: withHandler(await stackOf("ai")), 7: withHandler(await stackOf("ai7")) };
-const base = "http://backend.invalid/api/chat";
-
-const question = (id, text = id) => ({ id, role: "user", parts: [{ type: "text", text }] });
-const textsOf = (messages) => messages.map(({ parts }) => parts.map(({ text }) => text ?? "").join(""));
-const namesIn = async (prefix, from = bucket) => (await all(from.list(prefix))).map(({ name }) => name.slice(prefix.length));
-
-async function all(items) {
-  const list = [];
-  for await (const item of items) list.push(item);
-  return list;
-}
-
-/** Returns a backend for one chat, whose answer repeats the question. After the question "hold", the answer stays open. */
-function site(options = {}) {
-  const [id, prompts, work, errors, requests] = [fresh(), [], [], [], []];
-  async function* echo({ messages, abortSignal }) {
-    const text = textsOf(messages).at(-1);
-    yield* [{ type: "start" }, { type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: `re ${text}` }];
-    if (text === "hold") await new Promise((resolve) => abortSignal.addEventListener("abort", resolve));
-    yield { type: "text-end", id: "t" };
-  }
-  const handler = chatHandler({
-    server, token, secret,
-    user: ({ headers }) => JSON.parse(decodeURIComponent(headers.get("User") ?? '"ann"')),
-    answer: (run) => (prompts.push(run.messages), ReadableStream.from(echo(run))),
-    waitUntil: (promise) => work.push(promise),
-    onError: (error) => errors.push(error),
-    fetch: (url, init) => (requests.push(`${init.method ?? "GET"} ${url}`), fetch(url, init)),
-    ...options,
-  });
-  const send = (url, init) => handler(new Request(new URL(url, base), { ...init, signal: undefined }));
-  const route = (method, action, headers, chat = id) => send(`${base}/${encodeURIComponent(chat)}/${action}`, { method, headers: { "Content-Type": json, ...headers } });
-  const post = (answer, messages, { headers, ...body } = {}) => send(base, { method: "POST", headers: { "Content-Type": json, "Answer-Id": answer, ...headers }, body: JSON.stringify({ id, messages, ...body }) });
-  const idle = () => Promise.all(work);
-  const ask = async (...args) => post(...args).then(async (response) => (await idle(), response));
-  const history = async (...args) => (await route("GET", "messages", ...args)).json();
-  return { id, prefix: `chats/ann/${id}/`, prompts, errors, requests, send, route, post, ask, idle, history, texts: async (...args) => textsOf((await history(...args)).messages) };
-}
-
-/** Opens a tab that follows the chat, and returns once that has its messages. */
-async function tab(t, { id, send }, ai = stacks[6].ai, options = {}) {
-  const page = { loads: 0, requests: [] };
-  const client = chatClient({ fetch: (url, init) => (page.requests.push({ url, ...init }), send(url, init)) });
-  const chat = chatOf(ai, { id, transport: client, ...options });
-  t.after(client.follow(chat, { onLoad: () => (page.loads++, (page.statusAtLoad = chat.status)), onError: (error) => (page.refusal = error) }));
-  await until(() => page.loads > 0 || page.refusal);
-  const shows = (...texts) => until(() => JSON.stringify(textsOf(chat.messages)) === JSON.stringify(texts));
-  return Object.assign(page, { client, chat, shows });
-}
-
-const answerIn = ({ headers }) => new URL(headers.get("Location")).pathname.split("/").at(-1);
-const asUser = (user) => ({ User: encodeURIComponent(JSON.stringify(user)) });
+import { chatTransport } from "@ursula/sdk/ai";
+import { all, answerIn, asUser, base, namesIn, question, site, stacks, tab, textsOf } from "./handler-site.js";
+import { bucket, fresh, json, server, token, until } from "./setup.js";
+import { Backend, chatOf } from "./tools.js";
 
 for (const [version, { ai }] of Object.entries(stacks)) {
   test(`AI SDK ${version}: tabs share questions, an answer in progress, stops, edits and regenerations`, async (t) => {
