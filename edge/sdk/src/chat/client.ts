@@ -76,12 +76,12 @@ class Routes {
     return (this.options.api ?? "/api/chat").replace(/\/?(?=[?#]|$)/, () => `/${encodeURIComponent(chatId)}/${action}`);
   }
 
-  /** Is the transport's `fetch`. The entry of a POST may reach the page before its response. */
+  /** Is the transport's `fetch`. A POST that fails may have started an answer, which the page has not seen. */
   readonly fetch: typeof fetch = async (url, init) => {
     const answer = new Headers(init?.headers).get(answerHeader);
     const sent = (this.options.fetch ?? fetch)(url, init);
     if (init?.method === "POST") this.posted = Promise.resolve(sent).catch(() => undefined);
-    if (answer !== null && (init?.method === "POST" || (await sent).status === 200)) this.seen.add(answer);
+    if (answer !== null && (await sent).status === 200) this.seen.add(answer);
     for (const oldest of [...this.seen].slice(0, -maxSeen)) this.seen.delete(oldest);
     return sent;
   };
@@ -121,10 +121,12 @@ class Follower<M extends { id: string }> {
   }
 
   async #load(): Promise<void> {
-    const { chat, signal } = this;
-    const history = await this.routes.history<M>(chat.id, signal);
+    const { chat, routes, signal } = this;
+    await this.#idle();
+    const { posted } = routes;
+    const history = await routes.history<M>(chat.id, signal);
     signal.throwIfAborted();
-    if (isBusy(chat)) return this.#idle();
+    if (isBusy(chat) || routes.posted !== posted) return; // the history may lack what the page has done meanwhile
     [chat.messages, this.#offset] = [history.messages, history.offset];
     chat.clearError();
     // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent meanwhile. The method is protected.
@@ -144,6 +146,7 @@ class Follower<M extends { id: string }> {
       // The transport's reader, because a `Stream` would more than double the page's bundle.
       reader = (await download(url, { path: new URL(url).pathname, offset, upToDate: false, closed: false }, signal)).getReader();
       for (let next; !(next = await reader.read()).done; ) {
+        await this.#idle(); // the entry of a POST may reach the page before its response
         if (next.value.position) this.#offset = next.value.position.offset;
         else if (isNew(next.value as unknown as Entry)) break;
       }
@@ -155,7 +158,6 @@ class Follower<M extends { id: string }> {
       reader?.cancel().catch(() => undefined);
     }
     this.#offset = undefined;
-    await this.#idle();
   }
 
   async #idle(): Promise<void> {
