@@ -133,6 +133,8 @@ class Handler<M, T extends Tools> {
     const chat = (): Promise<StoredChat> => this.#chat(user, decoded(chatId));
     switch (`${request.method} ${action}`) {
       case "POST ":
+      case "POST stream": // the handler's own path may end like this
+      case "POST messages":
         return this.#start(request, user);
       case "GET stream":
         return this.#resume(await chat(), request.headers.get(answerHeader));

@@ -7,11 +7,16 @@ import { Refusal } from "./refusal.js";
 
 const maxMessageId = 256;
 
+/** The server's limit is 511, and a stored message is inside a record. */
+const maxDepth = 500;
+
 export interface Posted {
   /** A question, with only the fields that a user may set, or the unchecked message that a follow-up continues. */
   message: Message;
   /** The IDs of the page's messages. */
   known: Set<unknown>;
+  /** The page sends the message for the first time: the request is no edit, regeneration or retry. */
+  isFirst: boolean;
 }
 
 /** The AI SDK's tools by name. Only those without `execute` are client-side. */
@@ -26,23 +31,28 @@ function questionPart({ type, text, url, mediaType, filename, id, data }: Fields
   throw new Refusal(400, "A question may have only text, data parts, and files with a data: or https: URL.");
 }
 
+const isDeeper = (value: unknown, depth: number): boolean =>
+  typeof value === "object" && value !== null && (depth === 0 || Object.values(value).some((inner) => isDeeper(inner, depth - 1)));
+
 /** Returns the message that a request is about: the one that `messageId` names, or the last. */
 export function targetIn<M>(messages: readonly M[], messageId: unknown): M | undefined {
   return messages.find((message) => isObject(message) && messageId !== undefined && message.id === messageId) ?? messages.at(-1);
 }
 
-export function parsePosted({ messages, messageId }: Record<string, unknown>): Posted {
+export function parsePosted({ messages, messageId, trigger }: Record<string, unknown>): Posted {
   const list = Array.isArray(messages) ? messages.filter(isObject) : [];
   const { id, role, metadata, parts } = targetIn(list, messageId) ?? {};
   const isPart = (part: unknown): part is Fields => isObject(part) && typeof part.type === "string";
   if (typeof id !== "string" || id === "" || id.length > maxMessageId || !Array.isArray(parts) || !parts.every(isPart)) {
     throw new Refusal(400, `The field messages must end with a message that has parts, and an ID of at most ${String(maxMessageId)} characters.`);
   }
+  if (isDeeper({ metadata, parts }, maxDepth)) throw new Refusal(400, "The message is nested too deeply.");
   const known = new Set(list.map((message) => message.id));
-  if (role === "assistant") return { message: { id, role, parts }, known };
+  const isFirst = trigger === "submit-message" && messageId == null;
+  if (role === "assistant") return { message: { id, role, parts }, known, isFirst };
   if (role !== "user") throw new Refusal(400, 'A question must have the role "user".');
   if (parts.length === 0) throw new Refusal(400, "The question is empty.");
-  return { message: { id, role, metadata, parts: parts.map(questionPart) }, known };
+  return { message: { id, role, metadata, parts: parts.map(questionPart) }, known, isFirst };
 }
 
 const toolNameOf = ({ type, toolName }: Fields): string => (type === "dynamic-tool" ? String(toolName) : type.slice("tool-".length));

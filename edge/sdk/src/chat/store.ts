@@ -73,8 +73,9 @@ async function createOpen(stream: Stream, cancel: Cancel): Promise<boolean> {
   }
 }
 
-function checkRoom(entries: readonly Entry[]): void {
-  if (entries.length > maxAnswers || JSON.stringify(entries).length > maxCharacters) throw new Refusal(409, "This chat is full. Start a new one.");
+/** A follow-up's entry lacks its `message`, which the entry of the next question must store. */
+function checkRoom(entries: readonly Entry[], message?: Message): void {
+  if (entries.length > maxAnswers || JSON.stringify([entries, message]).length > maxCharacters) throw new Refusal(409, "This chat is full. Start a new one.");
 }
 
 export class StoredChat {
@@ -128,8 +129,7 @@ export class StoredChat {
       checkRoom([...records, plan.entry]);
       if (records.length === 0) await this.create();
       // The stream comes first, so that a deletion finds the answer of every entry.
-      if (!(await createOpen(this.answer(id), this.cancel))) return undefined;
-      if (await this.#append(plan.entry, records.length)) return plan.messages;
+      if ((await createOpen(this.answer(id), this.cancel)) && (await this.#append(plan.entry, records.length))) return plan.messages;
     }
     throw new Refusal(409, "Other requests keep changing this chat. Try again.");
   }
@@ -163,6 +163,8 @@ export class StoredChat {
       if (latest?.open && latest.message?.id === message.id) throw new Refusal(409, "The answer has not ended.");
       return { entry: { ...entry, continues: latest?.answer }, messages: this.#followUp(records, latest, message, tools) };
     }
+    // A retry has overtaken this request, which would replace the retry's answer and all later turns.
+    if (posted.isFirst && records.some(({ question }) => question?.id === message.id)) throw new Refusal(409, "The chat has a question with this ID already.");
     entry.question = message;
     checkRoom([...records, entry]);
     if (last && turns.some(({ question }) => question.id === message.id)) {
@@ -187,7 +189,9 @@ export class StoredChat {
 
   #followUp(records: Entry[], latest: Latest | undefined, posted: Message, tools: Tools): Message[] {
     if (latest?.message?.id !== posted.id) throw new Refusal(409, "This message is not the chat's last. Reload to see the chat.");
-    return [...messagesOf(turnsOf(records)), continued(latest.message, latest.error !== undefined, posted, tools)];
+    const message = continued(latest.message, latest.error !== undefined, posted, tools);
+    checkRoom(records, message);
+    return [...messagesOf(turnsOf(records)), message];
   }
 
   /** Reports whether the log still had `count` records. */
