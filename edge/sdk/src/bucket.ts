@@ -93,7 +93,11 @@ const isResult = (result: Partial<Result> | null): boolean => typeof result?.str
 
 const asJson = { "Content-Type": json };
 
-const listQuery = (prefix: string, { attrs }: ListOptions): Record<string, string> => (attrs ? { prefix, attrs: "true" } : { prefix });
+function listQuery(prefix: unknown, { attrs }: ListOptions): Record<string, string> {
+  const text = String(prefix);
+  if (typeof prefix === "object" && text === "[object Object]") throw new TypeError("the prefix is a string, and the options follow it");
+  return attrs ? { prefix: text, attrs: "true" } : { prefix: text };
+}
 
 /** The streams of one bucket on a server. */
 export class Bucket {
@@ -147,7 +151,7 @@ export class Bucket {
   }
 
   async *#listDeleted(prefix: string, signal: AbortSignal): AsyncGenerator<DeletedStream> {
-    for await (const e of this.#entries({ prefix, deleted: "true" }, signal)) {
+    for await (const e of this.#entries({ ...listQuery(prefix, {}), deleted: "true" }, signal)) {
       yield { name: e.stream_id, contentType: e.content_type, size: e.size, forkCount: e.fork_count ?? 0, forks: e.forks ?? [] };
     }
   }

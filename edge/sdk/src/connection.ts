@@ -178,6 +178,11 @@ export class Connection {
     if (ttlSeconds === 0) this.shared.reports.advise("ttlSeconds: 0 makes the stream expire at once. For a stream without a TTL, omit ttlSeconds.");
   }
 
+  /** Warns of a likely mistake, once for each client. */
+  advise(text: string): void {
+    this.shared.reports.advise(text);
+  }
+
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
   readonly fetch = async (url: string | URL | Request, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
     const send = async (token: string): Promise<Response> => {

@@ -17,7 +17,7 @@ import { isCreated, statusIs } from "./proofs.js";
 import { checkMaxBytes, checkPosition, Reading, readLast, type ReadOptions } from "./reading.js";
 import type { Bootstrap, DocumentEvent, Head, Origin, Snapshot } from "./results.js";
 import { extensionUrl, locate, type Place } from "./urls.js";
-import { append, type Appended, type AppendOptions, type Attrs, type CreateOptions, creationHeaders, type DeleteOptions, headersOf, remove, type WriteOptions } from "./writing.js";
+import { append, type Appended, type AppendOptions, type Attrs, checkAttrs, type CreateOptions, creationHeaders, type DeleteOptions, headersOf, remove, type WriteOptions } from "./writing.js";
 
 export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, ForkOptions, Head, Origin, Snapshot };
 
@@ -89,8 +89,7 @@ export class Stream<T = unknown> {
 
   /** Replaces all attributes. It takes the `create` permission. */
   async setAttrs(attrs: Attrs, { signal }: Cancel = {}): Promise<void> {
-    const unknown = Object.keys(attrs).find((key) => key !== "title" && key !== "metadata");
-    if (unknown !== undefined) throw new TypeError(`attributes have a title and metadata; put ${JSON.stringify(unknown)} in the metadata`);
+    checkAttrs(attrs);
     await this.#connection.request(extensionUrl(this.place, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
   }
 

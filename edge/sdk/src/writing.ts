@@ -68,9 +68,18 @@ export function headersOf(values: Record<string, string | number | undefined>): 
   return checkedHeaders(Object.entries(values).flatMap(([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]])));
 }
 
+const unknownField = (attrs: Attrs | undefined): string | undefined => Object.keys(attrs ?? {}).find((key) => key !== "title" && key !== "metadata");
+
+/** Refuses a field that the server would drop. */
+export function checkAttrs(attrs: Attrs | undefined): void {
+  const unknown = unknownField(attrs);
+  if (unknown !== undefined) throw new TypeError(`attributes have a title and metadata; put ${JSON.stringify(unknown)} in the metadata`);
+}
+
 /** Returns the headers of the PUT that creates a stream. */
 export function creationHeaders(connection: Connection, { contentType, attrs, ttlSeconds, identity }: Partial<CreateOptions>): Headers {
   connection.checkTtl(ttlSeconds);
+  if (unknownField(attrs) !== undefined) connection.advise("attributes have a title and metadata, and other fields are not stored. Put them in the metadata.");
   return headersOf({ "Content-Type": contentType, "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds, "Stream-Identity": identity });
 }
 
@@ -86,6 +95,7 @@ export async function append(client: Client, shared: Connection, url: string, { 
   if (producer) setProducer(headers, producer, lastSeq);
   const connection = maxRetryAfter === undefined ? shared : shared.with({ maxRetryAfter });
   const { attrs, ttlSeconds } = typeof create === "object" ? { ...create } : {};
+  checkAttrs(attrs);
   const creation = create && (ifMatch ?? identityMatch) === undefined && !recordMatch ? creationHeaders(connection, { contentType, attrs, ttlSeconds }) : undefined;
   const send = creation && postOrCreate(connection, url, creation);
   const response = await client.post(url, { method: "POST", headers, body, signal }, body.length > 0, connection, send);

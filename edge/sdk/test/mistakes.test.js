@@ -14,6 +14,16 @@ const warningsOf = (t) => {
   return () => mock.calls.map((call) => call.arguments.join(" "));
 };
 
+test("unknown attributes, and options in the place of a prefix, are reported", async (t) => {
+  const [warnings, attrs] = [warningsOf(t), { owner: "ann" }];
+  const [name, anew] = [fresh(), (stream) => new Bucket(server, { token }).stream(stream)];
+  await assert.rejects(anew(name).append(1, { create: { attrs } }), /put "owner" in the metadata/);
+  await anew(name).create({ contentType: json, attrs });
+  await anew(name).fork(anew(fresh()), { attrs });
+  assert.equal(warnings().filter((warning) => warning.includes("other fields are not stored")).length, 2);
+  for (const method of ["list", "listDeleted", "watch"]) await assert.rejects(bucket[method]({ prefix: name }).next(), /the prefix is a string/);
+});
+
 test("a root in the place of a server, and a TTL of 0, get one warning each", async (t) => {
   const warnings = warningsOf(t);
   for (const path of ["", "/v1", "/v1/streaming", "/p/v1/stream/", "/v1/streams", "/v1/buckets/docs/stream"]) new Bucket(`https://a.test${path}`).stream("a");
