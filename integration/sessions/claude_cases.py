@@ -105,10 +105,37 @@ class Contract(ClaudeCase):
             SessionStore(blocking)  # type: ignore[arg-type]
         self.assertEqual(self.link.requests, [])
 
-    async def test_append_to_a_missing_bucket(self) -> None:
+    async def test_missing_bucket(self) -> None:
         store = SessionStore(AsyncBucket(server, bucket="absent", http=self.http))
         with self.assertRaisesRegex(UrsulaError, "bucket-not-found"):
             await store.append(KEY, [title("a")])
+        with self.assertRaisesRegex(UrsulaError, "bucket-not-found"):
+            await store.load(KEY)
+
+    async def test_unconfirmed_deletion_fails(self) -> None:
+        url = os.environ["SIGNED_URL"]
+        token = sign_url(url, os.environ["URL_SECRET"], name="x").split("token=")[1]
+        store = SessionStore(AsyncBucket(url, token=token, http=self.http))
+        for key in KEY, KEY | {"subpath": "a"}:
+            with self.assertRaises(UrsulaError):
+                await store.delete(key)
+        await self.store.delete(KEY)
+        self.assertEqual([listed async for listed in self.bucket.streams()], [])
+
+    async def test_use_renews_the_other_transcripts_once(self) -> None:
+        keys: list[Any] = [KEY, KEY | {"subpath": "a"}, KEY | {"subpath": "b"}]
+        for key in keys:
+            await self.second.append(key, [title("a")])
+        for key, loads in itertools.product(keys[:2], [False, True]):
+            store = SessionStore(self.bucket, ttl_seconds=4000)
+            self.link.reset()
+            for _ in range(2):
+                await (store.load(key) if loads else store.append(key, [title("b")]))
+            urls = [str(request.url) for request in self.link.requests]
+            self.assertEqual(
+                [url for url in urls if "offset=now" in url],
+                [f"{store.stream(k).url}?offset=now" for k in keys if k != key],
+            )
 
 
 class Appends(ClaudeCase):

@@ -3,6 +3,7 @@
 import asyncio
 import importlib
 import multiprocessing
+import os
 import random
 import unittest
 import uuid
@@ -12,7 +13,13 @@ from typing import Any
 import agents
 from agents.testing import ScriptedModel, assistant_message, function_call
 from store_setup import Case, lossy, server
-from ursula import AsyncBucket, UnavailableError, UnknownOutcomeError, UrsulaError
+from ursula import (
+    AsyncBucket,
+    UnavailableError,
+    UnknownOutcomeError,
+    UrsulaError,
+    sign_url,
+)
 from ursula.openai import Session
 
 
@@ -161,7 +168,7 @@ class Items(OpenAICase):
 class Clearing(OpenAICase):
     async def test_clear_deletes_what_no_fork_has(self) -> None:
         await self.session.clear_session()
-        self.assertEqual([listed async for listed in self.bucket.streams()], [])
+        self.assertEqual(await self.session.get_items(), [])
         await self.session.add_items(items("a" * 1000, "b" * 10_000))
         await self.session.pop_item()
         fork = await self.session.fork("fork")
@@ -201,6 +208,62 @@ class Clearing(OpenAICase):
             self.assertEqual(await self.session.get_items(), [])
             await self.session.clear_session()
             self.assertLess(await self.stored_bytes(), 100)
+
+    async def test_unconfirmed_calls_fail(self) -> None:
+        token = sign_url(os.environ["SIGNED_URL"], os.environ["URL_SECRET"], name="x")
+        denied = AsyncBucket(
+            os.environ["SIGNED_URL"], token=token.split("token=")[1], http=self.http
+        )
+        absent = Session("s", AsyncBucket(server, bucket="absent", http=self.http))
+        for session in Session("s", denied), absent:
+            with self.assertRaises(UrsulaError):
+                await session.clear_session()
+            with self.assertRaises(UrsulaError):
+                await session.fork("fork")
+        for read in absent.get_items, absent.pop_item:
+            with self.assertRaises(UrsulaError):
+                await read()
+
+    async def test_clear_spares_a_later_stream(self) -> None:
+        async def replace() -> None:
+            await self.second.stream.delete()
+            await self.second.add_items(items(2))
+            await self.second.add_items(items(3))
+
+        for step in "/snapshot/", "/retention/":
+            await self.second.stream.delete(missing_ok=True)
+            await self.second.add_items(items(1))
+            self.link.on("PUT", step, self.link.after(replace))
+            await self.session.clear_session()
+            self.assertEqual(await self.second.get_items(), items(2, 3))
+            url = f"{server}/v1/buckets/{self.name}/stream/__ds/snapshot/"
+            snapshot = await self.http.get(url + self.second.stream.name)
+            self.assertEqual(snapshot.status_code, 404)
+
+    async def test_cancelled_clear_ends_and_can_be_repeated(self) -> None:
+        await self.session.add_items(items("a" * 1000))
+
+        async def cancel() -> None:
+            clear.cancel()
+            await asyncio.Event().wait()
+
+        self.link.on("PUT", "/retention/", self.link.after(cancel))
+        clear = asyncio.create_task(self.session.clear_session())
+        await asyncio.wait([clear])
+        self.assertTrue(clear.cancelled())
+        await self.session.clear_session()
+        self.assertLess(await self.stored_bytes(), 100)
+
+    async def test_guide_follows_from_before_a_clear(self) -> None:
+        await self.session.add_items(items(1))
+        live = importlib.import_module("follow_items").follow(self.second.stream)
+        self.addAsyncCleanup(live.aclose)
+        await anext(live)
+        await self.session.add_items(items(2))
+        await self.session.clear_session()
+        await self.session.add_items(items(3))
+        self.assertEqual((await anext(live))["drop"], 0)
+        self.assertEqual([(await anext(live))["item"]], items(3))
 
     async def test_reader_follows_through_a_clear(self) -> None:
         await self.session.add_items(items(1))

@@ -3,8 +3,10 @@ import type { Bucket, ListedStream } from "./bucket.js";
 import { encodeText } from "./bytes.js";
 import { Appends } from "./claude/appends.js";
 import { entriesOf, idOf, initialAttrs, isObject, type SessionEntry, type SessionKey, type SessionMessage } from "./claude/format.js";
+import { Renewals } from "./claude/renewals.js";
 import { type Cache, cacheOf, refresh } from "./claude/summaries.js";
-import { hasCode } from "./errors.js";
+import { hasCode, hasStatus } from "./errors.js";
+import { json as jsonType } from "./media.js";
 import { segmentOf } from "./segments.js";
 import type { Stream } from "./stream.js";
 import { escapeName } from "./urls.js";
@@ -14,7 +16,7 @@ export type { SessionEntry, SessionKey, SessionMessage };
 export interface SessionStoreOptions {
   /** The names of the store's streams begin with it and a slash. It has at most 128 bytes. The default is `claude`. */
   prefix?: string;
-  /** A transcript that this store creates is deleted after so long without a read or a write. */
+  /** A new session expires after so long without use. An append or a load renews all its transcripts, at most once in a quarter of this time. */
   ttlSeconds?: number;
 }
 
@@ -39,6 +41,7 @@ export class SessionStore {
   readonly #prefix: string;
   readonly #ttlSeconds: number | undefined;
   readonly #appends = new Appends();
+  readonly #renewals: Renewals;
   /** For each session with writes in progress, the end of the last. */
   readonly #writes = new Map<string, Promise<unknown>>();
 
@@ -48,6 +51,7 @@ export class SessionStore {
     if (encodeText(prefix).length > maxPrefixBytes) throw new TypeError(`the prefix has at most ${String(maxPrefixBytes)} bytes`);
     if (ttlSeconds !== undefined && (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1)) throw new TypeError("ttlSeconds is a positive integer");
     [this.#bucket, this.#prefix, this.#ttlSeconds] = [bucket, prefix, ttlSeconds];
+    this.#renewals = new Renewals(ttlSeconds);
   }
 
   /** Returns the name of a transcript's stream, for a signed URL or a live read. Its messages are of the type `SessionMessage`. */
@@ -64,6 +68,7 @@ export class SessionStore {
     await this.#inTurn(key, async () => {
       const stream = await this.#stream(key);
       await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
+      await this.#renew(key);
       if (key.subpath !== undefined) return;
       const once = stream.withoutRetries();
       await once.attrs().then((current) => refresh(once, key, current, false)).catch(() => undefined); // the next listing repairs it
@@ -79,8 +84,10 @@ export class SessionStore {
       }
     } catch (error) {
       unlessMissing(error);
+      await this.#checkBucket(key);
       return null;
     }
+    await this.#renew(key);
     return entries.size > 0 ? [...entries.values()] : null;
   }
 
@@ -100,13 +107,45 @@ export class SessionStore {
 
   /** Deletes a transcript if it exists. With the main one, it deletes those of all subpaths. */
   async delete({ ...key }: SessionKey): Promise<void> {
-    const remove = async (stream: Stream): Promise<void> => {
-      await stream.delete({ missingOk: true });
+    const attrs = initialAttrs(key);
+    const remove = async (stream: Stream): Promise<boolean> => {
+      const existed = await stream.delete({ missingOk: true });
       this.#appends.forget(stream);
+      return existed;
     };
     await this.#inTurn(key, async () => {
       if (key.subpath === undefined) for await (const { name } of this.#bucket.list(await this.#subpaths(key))) await remove(this.#bucket.stream(name));
-      await remove(await this.#stream(key));
+      const stream = await this.#stream(key);
+      if (await remove(stream)) return;
+      // Only a creation tells a missing stream from one that the credential may not see.
+      await stream.create({ contentType: jsonType, attrs, ttlSeconds: this.#ttlSeconds }).catch((error: unknown) => {
+        if (!hasStatus(error, 409)) throw error;
+      });
+      await remove(stream);
+    });
+  }
+
+  /** Throws if the bucket is missing, which a listing reports but a read does not. */
+  async #checkBucket(key: SessionKey): Promise<void> {
+    const listing = this.#bucket.list(await this.streamName(key));
+    await listing.next().catch((error: unknown) => {
+      if (hasCode(error, "bucket-not-found")) throw error;
+    });
+    await listing.return(undefined);
+  }
+
+  /** Renews the session's other transcripts, with reads that return no data. */
+  async #renew(key: SessionKey): Promise<void> {
+    const main = await this.streamName({ ...key, subpath: undefined });
+    await this.#renewals.run(main, async () => {
+      const names = new Set([main]);
+      for await (const { name } of this.#bucket.list(await this.#subpaths(key))) names.add(name);
+      names.delete(await this.streamName(key));
+      for (const name of names) {
+        const read = this.#bucket.stream(name).read({ offset: "now" });
+        await read.next().catch(unlessMissing);
+        await read.return(undefined);
+      }
     });
   }
 

@@ -153,9 +153,31 @@ test("any text is a session ID or subpath, and bad input stores nothing", async 
   for (const options of [{ prefix: "" }, { prefix: "a/" }, { prefix: "é".repeat(65) }, { ttlSeconds: 0 }]) assert.throws(() => new SessionStore(bucket, options), TypeError);
 });
 
+test("an append or a load renews the session's other transcripts once", async () => {
+  const main = freshKey();
+  const keys = [main, { ...main, subpath: "a" }, { ...main, subpath: "b" }];
+  for (const key of keys) await store.append(key, titled("a"));
+  for (const key of keys.slice(0, 2)) {
+    for (const method of ["append", "load"]) {
+      const renewed = [];
+      const send = (url, init) => (String(url).includes("offset=now") && renewed.push(String(url).split("?")[0]), fetch(url, init));
+      const expiring = new SessionStore(new Bucket(server, { fetch: send }), { ttlSeconds: 4000 });
+      for (const text of "bc") await expiring[method](key, titled(text));
+      assert.deepEqual(renewed, await Promise.all(keys.filter((other) => other !== key).map(async (other) => (await streamOf(other)).url)));
+    }
+  }
+});
+
+test("a deletion fails if the credential may not see the transcript", async () => {
+  const refusal = (status, code) => Response.json({ code }, { status, headers: { "Content-Type": "application/problem+json" } });
+  const send = async (_, { method }) => (method === "PUT" ? refusal(403, "not-allowed") : refusal(404, "stream-not-found"));
+  await assert.rejects(new SessionStore(new Bucket(server, { fetch: send })).delete({ ...freshKey(), subpath: "a" }), { status: 403 });
+});
+
 test("a missing bucket is an error", async () => {
   const nowhere = new SessionStore(new Bucket(server, { bucket: "missing" }));
   await assert.rejects(nowhere.append(freshKey(), titled("a")), { status: 404 });
+  await assert.rejects(nowhere.load(freshKey()), { status: 404 });
   await assert.rejects(nowhere.listSessions("p"), { status: 404 });
 });
 

@@ -81,6 +81,15 @@ async def head_of(stream: AsyncStream) -> Head | None:
         return None
 
 
+async def check_bucket(bucket: AsyncBucket, stream: AsyncStream) -> None:
+    """Raise if the bucket is missing, which a listing reports but a read does not."""
+    try:
+        await anext(bucket.streams(stream.name), None)
+    except UrsulaError as error:
+        if error.code == "bucket-not-found":
+            raise
+
+
 async def read_range(stream: AsyncStream, start: int, end: int) -> list[Any]:
     """Return the messages from start to end-1, or to the tail if that is earlier."""
     connection, path = stream._connection, stream._path

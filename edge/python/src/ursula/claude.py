@@ -17,11 +17,13 @@ from claude_agent_sdk import SessionStore as _Protocol
 from ._bucket import AsyncBucket
 from ._connection import log
 from ._errors import FAILURES, UnavailableError, UrsulaError, describe
+from ._renewals import Renewals
 from ._stream import AsyncStream
 from ._summaries import START, Cache, entries_of, metadata_of
 from ._transcripts import (
     Appended,
     Appends,
+    check_bucket,
     check_store,
     is_missing,
     segment,
@@ -37,8 +39,8 @@ _MAX_ID_UNITS = 1024
 class SessionStore(_Protocol):
     """Keeps each transcript in a JSON stream below prefix. Tasks may share it.
 
-    With ttl_seconds, a new transcript expires once nobody has appended to it or read
-    it for so long. A subagent's transcript expires on its own; a resume reads it too.
+    With ttl_seconds, a new session expires once nobody has used it for so long. An
+    append or a load renews all its transcripts, at most once in a quarter of the TTL.
     """
 
     def __init__(
@@ -50,7 +52,8 @@ class SessionStore(_Protocol):
     ) -> None:
         check_store(bucket, prefix, ttl_seconds)
         self._bucket, self._prefix = bucket, prefix
-        self._appends = Appends(ttl_seconds)
+        self._ttl_seconds = ttl_seconds
+        self._appends, self._renewals = Appends(ttl_seconds), Renewals(ttl_seconds)
 
     def stream(self, key: SessionKey) -> AsyncStream:
         """Return the stream of a transcript. Each message has an entry as "entry"."""
@@ -77,6 +80,7 @@ class SessionStore(_Protocol):
             head, appended = await self._appends.append(stream, fields, attrs)
             if key.get("subpath") is None:
                 await _refresh(stream, key, head.offset if head else START, appended)
+            await self._renew(key)
 
     async def load(self, key: SessionKey) -> list[SessionStoreEntry] | None:
         """Return the entries, or None. A later entry replaces one with its uuid."""
@@ -90,7 +94,9 @@ class SessionStore(_Protocol):
         except UrsulaError as error:
             if not is_missing(error):
                 raise
+            await check_bucket(self._bucket, self.stream(key))
             return None
+        await self._renew(key)
         return list(entries.values()) or None
 
     async def list_sessions(self, project_key: str) -> list[SessionStoreListEntry]:
@@ -118,6 +124,7 @@ class SessionStore(_Protocol):
 
     async def delete(self, key: SessionKey) -> None:
         """Delete a transcript, and with a main transcript those of its subpaths."""
+        attrs = _creation_attrs(key)
         stream, subpaths = self.stream(key), self._subpaths(key)
         async with self._appends.call(stream, subpaths):
             if key.get("subpath") is None:
@@ -126,7 +133,32 @@ class SessionStore(_Protocol):
                     await below.delete(missing_ok=True)
                     self._appends.forget(below)
             # The main transcript goes last, so a failure leaves the session listed.
+            if await stream.delete(missing_ok=True):
+                return
+            # Only a creation tells a missing stream from one the token may not see.
+            try:
+                await stream.create(attrs=attrs, ttl_seconds=self._ttl_seconds)
+            except UrsulaError as error:
+                if error.status != 409:
+                    raise
             await stream.delete(missing_ok=True)
+
+    async def _renew(self, key: SessionKey) -> None:
+        """Renew the session's other transcripts, with reads that return no data."""
+        main = self._sessions(key["project_key"]) + segment(key["session_id"])
+
+        async def renew() -> None:
+            below = self._bucket.streams(self._subpaths(key))
+            names = [main, *[listed["stream_id"] async for listed in below]]
+            for name in names:
+                try:
+                    if name != self.stream(key).name:
+                        await anext(self._bucket.stream(name).read("now"))
+                except UrsulaError as error:
+                    if not is_missing(error):
+                        raise
+
+        await self._renewals.run(main, renew)
 
     def _sessions(self, project_key: str) -> str:
         return f"{self._prefix}/{segment(project_key)}/main/"

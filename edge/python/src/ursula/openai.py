@@ -3,11 +3,7 @@
 from typing import Any
 
 from agents import SessionSettings, TResponseInputItem
-from agents.memory import (
-    await_session_mutation,
-    coerce_session_settings,
-    resolve_session_limit,
-)
+from agents.memory import coerce_session_settings, resolve_session_limit
 
 from ._bucket import AsyncBucket
 from ._errors import UrsulaError
@@ -16,6 +12,8 @@ from ._stream import AsyncStream
 from ._transcripts import (
     Appends,
     Conflicts,
+    Fields,
+    check_bucket,
     check_store,
     head_of,
     is_missing,
@@ -64,7 +62,9 @@ class Session:
         limit = resolve_session_limit(limit, self.session_settings)
         if limit is not None and limit <= 0:
             return []
-        items, _ = await _last(self.stream, min(limit or _ALL, _ALL))
+        items, count = await _last(self.stream, min(limit or _ALL, _ALL))
+        if not count:
+            await check_bucket(self._bucket, self.stream)
         return [item for _, item in reversed(items)]
 
     async def add_items(self, items: list[TResponseInputItem]) -> None:
@@ -87,11 +87,15 @@ class Session:
         async with self._appends.call(self.stream):
             while True:
                 self._appends.forget(self.stream)
-                if not (head := await head_of(self.stream)):
-                    return None
+                head = await head_of(self.stream)
                 items, count = await _last(self.stream, 2)
+                if not count:
+                    await check_bucket(self._bucket, self.stream)
                 if not items:
                     return None
+                if not head:  # it was created between the two requests
+                    await conflicts.pause(0)
+                    continue
                 # Readers jump straight to the item that is then the last.
                 drop = items[1][0] + 1 if items[1:] else 0
                 if await self._appends.append_at(
@@ -103,11 +107,12 @@ class Session:
     async def clear_session(self) -> None:
         """Remove all items, and delete their data. It takes the permission delete.
 
-        The stream stays, so its readers and signed URLs keep working. If a failure
-        leaves data stored, call it again.
+        The stream stays, or is created: only a write tells a missing session from
+        one that the token may not see. After a failure or a cancellation, data may
+        still be stored, so call it again.
         """
         async with self._appends.call(self.stream):
-            await await_session_mutation(self._clear())
+            await self._clear()
 
     async def fork(self, session_id: str) -> "Session":
         """Return a new session with these options, which starts with these items.
@@ -123,24 +128,26 @@ class Session:
             session_settings=self.session_settings,
         )
         items, _ = await _last(self.stream, _ALL)
-        fields = [{"item": item} for _, item in reversed(items)]
+        # A source that the token may not see looks empty, so always write.
+        fields: Fields = [{"item": item} for _, item in items[::-1]] or [{"drop": 0}]
         conflicts, appends = Conflicts(), Appends(self._ttl_seconds)
         while True:
+            head = await head_of(fork.stream)
+            identity = head.identity if head else None
             present, count = await _last(fork.stream, 1)
             if present:
                 raise ValueError(f"the session {session_id!r} already has items")
-            if not fields or await appends.append_at(count, None, fork.stream, fields):
+            if await appends.append_at(count, identity, fork.stream, fields):
                 return fork
-            await conflicts.pause(count)
+            await conflicts.pause(count, identity)
 
     async def _clear(self) -> None:
         stream = self.stream
         self._appends.forget(stream)
-        if await head_of(stream) is None:
-            return
         before, _ = await self._appends.append(stream, [{"drop": 0}])
         if before is None or not before.next_record:
             return
+        # A later stream of this name refuses the offset.
         for step, body in ("snapshot", b"[]"), ("retention", None):
             path = stream_path(f"{self._bucket._root}/__ds/{step}", stream.name)
             request = stream._connection.build(
@@ -154,7 +161,11 @@ class Session:
                 if step == "snapshot" and error.status in (409, 410):
                     continue  # another clear has published a later one
                 head = await head_of(stream)
-                if head and (head.first_record or 0) < before.next_record:
+                if not head:  # deleted or hidden, so the erasure is not confirmed
+                    raise
+                if head.identity != before.identity:
+                    return
+                if (head.first_record or 0) < before.next_record:
                     raise
 
 
