@@ -13,6 +13,7 @@ import { json } from "../media.js";
 import { Outage } from "../outage.js";
 import type { Entry, History } from "./log.js";
 import { targetIn } from "./posted.js";
+import { Requests, setStatus } from "./requests.js";
 
 /** How many of the page's own answers a client remembers. Forgetting one costs a load. */
 const maxSeen = 1000;
@@ -61,16 +62,21 @@ function slimmed(question: Question): Question {
   return { ...question, messages: question.messages?.map((message) => (message === target ? message : { id: (message as Message).id, role: message.role, parts: [] })) };
 }
 
-const isBusy = ({ status }: { status: string }): boolean => status === "submitted" || status === "streaming";
-
 /** The handler's routes. */
 class Routes {
   /** The answers that this page has started or read. */
   readonly seen = new Set<string>();
-  /** Settles when the last POST that starts an answer has. */
-  posted: Promise<unknown> = Promise.resolve();
+  readonly #requests = new Map<string, Requests>();
 
   constructor(private readonly options: ChatClientOptions) {}
+
+  /** Returns a chat's requests, and forgets the chats that are not in use. */
+  requestsOf(chatId: string): Requests {
+    for (const [id, { isUnused }] of this.#requests) if (isUnused) this.#requests.delete(id);
+    const requests = this.#requests.get(chatId) ?? new Requests();
+    this.#requests.set(chatId, requests);
+    return requests;
+  }
 
   url(chatId: string, action: string): string {
     return (this.options.api ?? "/api/chat").replace(/\/?(?=[?#]|$)/, () => `/${encodeURIComponent(chatId)}/${action}`);
@@ -80,7 +86,6 @@ class Routes {
   readonly fetch: typeof fetch = async (url, init) => {
     const answer = new Headers(init?.headers).get(answerHeader);
     const sent = (this.options.fetch ?? fetch)(url, init);
-    if (init?.method === "POST") this.posted = Promise.resolve(sent).catch(() => undefined);
     if (answer !== null && (await sent).status === 200) this.seen.add(answer);
     for (const oldest of [...this.seen].slice(0, -maxSeen)) this.seen.delete(oldest);
     return sent;
@@ -103,8 +108,15 @@ class Routes {
 class Follower<M extends { id: string }> {
   /** Where the chat's messages are in the log, unless they must be loaded. */
   #offset: string | undefined;
+  /** How many of the requests' `gaps` the chat's messages are free of. */
+  #gaps = 0;
+  readonly #requests: Requests;
 
-  constructor(private readonly routes: Routes, private readonly chat: FollowedChat<M>, private readonly options: FollowChatOptions<M>, private readonly signal: AbortSignal) {}
+  constructor(private readonly routes: Routes, private readonly chat: FollowedChat<M>, private readonly options: FollowChatOptions<M>, private readonly signal: AbortSignal) {
+    this.#requests = routes.requestsOf(chat.id);
+    this.#requests.chats.set(signal, chat);
+    signal.addEventListener("abort", () => this.#requests.chats.delete(signal));
+  }
 
   async run(outage: Outage): Promise<never> {
     for (;;) {
@@ -120,17 +132,40 @@ class Follower<M extends { id: string }> {
     }
   }
 
+  /** Passes the history to `show`, unless it may lack what the page has done meanwhile. */
+  async #withHistory(show: (history: History<M>) => unknown): Promise<void> {
+    const { last, gaps } = this.#requests;
+    const history = await this.routes.history<M>(this.chat.id, this.signal);
+    this.signal.throwIfAborted();
+    if (this.#isBusy() || this.#requests.last !== last) return;
+    this.#gaps = gaps;
+    await show(history);
+  }
+
   async #load(): Promise<void> {
-    const { chat, routes, signal } = this;
     await this.#idle();
-    const { posted } = routes;
-    const history = await routes.history<M>(chat.id, signal);
-    signal.throwIfAborted();
-    if (isBusy(chat) || routes.posted !== posted) return; // the history may lack what the page has done meanwhile
+    await this.#withHistory((history) => this.#show(history));
+  }
+
+  /** Corrects the messages before the page's own last answer. That answer stays, with its error and unsent decisions, and so does a refused question. */
+  async #repair(): Promise<void> {
+    const { chat } = this;
+    while (this.#gaps !== this.#requests.gaps && !this.#requests.failure) {
+      await this.#withHistory((history) => {
+        const last = history.messages.at(-1);
+        chat.messages = history.messages.map((stored) => (stored === last ? (chat.messages.findLast(({ id }) => id === stored.id) ?? stored) : stored));
+        this.options.onLoad?.(history);
+      });
+      await this.#idle();
+    }
+  }
+
+  async #show(history: History<M>): Promise<void> {
+    const { chat } = this;
     [chat.messages, this.#offset] = [history.messages, history.offset];
     chat.clearError();
-    // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent meanwhile. The method is protected.
-    if (history.resume !== undefined) (chat as { setStatus?: (change: { status: string }) => void }).setStatus?.({ status: "submitted" });
+    // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent meanwhile.
+    if (history.resume !== undefined) setStatus(chat, "submitted");
     const resumed = history.resume === undefined ? undefined : chat.resumeStream({ headers: { [answerHeader]: history.resume } });
     this.options.onLoad?.(history);
     await resumed;
@@ -149,6 +184,7 @@ class Follower<M extends { id: string }> {
         await this.#idle(); // the entry of a POST may reach the page before its response
         if (next.value.position) this.#offset = next.value.position.offset;
         else if (isNew(next.value as unknown as Entry)) break;
+        else await this.#repair();
       }
     } catch (error) {
       if (reader && hasStatus(error, 401)) return; // the URL has expired
@@ -160,9 +196,13 @@ class Follower<M extends { id: string }> {
     this.#offset = undefined;
   }
 
+  #isBusy(): boolean {
+    return this.chat.status === "submitted" || this.chat.status === "streaming" || this.#requests.pending > 0;
+  }
+
   async #idle(): Promise<void> {
     this.signal.throwIfAborted();
-    while (isBusy(this.chat)) await pause(pollMs, this.signal);
+    while (this.#isBusy()) await pause(pollMs, this.signal);
   }
 }
 
@@ -172,7 +212,11 @@ export function chatClient<C extends Chunk = never>(options: ChatClientOptions =
   const transport = chatTransport<C>({ ...options, fetch: routes.fetch, prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }) });
   return {
     ...transport,
-    sendMessages: (question) => transport.sendMessages(slimmed(question)),
+    sendMessages(question) {
+      const slim = slimmed(question);
+      return routes.requestsOf(question.chatId).send(question, (abortSignal) => transport.sendMessages({ ...slim, abortSignal }));
+    },
+    reconnectToStream: (request) => routes.requestsOf(request.chatId).read(request.abortSignal, (abortSignal) => transport.reconnectToStream({ ...request, abortSignal })),
     follow(chat, { onLoad, onError = console.error } = {}) {
       const end = new AbortController();
       new Follower(routes, chat, { onLoad }, end.signal).run(new Outage(`the chat ${chat.id}`, options.backoff?.onFailedAttempt)).catch((error: unknown) => {
@@ -185,8 +229,7 @@ export function chatClient<C extends Chunk = never>(options: ChatClientOptions =
     },
     history: (chatId, { signal } = {}) => routes.history(chatId, signal),
     async stop(chatId) {
-      await routes.posted;
-      await routes.ask("POST", chatId, "stop");
+      await routes.requestsOf(chatId).stop(() => routes.ask("POST", chatId, "stop"));
     },
     async delete(chatId) {
       await routes.ask("DELETE", chatId, "messages");
