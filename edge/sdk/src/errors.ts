@@ -11,7 +11,7 @@ export class UrsulaError extends Error {
 
   constructor(
     readonly status: number,
-    /** As in docs/reference/protocol-notes.md, such as `precondition-failed`. Empty for a HEAD, and for a proxy's response. */
+    /** As in docs/reference/errors.md, such as `precondition-failed`. Empty for a HEAD, and for a proxy's response. */
     readonly code: string,
     readonly detail: string,
     readonly headers = new Headers(),
