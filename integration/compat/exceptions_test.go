@@ -1,7 +1,7 @@
 package compat
 
 // exceptions returns the tests of releases that fail with the current source. A reason must be one
-// that docs/reference/stability.md allows.
+// that docs/reference/compatibility.md allows.
 func exceptions() []exception {
 	return []exception{
 		// release, group, test, failing cases, symptom, setting with which it passes, reason
@@ -10,7 +10,7 @@ func exceptions() []exception {
 
 // acceptedChanges returns, by language, the beginnings of the reported changes to the API of the
 // last release that are no breaks. Each needs a comment with a reason that
-// docs/reference/stability.md allows.
+// docs/reference/compatibility.md allows.
 func acceptedChanges() map[string][]string {
 	return map[string][]string{}
 }

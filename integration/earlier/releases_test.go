@@ -12,7 +12,7 @@ import (
 
 // The manual, the archives and the tests know the same releases.
 func TestReleasesAreListed(t *testing.T) {
-	manual, err := os.ReadFile(harness.Path(t, "docs/reference/stability.md"))
+	manual, err := os.ReadFile(harness.Path(t, "docs/reference/compatibility.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestReleasesAreListed(t *testing.T) {
 		rows += fmt.Sprintf("| %s | `%.7s` | %d |\n", r.Name, r.Commit, r.FeatureVersion)
 	}
 	if !strings.Contains(string(manual), "---|\n"+rows+"\n") {
-		t.Errorf("the table of releases in stability.md is not\n%s", rows)
+		t.Errorf("the table of releases in compatibility.md is not\n%s", rows)
 	}
 	for _, r := range releases[1:] { // the first is in testdata/migrated
 		if !slices.Contains(archives(t), r.Commit[:7]) {

@@ -14,7 +14,7 @@ def load(directory: str) -> griffe.Object | griffe.Alias:
 
 def main(old: str, new: str) -> None:
     for change in griffe.find_breaking_changes(load(old), load(new)):
-        # docs/reference/stability.md lets defaults change.
+        # docs/reference/compatibility.md lets defaults change.
         if change.kind is not griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT:
             values = (change.old_value, change.new_value)
             names = {v.name for v in values if isinstance(v, griffe.Parameter)}
