@@ -392,7 +392,7 @@ bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens on
     $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json) \
     $(call needed,default documents replay,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda) \
     $(call needed,tonbo,$(TONBO))
-bench: ## compare with other servers and the goals, or run only PARTS (integration/README.md)
+bench: ## compare with other servers and the goals, or run only PARTS (integration/bench/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
 	@$(BENCH) $(or $(PARTS),jetstream cluster failover idle-groups)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the benchmarks that its arguments name, and prints the results against their goals.
-# integration/README.md lists the parts and the settings.
+# integration/bench/README.md lists the parts and the settings.
 set -euo pipefail
 if [[ ${OLD:-} ]]; then OLD=$(realpath "$OLD"); fi
 if [[ ${TRACE:-} ]]; then TRACE=$(realpath "$TRACE"); fi
@@ -21,7 +21,7 @@ add() {
         cold) add cold-{requests,hourly,cpu,catchup,streams,large} ;;
         edge) add edge-{fanout,polls,append,catchup,lambda} ;;
         *)
-            declare -F "part_${name//-/_}" >/dev/null || die "$name is not a part: see integration/README.md"
+            declare -F "part_${name//-/_}" >/dev/null || die "$name is not a part: see integration/bench/README.md"
             parts+=("$name")
             ;;
         esac

@@ -29,7 +29,7 @@ start_variant() {
     jetstream) route_certificate=$1-node jetstream "$1" 2m 3 "${ids[@]}" ;;
     jetstream-synced) route_certificate=$1-node jetstream "$1" always 3 "${ids[@]}" ;;
     electric) electric "$2" ;;
-    *) die "$1 is not a variant: see integration/README.md" ;;
+    *) die "$1 is not a variant: see integration/bench/README.md" ;;
     esac
 }
 

@@ -2,5 +2,5 @@
 // and with delayed links between servers. Its benchmarks are `make bench PARTS=replay`.
 //
 // Every read is compared with what was written. The figures go to reports, whose goals are in
-// infra/bench/goals. integration/README.md has the method.
+// infra/bench/goals. integration/bench/README.md has the method.
 package replay

@@ -1,5 +1,5 @@
 // Measures what documents cost, through the SDK's public API: node --expose-gc documents.js SERVER_URL.
-// docs/reference/benchmarks.md has the method, and integration/README.md the settings.
+// docs/reference/benchmarks.md has the method, and integration/bench/README.md the settings.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
@@ -190,7 +190,7 @@ for (const variant of BENCH_VARIANTS.split(" ")) {
   console.log(variant);
   for (const figure of BENCH_FIGURES.split(" ")) {
     const [kind, measure] = [kinds[variant], { reader, writes, offline }[figure]];
-    assert.ok(kind && measure, `${variant} is no variant, or ${figure} no figure: see integration/README.md`);
+    assert.ok(kind && measure, `${variant} is no variant, or ${figure} no figure: see integration/bench/README.md`);
     await measure(kind, crypto.randomUUID());
   }
 }
