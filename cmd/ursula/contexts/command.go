@@ -24,8 +24,10 @@ func New() *cobra.Command {
 	return usage.Group(&cobra.Command{
 		Use:   "context",
 		Short: "Save the addresses and the token of a deployment under a name",
-		Long: `Save the addresses and the token of a deployment under a name. The current context gives 'ursula stream' and 'ursula ctl'
-their defaults. Contexts are in ursula/contexts.json of the user's configuration directory, which only the user can read.`,
+		Long: `Save the addresses and the token of a deployment under a name. The current context provides the defaults of 'ursula stream',
+'ursula check' and 'ursula ctl'.
+
+Contexts are stored unencrypted in ursula/contexts.json in your configuration directory. Only you can read that file.`,
 		Example: `  ursula context set prod --server https://streams.example.com --token - < token.txt
   ursula context use prod
   ursula stream ls
@@ -35,7 +37,7 @@ their defaults. Contexts are in ursula/contexts.json of the user's configuration
 
 func newSet() *cobra.Command {
 	var given Context
-	cmd := &cobra.Command{Use: "set NAME", Short: "Create a context, or change the values that are given", Args: usage.Args(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "set NAME", Short: "Create a context, or change some of its values", Args: usage.Args(cobra.ExactArgs(1))}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !regexp.MustCompile(`^[\w.-]{1,64}$`).MatchString(args[0]) {
 			return usage.Errorf("a context's name has 1 to 64 letters, digits, _, . and -, not %q", args[0])
@@ -114,7 +116,7 @@ func (c Context) with(cmd *cobra.Command, given Context) (Context, error) {
 
 func newUse() *cobra.Command {
 	var none bool
-	cmd := &cobra.Command{Use: "use NAME", Short: "Make a context the current one", Args: usage.Args(cobra.MaximumNArgs(1))}
+	cmd := &cobra.Command{Use: "use NAME", Short: "Select the current context", Args: usage.Args(cobra.MaximumNArgs(1))}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if none == (len(args) == 1) {
 			return usage.Errorf("give either the name of a context or --none")

@@ -118,7 +118,7 @@ func (f *file) get(name string) (Context, error) {
 
 // AddFlag adds --context to a group of commands.
 func AddFlag(group *cobra.Command) {
-	group.PersistentFlags().String("context", "", "`name` of a saved context; empty: URSULA_CONTEXT, or that of 'ursula context use'")
+	group.PersistentFlags().String("context", "", "`name` of a saved context; empty: URSULA_CONTEXT, or the one chosen with 'ursula context use'")
 }
 
 // Apply returns the selected context, and gives its values to each of the flags --server, --bucket

@@ -173,7 +173,7 @@ func (b *buckets) usage() *cobra.Command {
 
 func (b *buckets) set() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set NAME SETTING=VALUE ...", Short: "Change settings of a bucket; null removes one", Args: usage.Args(cobra.MinimumNArgs(2)),
+		Use: "set NAME SETTING=VALUE ...", Short: "Change settings of a bucket; the value null removes a setting", Args: usage.Args(cobra.MinimumNArgs(2)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		changes, err := properties(args[1:])

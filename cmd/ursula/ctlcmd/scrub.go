@@ -26,16 +26,15 @@ func newScrub(c *connection) *cobra.Command {
 		Short: "Remove the bytes of deleted streams from all files and objects now",
 		Long: `Remove the bytes of deleted, expired and trimmed streams from all files and objects now.
 
-Nodes do this automatically within seven days, or as --erase-within says.
-The command rewrites the affected cold objects, deletes unreferenced objects
-without waiting for --cold-grace, rewrites the journal and the Raft snapshots of every node, and empties the block caches.
-Live streams and named backups are not changed.
+Nodes do this automatically within --erase-within, which is seven days by default. The command rewrites the affected cold
+objects, deletes unreferenced objects without waiting for --cold-grace, rewrites the journal and the Raft snapshots of every
+node, and empties the block caches. Live streams and named backups are not changed.
 
-It then lists what still holds deleted bytes, such as forks, named backups and nodes that are offline, and exits with 1 if
-there is anything. Old versions in a versioned S3 bucket keep deleted bytes too; that is a warning, and no error.
+The command then lists what still holds deleted bytes, such as forks, named backups and nodes that are offline. It exits
+with 1 if that list is not empty. Old versions in a versioned S3 bucket also hold deleted bytes, but cause only a warning.
 
-A group that needs a missing object deletes nothing, because an unreferenced object may have the last copy of the bytes.
---accept-loss ends that hold.`,
+A group that needs a missing object deletes nothing, because an unreferenced object may hold the last copy of the missing
+bytes. --accept-loss lets such a group delete objects again.`,
 		Args: usage.Args(cobra.NoArgs),
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

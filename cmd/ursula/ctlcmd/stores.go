@@ -92,7 +92,7 @@ func newDeleteBackup(c *connection) *cobra.Command {
 // addAcceptLoss adds the flag without which a server refuses to remove the last good copy of
 // damaged data.
 func addAcceptLoss(cmd *cobra.Command, accept *bool) {
-	cmd.Flags().BoolVar(accept, "accept-loss", false, "go on even if that removes the last good copy of damaged data")
+	cmd.Flags().BoolVar(accept, "accept-loss", false, "continue even if this removes the last good copy of damaged data")
 }
 
 // warnOfChangingStore says that a complete backup may be spread over two stores. It is only advice,
@@ -314,7 +314,7 @@ func newPurgeFormer(c *connection) *cobra.Command {
 		Long: `Delete the data in a former object store of the nodes in --admin.
 
 STORE is a name from "ursula ctl cold former": s3://BUCKET/PREFIX, dir:PATH, or local for the data directory. A node refuses
-while the store may still be needed. Files and objects that Ursula did not write are kept. After an interruption, run it again.`,
+to purge a store that may still be needed. Files and objects that Ursula did not write are kept. After an interruption, run it again.`,
 		Args: usage.Args(cobra.ExactArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

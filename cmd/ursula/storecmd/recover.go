@@ -32,11 +32,11 @@ func (m Machine) Recover() *cobra.Command {
 		Short: "Create the first node of a new cluster from surviving data directories",
 		Long: `Create the first node of a new cluster from surviving data directories.
 
-Use it after a permanent loss of quorum, for the directories of fenced nodes, and to restore a copy of a directory. Stop
+Use this command after a permanent loss of quorum, for the directories of fenced nodes, and to restore a copy of a directory. Stop
 the nodes first. Each group is taken from the directory or the object store that has its newest state. The command prints
 what it will keep before it acts, and never changes the old directories. Old members cannot join the new cluster.
 
-The new cluster takes over the object store that the directories name. With --to or --no-store, that store stays as it is.`,
+The new cluster takes over the object store that the directories name. With --to or --no-store, that store is not changed.`,
 		Example: `  ursula ctl recover --data /var/lib/ursula --dry-run
   ursula ctl recover --data /var/lib/ursula --data /mnt/node2 --into /var/lib/ursula-new`,
 		Args: usage.Args(cobra.NoArgs),

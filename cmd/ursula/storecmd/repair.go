@@ -24,18 +24,20 @@ func NewRepair(connect func(context.Context) (repair.Cluster, error)) *cobra.Com
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "repair [--from STORE] [--dry-run] [OBJECT...]",
-		Short: "Bring back the missing and damaged objects of a running cluster",
-		Long: `Bring back the missing and damaged objects of a running cluster.
+		Short: "Repair the missing and damaged objects of a running cluster",
+		Long: `Repair the missing and damaged objects of a running cluster.
 
-It searches the cluster's store with its backups and old versions, the members' disks, former stores, and each --from. An
-object goes back under its key if it has a whole copy. Otherwise its streams' bytes are taken from other objects. A copy
-is used only with proof that it has the same bytes. S3 is read with this machine's credentials, and only nodes write.
+The command searches the cluster's store with its backups and old versions, the members' disks, former stores, and each --from.
+If it finds a complete copy of an object, it restores the object under its key. Otherwise it takes the streams' bytes from
+other objects. It uses a copy only if it can prove that the bytes are the same. The command reads S3 with this machine's
+credentials, and only the nodes write.
 
-Nodes that keep objects on their own disks first read all their copies, and heal the bad ones; a dry run leaves that out.
-In S3 it finds all missing objects, but only the damage that the nodes know of. To find the rest, run "ursula ctl cold verify"
-first, which reads everything, and prints this command with the keys of the damaged OBJECTs.
+Nodes that keep objects on their own disks first read all their copies and repair the damaged ones. --dry-run skips this step.
 
-The command can be interrupted and repeated. It lists what it could not repair, and then exits with 1.`,
+In S3, the command finds all missing objects, but only those damaged objects that the nodes have noticed. To find the others,
+first run 'ursula ctl cold verify'. It reads every object, and prints a repair command with the keys of the damaged OBJECTs.
+
+You can interrupt the command and run it again. If it cannot repair everything, it lists the rest and exits with 1.`,
 		Example: `  ursula ctl cold repair --dry-run
   ursula ctl cold repair --from s3://other-bucket/ursula`,
 		Args: usage.Args(checkObjectKeys),

@@ -62,18 +62,18 @@ func (m Machine) Restore() *cobra.Command {
 		Short: "Create the first node of a new cluster from an object store",
 		Long: `Create the first node of a new cluster from an object store.
 
-Use it when the disks of all nodes are lost, or to go back to a named backup. If any disk has survived, use "ursula ctl
-recover", which also keeps the appends that are not in the store yet.
+Use this command when the disks of all nodes are lost, or to go back to a named backup. If any disk has survived, use
+'ursula ctl recover', which also keeps the appends that are not in the store yet.
 
-The new cluster takes the store over, which fences the old nodes. That is refused while a running cluster writes the store's
-heartbeat or checkpoints, and for a directory that a member has used. With --to, the new cluster continues in another
-store, and the old one stays as it is.
+The new cluster takes over the store, which fences the old nodes: they can no longer write to it. The command refuses to take
+over while a running cluster writes the store's heartbeat or checkpoints, or if a member has used the directory. With --to,
+the new cluster continues in another store, and the old store is not changed.
 
 With --as-of, each group goes back to its last checkpoint before that time, even if the objects have been deleted since.
 This needs an S3 bucket with versioning, and --to.
 
-Groups are saved at different moments, so a fork may be newer than the saved state of its source. It is listed as skipped,
-which is not an error. A backup has every fork that was acknowledged before the backup was requested.`,
+Groups are saved at different moments, so a fork may be newer than the saved state of its source. Such a fork is listed as
+skipped, which is not an error. A backup has every fork that was acknowledged before the backup was requested.`,
 		Example: `  ursula ctl restore --from s3://my-bucket/ursula --data /var/lib/ursula
   ursula serve --cold s3://my-bucket/ursula --data /var/lib/ursula`,
 		Args: usage.Args(cobra.NoArgs),

@@ -136,8 +136,8 @@ func NewCopyBackup() *cobra.Command {
 		Short: "Copy a backup to another store, from which it can be restored",
 		Long: `Copy a backup to another store, from which it can be restored.
 
-No node needs to run. Backups of one cluster can share a destination, which stores each object once. No cluster can use
-that store until one is restored there.`,
+No node needs to run. Backups of one cluster can share a destination, which stores each object once. A cluster can use
+the destination as its object store only after you have restored a backup there.`,
 		Args: usage.Args(cobra.ExactArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -14,16 +14,17 @@ func newAppend(c *connection) *cobra.Command {
 		func(cmd *cobra.Command, s *client.Stream) error { return runAppend(cmd, s, &job) })
 	cmd.Long = `Append standard input to a stream, and print the offset after it.
 
-Without --lines, the input is one append, which is sent once. Input above the server's body limit is sent in
-batches instead. JSON input is one value or JSON Lines; if it is a single array, its elements are the messages.
+Without --lines, the input is one append, which is not retried. Input above the server's body limit is sent in batches
+instead, which is not atomic. JSON input is one value or JSON Lines. A single array becomes one message per element.
 
 With --lines, each line is appended as soon as it arrives, exactly once even if the connection breaks. Lines that arrive
-together share a request. In a JSON stream each line is one message, even an array.
+together share a request. In a JSON stream, each line is one message, even if it is an array.
 
-With --producer, running the command again on the same input appends only the lines that are missing, and reports how many
-it skipped. It stops if the last skipped line differs from the stream. For new input, raise --epoch or use another --producer.
+With --producer, you can run the command again on the same input. It appends only the missing lines, and reports how many
+it skipped. It fails if the last skipped line differs from the stream. For new input, raise --epoch or use another --producer.
 
-Messages are stored as they are, also a headers.offset that 'ursula stream read' has printed. 'ursula stream copy' removes those.`
+Messages are stored unchanged, including any headers.offset that 'ursula stream read' has printed. To copy a State stream,
+use 'ursula stream copy', which removes those offsets.`
 	cmd.Example = `  ursula stream read $S/orders | ursula stream append $S/copy --lines
   ursula stream append $S/orders --lines --producer import-2030-01 < orders.jsonl`
 	flags := cmd.Flags()

@@ -34,18 +34,22 @@ func newCopy(c *connection) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "copy SRC DST",
 		Short: "Copy streams from any Durable Streams server",
-		Long: `Copy a stream, a list of streams, or all with a prefix. The copy has the source's content type, JSON messages, expiry and
-closure, and from an Ursula server its snapshot and attributes. Its offsets are different.
+		Long: `Copy one stream, a list of streams, or all streams with a prefix. A copy has the source's content type, messages, expiry and
+closed state, and between Ursula servers also its snapshot and attributes. Its offsets are different.
 
-Each copy is read back and verified. If the command is interrupted, run it again: it compares what is there, and appends the
-rest exactly once. It prints a line for each stream, with the name and the last offsets of the source and of the copy.
+Each copy is read back and verified. The command prints a line for each stream, with its path, its last offset at the source,
+and its last offset in the copy. After an interruption, run the command again: it compares the data that is already there,
+and appends the rest exactly once. Concurrent runs are safe.
 
-A source that was deleted, recreated or restored is listed in the summary. If its copy no longer matches, the copy stays and the
+The summary lists each source that was deleted, recreated or restored. If its copy no longer matches, the copy is kept and the
 exit status is 1. With --delete, such a copy is deleted or replaced, if this command created it and nobody else appended to it.
-Keep SRC the same in all runs, with its host: a run through another URL counts as somebody else. Empty copies of earlier runs may stay.
+Use the same SRC in all runs, including its host: a run through another URL counts as another writer. Empty copies from
+earlier runs may be kept. Never use --delete with a source server that you have rebuilt: it may delete a stream's only copy.
 
-With --list or --prefix, names are appended to SRC and DST. URSULA_TOKEN is for DST's server; give another server's token in
-URSULA_SOURCE_TOKEN.`,
+With --list or --prefix, each name is appended to SRC and DST. DST may not be SRC or be below its prefix. URSULA_TOKEN is for
+the server of DST. If SRC is on another server, put its token in URSULA_SOURCE_TOKEN.
+
+For the steps of a migration, see docs/use/migrating.md.`,
 		Example: `  ursula stream copy http://old:4437/v1/stream/log http://127.0.0.1:4437/v1/stream/log
   ursula stream copy --list names.txt http://old:4437/v1/stream/ http://127.0.0.1:4437/docs/
   ursula stream copy --prefix --follow http://old:4437/v1/stream/chat/ http://127.0.0.1:4437/v1/stream/chat/`,

@@ -24,8 +24,14 @@ func newFork(c *connection) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fork SRC DST",
 		Short: "Create a stream that begins with the data of another one on the same server",
-		Long:  "Create a stream that begins with the data of another one on the same server, and print its tail offset.",
-		Args:  usage.Args(cobra.ExactArgs(2)),
+		Long: `Create DST as a fork of SRC on the same server, and print the fork's tail offset. A fork begins with the data of its source.
+
+You can repeat the command, even after the source has grown or was trimmed or deleted. It fails with 409 if DST is another
+stream or another fork.
+
+--at-record takes a number from the source's Stream-Record-First to its Stream-Record-Next, which 'ursula stream head' prints.
+The command then reads the source with the token of DST.`,
+		Args: usage.Args(cobra.ExactArgs(2)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		numbered := cmd.Flags().Changed("at-record")

@@ -47,7 +47,11 @@ func newList(c *connection) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List the streams of an Ursula server whose names begin with PREFIX",
-		Args:  usage.Args(cobra.MaximumNArgs(1)),
+		Long: `List the streams of an Ursula server whose names begin with PREFIX. For exact names in scripts, use --json.
+
+With --deleted, the command lists the deleted and expired streams whose data forks still use. It shows only streams that the
+token may read, and at most 100 forks of each. A fork that is itself deleted has its own row.`,
+		Args: usage.Args(cobra.MaximumNArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if attributes && !asJSON {

@@ -31,8 +31,11 @@ func newCreate(c *connection) *cobra.Command {
 	var f createFlags
 	cmd := c.command("create", "Create a stream; succeeds if it exists with the same settings",
 		func(cmd *cobra.Command, s *client.Stream) error { return f.run(cmd, s) })
-	cmd.Long = `Create a stream. Its initial data is --data, or standard input if that is a pipe or a file.
-Prints the offset after that data. In a 'while read' loop, add </dev/null, or the command stores the loop's input.`
+	cmd.Long = `Create a stream, and print the offset after its initial data. The command also succeeds if the stream exists with the
+same settings.
+
+The initial data is --data, or standard input if that is a pipe or a file. In a 'while read' loop, add </dev/null, or the
+command stores the loop's input.`
 	flags := cmd.Flags()
 	flags.StringVar(&f.options.ContentType, "content-type", "application/octet-stream", "media type of the stream")
 	flags.Var(quantity.DurationFlag(&f.options.TTL, 0), "ttl", "expire after this long without a read or write, in whole seconds")

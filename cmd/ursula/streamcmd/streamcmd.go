@@ -26,15 +26,12 @@ func New() *cobra.Command {
 	group := usage.Group(&cobra.Command{
 		Use:   "stream",
 		Short: "Create, write and read streams on any Durable Streams server",
-		Long: `Create, write and read streams on any Durable Streams server. If it requires authentication, set URSULA_TOKEN or use a
-signed URL, whose token takes precedence.
+		Long: `Create, write and read streams on any Durable Streams server. Only ls, watch and snapshot need an Ursula server.
+If the server requires authentication, set URSULA_TOKEN or use a signed URL. The token of a signed URL takes precedence.
 
-A STREAM is a URL, or a name as ls prints it. A name is looked up in --bucket on --server, or in the current context.
+A STREAM is a URL, or a name such as chats/42. A name is looked up in --bucket on --server, or in the current context.
 
-In the URL of read and tail, offset, live and max_bytes act like --from, --mode and --page-bytes. Other read parameters are
-refused. Parameters that Ursula does not know are sent with every request.
-
-On a terminal, control characters in the output are escaped. Pipes and files get the exact bytes.`,
+For input, output, retries and exit codes, see docs/reference/commands/conventions.md.`,
 		Example: `  ursula stream create http://127.0.0.1:4437/v1/stream/log --content-type text/plain </dev/null
   echo hello | ursula stream append http://127.0.0.1:4437/v1/stream/log
   ursula stream tail http://127.0.0.1:4437/v1/stream/log

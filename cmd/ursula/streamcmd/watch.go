@@ -55,9 +55,13 @@ func newWatch(c *connection) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "watch PATTERN",
 		Short: "Follow all streams on an Ursula server that match a pattern",
-		Long: `Follow all matching streams, including new ones. Each output line has the stream's name, a tab, and a message or line.
-In PATTERN, * matches one segment of a name and ** any number of them. Quote it to protect it from the shell.
-Data that is trimmed or deleted before it could be printed is reported on standard error.`,
+		Long: `Follow all streams that match PATTERN, including new ones. Each output line has the stream's name, a tab, and a message or
+line. Each message is printed once, even across reconnects. This command needs an Ursula server.
+
+In PATTERN, * matches one segment of a name and ** any number of segments. Quote the pattern to protect it from the shell.
+
+Data that is trimmed or deleted before it could be printed is reported on standard error. A stream that is created and
+deleted within one --interval is missed.`,
 		Example: `  ursula stream watch 'chat/*'
   ursula stream watch '**' --all | grep error`,
 		Args: usage.Args(cobra.ExactArgs(1)),

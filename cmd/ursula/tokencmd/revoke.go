@@ -79,8 +79,8 @@ func newRevoke() *cobra.Command {
 	var file, subject string
 	cmd := &cobra.Command{
 		Use:   "revoke [ID]",
-		Short: "Delete a token, or all of a subject, from the file of --auth-tokens",
-		Long: `Delete a token, or all tokens of --subject, from the file of --auth-tokens. ID is as 'ursula token list' prints it.
+		Short: "Delete a token, or all tokens of a subject, from the file of --auth-tokens",
+		Long: `Delete a token, or all tokens of --subject, from the file of --auth-tokens. 'ursula token list' prints the IDs.
 Servers reload the file when it changes, and end the token's live reads. Each server needs the new file.`,
 		Args: usage.Args(cobra.MaximumNArgs(1)),
 	}

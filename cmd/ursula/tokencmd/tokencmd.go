@@ -109,9 +109,10 @@ func newMint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mint URL",
 		Short: "Print a signed URL, which grants temporary access to one stream",
-		Long: `Print a signed URL of a stream. Until it expires, its holder has the permissions of --may for this stream, and no
-others. The stream is below /v1/stream/ or in a bucket. The token is also valid for the stream's extensions, such as its
-bootstrap, and URL may name one of them. A backend can sign such URLs with any JWT library; see docs/operate/access.md.`,
+		Long: `Print a signed URL of a stream. Until the URL expires, its holder has the permissions of --may for this stream, and no others.
+
+The stream must be below /v1/stream/ or in a bucket. The token is also valid for the stream's extensions, such as its
+bootstrap, and URL may name one of them. A backend can sign such URLs with any JWT library; see docs/operate/signed-urls.md.`,
 		Args: usage.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
 	}
