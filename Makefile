@@ -22,7 +22,7 @@ S3_SERVER := bin/versitygw
 export URSULA_TEST_S3_SERVER := $(abspath $(S3_SERVER))
 export URSULA_TEST_MINIO := $(abspath bin/minio/bin/minio)
 SDK := edge/sdk
-NODE_DIRS := integration/conformance integration/client integration/peer integration/relays integration/sessions $(SDK) docs/examples
+NODE_DIRS := integration/conformance integration/client integration/peer integration/relays integration/sessions integration/manual/api $(SDK) docs/examples
 PEER_DIR := integration/peer
 RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
@@ -288,6 +288,7 @@ lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/n
 	cd $(SDK) && npm run --silent lint
 	cd integration/contract/drivers && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd integration/sessions/typescript && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
+	cd integration/manual/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
@@ -346,8 +347,10 @@ chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories 
 	$(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
 
 .PHONY: docs
-docs: ## regenerate the manual's tables of flags and metrics, and its prices
-	go test -vet=off -count=1 ./cmd/ursula/config ./infra/otel ./infra/bench/cost -run '^TestDocumentLists' -rewrite
+docs: integration/manual/api/node_modules/.package-lock.json $(SDK)/node_modules/.package-lock.json ## regenerate the manual's commands, settings, metrics, prices and API references
+	node integration/manual/api/typescript.js
+	python3 integration/manual/api/python_api.py
+	go test -vet=off -count=1 ./cmd/ursula ./cmd/ursula/config ./infra/otel ./infra/bench/cost -run '^TestDocumentLists' -rewrite
 
 GO_FILES := git ls-files -co --exclude-standard '*.go'
 
