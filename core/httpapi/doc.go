@@ -3,7 +3,8 @@
 // It implements the protocol's methods, headers, query parameters and limits, as well as paging,
 // caching, long-poll and Server-Sent Events. errors.go maps errors to status codes. PROTOCOL.md is
 // the specification; docs/reference/protocol-notes.md lists the choices that it leaves open.
-// docs/use/extensions.md describes the extensions, such as buckets, snapshots and transactions.
+// docs/reference/extensions.md describes the extensions, such as buckets, snapshots and
+// transactions.
 //
 // Invariants:
 //   - the access policy (package access) authorizes a request before its body or any stream is

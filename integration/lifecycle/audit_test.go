@@ -9,7 +9,7 @@ import (
 )
 
 // audited is a stream whose digest a client compares with the bytes that it reads, as
-// docs/use/extensions.md says.
+// docs/use/audit.md says.
 type audited struct {
 	name   string
 	json   bool
