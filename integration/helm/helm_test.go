@@ -102,7 +102,7 @@ func TestSharedSettingsReachTheRolesThatHaveThem(t *testing.T) {
 	}
 }
 
-// TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes.md, starting from
+// TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes*.md, starting from
 // release 0.3. Throughout, the kubelet fails the test if a node is stopped while another is down.
 func TestARunningReleaseIsChanged(t *testing.T) {
 	harness.ParallelBusy(t)

@@ -1,4 +1,4 @@
-// Package kubernetes follows docs/operate/kubernetes.md on a complete Kubernetes cluster: three
+// Package kubernetes follows docs/operate/kubernetes*.md on a complete Kubernetes cluster: three
 // hosts with real kubelets and containerd, a scheduler, DNS and kube-proxy. Clients append
 // throughout, and every append is checked.
 //

@@ -86,12 +86,19 @@ func (r *release) requireRefusal(script, want string) {
 // pairs of old and new text.
 func (r *release) follow(heading string, block int, replacements ...string) string {
 	r.t.Helper()
-	page, err := os.ReadFile(harness.Path(r.t, "docs", "operate", "kubernetes.md"))
-	_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
+	var pages string
+	for _, name := range []string{"kubernetes.md", "kubernetes-runbooks.md"} {
+		page, err := os.ReadFile(harness.Path(r.t, "docs", "operate", name))
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		pages += string(page)
+	}
+	_, section, _ := strings.Cut(pages, "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if block >= len(blocks) {
-		r.t.Fatalf("the section %q of the manual has %d blocks of commands: %v", heading, len(blocks), err)
+		r.t.Fatalf("the section %q of the manual has %d blocks of commands", heading, len(blocks))
 	}
 	return r.shell(strings.NewReplacer(append(replacements, "NAMESPACE", r.namespace)...).Replace(blocks[block][1]))
 }
