@@ -26,7 +26,7 @@ region=$(attribute region)
 
 [[ $(attribute bucket_prefix) == "$name-" ]] || fail "the state here has the bucket $bucket, which does not belong to $name"
 resources=$(terraform state list)
-[[ $resources != *.aws_autoscaling_group.* ]] || fail "$name still has machines: run terraform destroy as docs/operate/aws.md says"
+[[ $resources != *.aws_autoscaling_group.* ]] || fail "$name still has machines: run terraform destroy as docs/operate/aws-changes.md says"
 
 # Another account may have secrets of the same names.
 account=$(aws sts get-caller-identity --region "$region" --query Account --output text)

@@ -20,7 +20,7 @@ import (
 	"ursula/integration/wire"
 )
 
-// What a server with 256 MiB may hold, by docs/operate/sizing.md.
+// What a server with 256 MiB may hold, by docs/reference/sizing.md.
 const (
 	maxBody = 8 * mib
 	// maxCounted is for the hot bytes, stream entries and subscriptions, which metrics report.

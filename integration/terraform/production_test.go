@@ -29,8 +29,8 @@ func TestProduction(t *testing.T) {
 
 	t.Run("price", func(t *testing.T) {
 		price, _, _ := strings.Cut(w.run("output", "-raw", "price"), " ")
-		if row := "| `m8gd.large` | 2 | 8 GiB | 118 GB | $0.1153 | " + price + " |"; !strings.Contains(read(t, "docs/operate/aws.md"), row) {
-			t.Errorf("docs/operate/aws.md does not have %s", row)
+		if row := "| `m8gd.large` | 2 | 8 GiB | 118 GB | $0.1153 | " + price + " |"; !strings.Contains(read(t, "docs/reference/aws.md"), row) {
+			t.Errorf("docs/reference/aws.md does not have %s", row)
 		}
 	})
 	state := w.state()

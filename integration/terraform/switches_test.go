@@ -29,12 +29,12 @@ func testSwitches(t *testing.T, w *workspace, aws *account) {
 	on := []string{"-var", "edges=true", "-var", "lambda=true", "-var", "policy=policy.toml"}
 	changes, steps := w.apply(on...)
 	var documented int
-	_, row, _ := strings.Cut(read(t, "docs/operate/aws.md"), "| edges | ")
+	_, row, _ := strings.Cut(read(t, "docs/reference/aws.md"), "| edges | ")
 	_, err := fmt.Sscanf(row, "$%d a month", &documented)
 	// Both totals are rounded, so their difference can be a dollar off the rounded price of the
 	// edges.
 	if added := w.price() - before; err != nil || max(added-documented, documented-added) > 1 {
-		t.Errorf("edges add $%d a month, but docs/operate/aws.md says $%d: %v", added, documented, err)
+		t.Errorf("edges add $%d a month, but docs/reference/aws.md says $%d: %v", added, documented, err)
 	}
 	testOnly(t, changes, "create")
 	testOrder(t, steps, "create_complete "+service, "create_start "+rule)

@@ -7,17 +7,17 @@ import (
 	"testing"
 )
 
-// commands returns the blocks of shell commands in a section of docs/operate/aws.md.
+// commands returns the blocks of shell commands in a section of docs/operate/aws-changes.md.
 func commands(t *testing.T, heading string) (blocks []string) {
 	t.Helper()
-	_, section, _ := strings.Cut(read(t, "docs/operate/aws.md"), "# "+heading+"\n")
+	_, section, _ := strings.Cut(read(t, "docs/operate/aws-changes.md"), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, text := range strings.Split(section, "```sh\n")[1:] {
 		block, _, _ := strings.Cut(text, "```")
 		blocks = append(blocks, block)
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("docs/operate/aws.md has no commands in %q", heading)
+		t.Fatalf("docs/operate/aws-changes.md has no commands in %q", heading)
 	}
 	return blocks
 }
@@ -30,7 +30,7 @@ func takeDown(w *workspace) []string {
 	return steps
 }
 
-// testDestroyKeepsTheData takes a cluster down as docs/operate/aws.md says.
+// testDestroyKeepsTheData takes a cluster down as docs/operate/aws-changes.md says.
 func testDestroyKeepsTheData(t *testing.T, w *workspace) {
 	w.refuses([]string{"-destroy"}, "Instance cannot be destroyed")
 	steps := takeDown(w)
@@ -64,8 +64,8 @@ func testDestroyKeepsTheData(t *testing.T, w *workspace) {
 	}
 }
 
-// testSecondTrial deletes a cluster with its data as docs/operate/aws.md says, and creates its
-// secrets again.
+// testSecondTrial deletes a cluster with its data as docs/operate/aws-changes.md says, and creates
+// its secrets again.
 func testSecondTrial(t *testing.T, w *workspace, aws *account) {
 	createCA := func() { // as the first agent does
 		aws.call("secretsmanager", "/", "secretsmanager.CreateSecret", `{"Name": "ursula/ca", "SecretString": "a CA"}`)

@@ -64,7 +64,8 @@ func testGuards(t *testing.T, w *workspace) {
 	w.run("untaint", group)
 }
 
-// testUpgradeOrder upgrades the program as docs/operate/aws.md says, after an attempt in one step.
+// testUpgradeOrder upgrades the program as docs/operate/aws-changes.md says, after an attempt in
+// one step.
 func testUpgradeOrder(t *testing.T, w *workspace) {
 	if err := os.RemoveAll(filepath.Join(w.top, "dist")); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 // Package cost computes what a month of the production example costs on AWS, from the list prices
 // in terraform/modules/prices.json and the measurements in traffic.json. Its tests keep the prices
-// in the manual current, and `make docs` rewrites them. docs/operate/sizing.md states the
+// in the manual current, and `make docs` rewrites them. docs/reference/sizing.md states the
 // assumptions. The package starts no server.
 //
 // To update the measurements, replace traffic.json with the one that `make bench PARTS=tokens`

@@ -25,11 +25,13 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the prices in the manual")
 func TestDocumentListsCurrentPrices(t *testing.T) {
 	m := manual{must(ReadPrices(pricesFile))(t), must(ReadTraffic("traffic.json"))(t)}
 	passages := map[string][]passage{
-		"README.md":               m.readme(),
-		"docs/operate/aws.md":     m.aws(),
-		"docs/operate/costs.md":   m.costs(),
-		"docs/operate/members.md": m.members(),
-		"docs/operate/sizing.md":  m.sizing(),
+		"README.md":                    m.readme(),
+		"docs/operate/aws-backends.md": m.backends(),
+		"docs/operate/costs.md":        m.costs(),
+		"docs/operate/members.md":      m.members(),
+		"docs/operate/sizing.md":       m.sizing(),
+		"docs/reference/aws.md":        m.aws(),
+		"docs/reference/sizing.md":     m.sizingReference(),
 
 		productionVars: {m.compressedSSE()},
 		singleNodeVars: {m.compressedSSE()},
@@ -100,23 +102,27 @@ func (m manual) messages(appends, deliveries, connections float64) Workload {
 }
 
 func (m manual) readme() []passage {
-	const streams = 1_000
-	bill, tokens := m.Month(m.tokens(streams)).Total(), streams*30*m.Seconds()
-	return []passage{
-		phrase("the smallest cluster costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "c7gd.medium"}))),
-		phrase("A million AI tokens cost # cents", fmt.Sprintf("%.1f", 100*bill/(tokens/1e6))),
-		phrase("That is # billion tokens for # a month", whole(tokens/1e9), dollars(bill)),
-		phrase("three `m8gd.large`, costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "m8gd.large"}))),
-	}
+	return []passage{phrase("the smallest cluster costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "c7gd.medium"})))}
 }
 
 func (m manual) sizing() []passage {
+	const streams, sideTokens = 1_000, 50e6
+	side := m.tokens(sideTokens / m.Seconds() / 30)
+	bill, tokens := m.Month(m.tokens(streams)).Total(), streams*30*m.Seconds()
 	return []passage{
 		phrase("**Appends:** # a second per core", about(20_000/m.Month(m.messages(20_000, 20_000, 0)).Cores)),
-		phrase("**Token streams:** # per core", about(1_000/m.Month(m.tokens(1_000)).Cores)),
+		phrase("**Token streams:** # per core", about(streams/m.Month(m.tokens(streams)).Cores)),
 		phrase("**Further readers:** # deliveries", whole(deliveriesPerCore)),
+		phrase("A million AI tokens cost # cents", fmt.Sprintf("%.1f", 100*bill/(tokens/1e6))),
+		phrase("That is # billion tokens for # a month", whole(tokens/1e9), dollars(bill)),
+		phrase("pays # for a million", cents(m.Month(side).Total()/(sideTokens/1e6))),
 		m.bills([]string{"token streams", "side project: 50 million tokens", "1,000 streams", "20,000 streams"},
-			m.tokens(50e6/m.Seconds()/30), m.tokens(1_000), m.tokens(20_000)),
+			side, m.tokens(streams), m.tokens(20_000)),
+	}
+}
+
+func (m manual) sizingReference() []passage {
+	return []passage{
 		m.savings(),
 		m.compressedSSE(),
 		m.bills([]string{"messages of 256 B", "small", "medium", "large"},
@@ -205,12 +211,6 @@ func (m manual) aws() []passage {
 		return cents(At(m.loads[name], rate).Bytes / float64(m.loads[name].Payload) * m.RegionalGB)
 	}
 	passages := []passage{
-		phrase("It costs # a month with one capacity unit", dollars(m.InternalBalancer())),
-		phrase("free within a zone, # between zones", exact(m.RegionalGB)),
-		phrase("Transit Gateway | # | # for each attached VPC", exact(m.TransitGatewayGB), cents(m.Hours*m.TransitGatewayHour)),
-		phrase("PrivateLink | #,… | # for each zone, and # for that load balancer",
-			exact(m.EndpointGB), cents(m.Hours*m.EndpointHour), dollars(m.Hours*m.NetworkBalancerHour)),
-		phrase("peering costs about # per GB", fmt.Sprintf("$%.3f", m.RegionalGB*(zones-1)/zones)),
 		phrase("as of #.", m.Date),
 		phrase("up to # of it pays for polling", dollars(zones*2*m.Every(secretPoll, m.SecretCall))),
 		phrase("traffic to the internet | # per GB", exact(m.InternetGB)),
@@ -220,29 +220,25 @@ func (m manual) aws() []passage {
 		phrase("| # per unit and hour", exact(m.BalancerUnitHour)),
 		phrase("edges | # a month for the first two, # for each further one", dollars(m.Edges(2)), dollars(m.Edges(3)-m.Edges(2))),
 		// The function has 0.5 GB.
-		phrase("the Lambda | # per million reads of 0.1 s", cents(1e6*(m.LambdaRequest+0.1*0.5*m.LambdaGBSecond))),
+		phrase("the Lambda function | # per million reads of 0.1 s", cents(1e6*(m.LambdaRequest+0.1*0.5*m.LambdaGBSecond))),
 		phrase("logs in CloudWatch | # per GB", exact(m.LogGB)),
 		phrase("traces in X-Ray | # per million", exact(1e6*m.Trace)),
 	}
 	for name, hour := range m.InstanceHour {
 		passages = append(passages, phrase("| `"+name+"` |… GB | # | # |", fmt.Sprintf("$%.4f", hour), dollars(m.Fixed(Cluster{Nodes: zones, Type: name}))))
 	}
-	return append(passages, m.backends()...)
+	return passages
 }
 
 // backends has the prices of the ways to the internal load balancer.
 func (m manual) backends() []passage {
-	const ( // list prices of services that the modules do not create
-		transitGB, attachmentHour = 0.02, 0.05
-		endpointGB, endpointHour  = 0.01, 0.01
-	)
 	return []passage{
-		phrase("It costs # a month with one capacity unit", dollars(m.Hours*(m.BalancerHour+m.BalancerUnitHour))),
+		phrase("It costs # a month with one capacity unit", dollars(m.InternalBalancer())),
 		phrase("free within a zone, # between zones", exact(m.RegionalGB)),
-		phrase("so peering costs about # per GB", fmt.Sprintf("$%.3f", m.RegionalGB*(zones-1)/zones)),
-		phrase("| Transit Gateway | # | # for each attached VPC", exact(transitGB), cents(m.Hours*attachmentHour)),
-		phrase("| PrivateLink | #, and the units of a Network Load Balancer | # for each zone, and # for that load balancer",
-			exact(endpointGB), cents(m.Hours*endpointHour), dollars(m.Hours*m.BalancerHour)),
+		phrase("Transit Gateway | # | # for each attached VPC", exact(m.TransitGatewayGB), cents(m.Hours*m.TransitGatewayHour)),
+		phrase("PrivateLink | #,… | # for each zone, and # for that load balancer",
+			exact(m.EndpointGB), cents(m.Hours*m.EndpointHour), dollars(m.Hours*m.NetworkBalancerHour)),
+		phrase("peering costs about # per GB", fmt.Sprintf("$%.3f", m.RegionalGB*(zones-1)/zones)),
 	}
 }
 
