@@ -2,11 +2,9 @@ package conns
 
 import (
 	"context"
-	"io"
 	"net"
 	"net/http"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
@@ -41,6 +39,7 @@ type Conn struct {
 	inHead    atomic.Bool  // net/http is waiting for the head of a request
 	head      atomic.Int64 // see Buffered
 	lingering atomic.Bool
+	request   atomic.Int32 // the phase of net/http's current request, such as arriving
 	onClose   atomic.Pointer[func()]
 }
 
@@ -114,50 +113,17 @@ func (c *Conn) IsSpare() bool { return c != nil && c.spare.Load() }
 // AcceptedAfter reports whether the connection is known to be newer than t. c may be nil.
 func (c *Conn) AcceptedAfter(t time.Time) bool { return c != nil && c.accepted.After(t) }
 
-// lingerTime is how long the server keeps reading and discarding a client's bytes after Conn.Close,
-// so that the client gets no TCP reset.
-const lingerTime = 10 * time.Second
-
-// Close closes the connection. If the socket has unread bytes, Close finishes in the background: a
-// goroutine first reads and discards whatever the client still sends. Closing a socket with unread
-// bytes would send a TCP reset, after which many clients do not read the response. A second Close
-// closes the connection at once.
-func (c *Conn) Close() error {
-	if !c.lingering.Swap(true) && c.hasUnread() {
-		go c.linger()
-		return nil
-	}
-	return c.CloseNow()
-}
-
-func (c *Conn) linger() {
-	c.idleSince(time.Now())
-	_ = c.CloseWrite()
-	_ = c.SetReadDeadline(time.Now().Add(lingerTime))
-	_, _ = io.Copy(io.Discard, c.TCPConn)
-	_ = c.CloseNow()
-}
-
-// hasUnread reports whether the socket has unread bytes.
-func (c *Conn) hasUnread() (unread bool) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return false
-	}
-	_ = raw.Control(func(fd uintptr) {
-		var b [1]byte
-		n, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		unread = err == nil && n > 0
-	})
-	return unread
-}
-
 type contextKey struct{}
 
 // Context returns a copy of ctx that holds the connection, so that the function From can retrieve
-// it. Call it from http.Server.ConnContext.
+// it. Call it from http.Server.ConnContext. A server that also uses TrackState must wrap its
+// handler in TrackRequests.
 func Context(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, contextKey{}, Of(conn))
+	c := Of(conn)
+	if c != nil {
+		c.request.Store(noRequest)
+	}
+	return context.WithValue(ctx, contextKey{}, c)
 }
 
 // From takes a request's context, and returns the connection on which the request arrived. It
@@ -238,6 +204,7 @@ func TrackState(conn net.Conn, state http.ConnState) {
 	if state == http.StateIdle || state == http.StateHijacked {
 		c.releaseHead()
 	}
+	c.trackRequest(state)
 	switch state {
 	case http.StateNew, http.StateIdle:
 		c.MarkIdle(time.Now())

@@ -147,7 +147,7 @@ func (p Ports) Public(o PublicOptions) *Public {
 	// of the allowed connections may be waiting for the bytes of a body at the same time.
 	pacer := pace.New(pace.Default(), max(o.Connections()/4, 1))
 	return &Public{ports: p, options: o, pacer: pacer, Server: &http.Server{
-		Handler:           conns.AllowHalfClose(pacer.Handler(o.Handler)),
+		Handler:           conns.TrackRequests(conns.AllowHalfClose(pacer.Handler(o.Handler))),
 		Protocols:         protocols,
 		MaxHeaderBytes:    o.HeaderBytes,
 		ReadHeaderTimeout: readHeaderTimeout,
