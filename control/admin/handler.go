@@ -368,12 +368,15 @@ func (c *Client) AnyStatus(ctx context.Context) (Status, error) {
 	return s, err
 }
 
+// StreamsHint ends the refusal of a path that the admin port does not have.
+const StreamsHint = "Streams are on the client port (--listen), which is 4437 by default"
+
 // Errors of the handler itself.
 var (
 	errBody            = errors.New("request body is not JSON of the documented form")
 	errTooBig          = errors.New("request body is larger")
 	errMethod          = errors.New("method is not allowed here")
-	errPath            = errors.New("no such path")
+	errPath            = errors.New("no such path on the admin port. " + StreamsHint)
 	errNoVoter         = errors.New("not a voter of the group")
 	errNoLead          = errors.New("the node may not lead")
 	errRuns            = errors.New("its process runs")

@@ -55,7 +55,7 @@ func parseQuery(raw string) (query, error) {
 		}
 	}
 	if q.mode != catchUp && !q.hasOffset && q.records.by == byOffset {
-		return q, fmt.Errorf("%w: live needs an offset", errParameter)
+		return q, fmt.Errorf("%w: live needs an offset: add offset=-1 for the whole stream, or offset=now for new data only", errParameter)
 	}
 	return q, q.checkRecords()
 }
@@ -96,10 +96,12 @@ func (q *query) setOffset(value string) (err error) {
 	case "now":
 		q.now = true
 	default:
-		q.from, err = stream.ParseOffset(value)
+		if q.from, err = stream.ParseOffset(value); err != nil {
+			return fmt.Errorf("%w: use -1 for the start, now for the end, or a Stream-Next-Offset that the server returned", err)
+		}
 		q.explicit = true
 	}
-	return err
+	return nil
 }
 
 // notLive is the value of the live parameter that means the same as its absence.
@@ -119,7 +121,7 @@ func (q *query) setMode(value string) error {
 	case "sse":
 		q.mode = events
 	default:
-		return fmt.Errorf("%w: live=%.20q", errParameter, value)
+		return fmt.Errorf("%w: live=%.20q: use live=sse or live=long-poll", errParameter, value)
 	}
 	return nil
 }

@@ -62,6 +62,9 @@ const (
 // URL, and servers and proxies need these paths for themselves.
 var reservedBuckets = []string{reserved, "admin", "console", "health", "healthz", "metrics", "readyz"}
 
+// adminPaths are the reserved names that people request on the wrong port.
+var adminPaths = []string{"console", "healthz", "metrics", "readyz"}
+
 var errBucketName = errors.New("no bucket can have this name: streams are at " + Root + "{path} and /{bucket}/{path}, where a " +
 	"bucket's name has 4 to 64 of a-z, 0-9, _ and -, and is not reserved")
 
@@ -195,6 +198,9 @@ func (t target) transactionMember(segment string) (stream.Name, error) {
 // bucketTarget parses a short URL, which has the form /{bucket}/..., for any bucket but the
 // built-in one. path holds the segments after the bucket's name.
 func bucketTarget(bucket string, path []string) (t target, err error) {
+	if slices.Contains(adminPaths, bucket) {
+		return t, fmt.Errorf("%w. /%s is on the admin port (--admin-listen), which is 4438 by default", errBucketName, bucket)
+	}
 	if !IsBucketName(bucket) {
 		return t, errBucketName
 	}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -104,6 +105,27 @@ func TestStreamsOfAMissingBucket(t *testing.T) {
 		_ = res.Body.Close()
 		if res.StatusCode != http.StatusNotFound {
 			t.Errorf("%s: %d", path, res.StatusCode)
+		}
+	}
+}
+
+func TestFirstMistakesGetARemedy(t *testing.T) {
+	s := serve(t, nil)
+	for path, want := range map[string][]string{
+		"/v1/stream/a?offset=0":            {"invalid-offset", "-1 for the start"},
+		"/v1/stream/a?live=sse":            {"invalid-parameter", "offset=-1"},
+		"/v1/stream/a?offset=-1&live=true": {"invalid-parameter", "live=sse or live=long-poll"},
+		"/healthz":                         {"invalid-bucket", "admin port"},
+		"/console/":                        {"invalid-bucket", "admin port"},
+	} {
+		res, err := s.http.Client().Get(s.http.URL + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(res.Body)
+		res.Body.Close()
+		if text := string(body); res.StatusCode != http.StatusBadRequest || !strings.Contains(text, want[0]) || !strings.Contains(text, want[1]) {
+			t.Errorf("%s: %d %s, want 400 with %q", path, res.StatusCode, body, want)
 		}
 	}
 }

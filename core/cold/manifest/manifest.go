@@ -52,7 +52,8 @@ var (
 	ErrBackupName = errors.New("a backup's name has up to 64 letters, digits, - and _")
 	// ErrNone means that an operation needs a manifest, but the configured kind of object store has
 	// none.
-	ErrNone = errors.New("the store of cold objects has no manifest: it needs --cold s3://BUCKET/PREFIX, or dir:PATH on a standalone node")
+	ErrNone = errors.New("this needs a server with --cold s3://BUCKET/PREFIX, or --cold dir:PATH on a standalone node: " +
+		"the default store has no manifest. To back up a server without --cold, copy its data directory (docs/operate/backup.md)")
 	// ErrNoEntry says that a group's tables have no stream of this name.
 	ErrNoEntry = errors.New("no such stream in the manifest")
 	// ErrMoved says that a group did not own a stream's slot when its root was written.
