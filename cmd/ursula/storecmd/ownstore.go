@@ -61,7 +61,11 @@ func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Descriptio
 	}
 	switch used := history.Current().URL; {
 	case used == "":
-		from, local = "dir:"+filepath.Join(dir, stores.LocalDir), true
+		inside, err := filepath.Abs(filepath.Join(dir, stores.LocalDir))
+		if err != nil {
+			return source, false, err
+		}
+		from, local = "dir:"+inside, true
 	case !isDir || !hasFile(dir, manifest.IdentityKey):
 		// If the directory has a store identity, the node was given its data directory in --cold,
 		// and this case does not apply.

@@ -2,6 +2,7 @@ package storecmd
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,6 +55,19 @@ func TestVerifyReadsTheDefaultStore(t *testing.T) {
 	}
 	write("cold/g00000/root.json", nil)
 	verify("", "identity.json is missing")
+}
+
+func TestTheDefaultDataDirectoryIsVerified(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("URSULA_DATA", "")
+	if err := errors.Join(os.MkdirAll("data/cold", 0o700), os.WriteFile("data/node.json", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{}, {"--from", "dir:data"}} {
+		if out, err := run(t, newVerify(), args...); err != nil || !strings.Contains(out, "read 0 intact objects") {
+			t.Errorf("%v: got %q and %v, want a report of 0 objects", args, out, err)
+		}
+	}
 }
 
 func TestASavedPartOfADataDirectoryStandsForItsStore(t *testing.T) {
