@@ -39,8 +39,10 @@ func (c *Console) appends(ctx context.Context, s placement.Status) g.Node {
 		}
 		var body g.Node
 		switch samples, answered := histories[id]; {
+		case !slices.Contains(asked, id):
+			body = h.P(h.Class("muted"), g.Text("No history: the node is unreachable."))
 		case !answered:
-			body = h.P(h.Class("muted"), g.Text("No history: it does not answer, or runs a release before 0.5."))
+			body = h.P(h.Class("muted"), g.Text("No history: the request for it failed or timed out."))
 		case !slices.ContainsFunc(samples, func(s history.Sample) bool { return s.Appends > 0 }):
 			body = h.P(h.Class("muted"), g.Text("No appends from its own clients."))
 		default:

@@ -91,9 +91,11 @@ func TestABucketShowsWhatFillsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBranches(t)
 		b.send(http.MethodPut, "/acme/%3Cb%3Efork", "", "Stream-Forked-From", sourcePath)
-		if page := b.shows("?bucket=acme", http.StatusOK); strings.Contains(page, "Deleted") || strings.Contains(page, " stored") {
-			t.Errorf("without deleted streams: %s", page)
+		if page := b.shows("?bucket=acme", http.StatusOK); strings.Contains(page, "Deleted") || strings.Count(page, `"muted stored"`) != 1 {
+			t.Errorf("want no deleted streams, and stored bytes only for the fork: %s", page)
 		}
+		b.shows("?bucket=acme", http.StatusOK, `42 B<span class="muted stored">0 B stored`)
+		b.shows("stream?bucket=acme&name=%3Cb%3Efork", http.StatusOK, `id="size">42 B<`)
 		b.send(http.MethodPost, sourcePath, `"`+strings.Repeat("x", 900_000)+`"`)
 		b.send(http.MethodDelete, sourcePath, "")
 		row := []string{sourceName, `<td class="number">900 kB</td>`, `name=%3Cb%3Efork"><bdi><b>fork`}

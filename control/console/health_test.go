@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ursula/control/console"
+	"ursula/control/membership"
 	"ursula/control/placement"
 )
 
@@ -34,5 +35,28 @@ func TestTheServersPageShowsHealth(t *testing.T) {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in\n%s", want, page)
 		}
+	}
+}
+
+func TestTheServersPageShowsOnlyFiguresThatAreKnown(t *testing.T) {
+	render := func(bill placement.Bill) string {
+		members := []placement.MemberStatus{{ID: "up", State: membership.Active, Reachable: true, Bill: bill}, {ID: "dead", State: membership.Active}}
+		return get(console.New(console.Options{
+			Streams: &streams{},
+			Access:  credentials{},
+			History: noHistory,
+			URL:     func(*http.Request) string { return "http://streams.test" },
+			Status:  func() (placement.Status, bool) { return placement.Status{Members: members}, true },
+		}), console.Root+"servers").Body.String()
+	}
+	page := render(placement.Bill{})
+	if row := `<td><strong class="bad">unreachable</strong></td><td>0</td><td>–</td>`; !strings.Contains(page, row) || strings.Count(page, ">active<") != 1 {
+		t.Errorf("want one active node, and one with %s, in\n%s", row, page)
+	}
+	if strings.Contains(page, "S3") {
+		t.Errorf("a cluster without S3 shows its cost:\n%s", page)
+	}
+	if page := render(placement.Bill{Puts: 1}); !strings.Contains(page, "S3 requests") {
+		t.Errorf("a cluster with S3 does not show its cost:\n%s", page)
 	}
 }

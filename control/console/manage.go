@@ -23,7 +23,7 @@ func createBox(s search) g.Node {
 	field := func(name, label string, more ...g.Node) g.Node {
 		return h.Div(h.Label(h.For("new-"+name), g.Text(label)), h.Input(h.ID("new-"+name), h.Name(name), h.AutoComplete("off"), g.Group(more)))
 	}
-	return h.Details(h.Class("create"), h.Summary(g.Text("New stream")),
+	return h.Details(h.Class("create"), h.Summary(h.Class("button"), g.Text("New stream")),
 		h.Form(h.Method("post"), h.Action(Root+"create?"+url.Values{"bucket": {s.bucket}}.Encode()),
 			field("name", "Name of the stream", h.Required(), h.SpellCheck("false")),
 			field("type", "Content type", h.Value("application/json"), h.Required(), h.SpellCheck("false")),
@@ -37,7 +37,7 @@ func createBox(s search) g.Node {
 // names the consequence.
 func (d *streamInfo) actions() g.Node {
 	action := func(verb, path, consequence string) g.Node {
-		return h.Details(h.ID(path), h.Summary(g.Text(verb+"…")),
+		return h.Details(h.ID(path), h.Summary(h.Class("button"), g.Text(verb+"…")),
 			h.Form(h.Class("bar"), h.Method("post"), h.Action(Root+path+"?"+url.Values{"bucket": {d.bucket}}.Encode()),
 				h.Input(h.Type("hidden"), h.Name("name"), h.Value(d.name)),
 				h.Span(g.Text(consequence)), h.Button(h.Class("danger"), g.Text(verb+" the stream"))))

@@ -10,6 +10,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"ursula/control/admin"
+	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/problem"
@@ -87,18 +88,32 @@ func totals(s placement.Status) g.Node {
 	certified, certificate := s.FirstCertificate()
 	return h.Dl(h.Class("figures"),
 		figure("Streams", number(streams)), figure("Bytes", size(bytes)), figure("Appends in the last hour", rate(appends)),
-		figure("S3 requests", dollarsOf(dollars)),
+		g.If(usesS3(s), figure("S3 requests", dollarsOf(dollars))),
 		g.If(checkpointed, figure("Oldest change not in the object store", duration(int64(lag.Seconds())))),
 		g.If(certified != "", figure("First certificate expires", certificate.Expires.UTC().Format(time.DateOnly))))
 }
 
+// usesS3 reports whether any member has sent a request to S3.
+func usesS3(s placement.Status) bool {
+	return slices.ContainsFunc(s.Members, func(m placement.MemberStatus) bool { return m.Bill != placement.Bill{} })
+}
+
 func nodes(s placement.Status) g.Node {
-	return section("Nodes", []string{"Node", "State", "Leads", "Lag", "Disk", "S3"}, g.Map(s.Members, func(m placement.MemberStatus) g.Node {
+	columns, billed := []string{"Node", "State", "Leads", "Lag", "Disk"}, usesS3(s)
+	if billed {
+		columns = append(columns, "S3")
+	}
+	return section("Nodes", columns, g.Map(s.Members, func(m placement.MemberStatus) g.Node {
+		state, lag, cost := g.Text(string(m.State)), number(int64(m.Lag)), dollarsOf(m.Bill.Dollars)
+		if !m.Reachable { // it has sent no report, so its figures are unknown
+			state = g.Group{h.Strong(h.Class("bad"), g.Text("unreachable")), g.If(m.State != membership.Active, badge(string(m.State)))}
+			lag, cost = "–", "–"
+		}
 		return h.Tr(
 			h.Th(h.Scope("row"), g.Text(m.ID), h.Span(h.Class("muted address"), g.Text(strings.TrimSpace(m.Address+" "+m.Zone)))),
-			h.Td(g.Text(string(m.State)), g.If(!m.Reachable, badge("does not answer")), g.Map(m.Health.Notes(), badge)),
-			h.Td(g.Text(number(int64(m.Leads)))), h.Td(g.Text(number(int64(m.Lag)))),
-			h.Td(disk(m.Volume)), h.Td(g.Text(dollarsOf(m.Bill.Dollars))),
+			h.Td(state, g.Map(m.Health.Notes(), badge)),
+			h.Td(g.Text(number(int64(m.Leads)))), h.Td(g.Text(lag)),
+			h.Td(disk(m.Volume)), g.If(billed, h.Td(g.Text(cost))),
 		)
 	}))
 }

@@ -70,13 +70,14 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 		c.renderError(w, r, refused)
 		return
 	}
+	subscriptions := c.subscriptions(r, s)
 	c.render(w, r, status, "Streams",
 		h.Div(h.Class("heading"), bucketTitle(s.bucket), searchBox(s, "stream")),
 		c.bucketFacts(r, s.bucket),
+		h.Div(h.Class("tools"), createBox(s), g.If(subscriptions != nil, h.A(h.Href("#subscriptions"), g.Text("Subscriptions ↓")))),
 		h.Section(h.ID("results"), h.Aria("label", "Streams"), list),
-		createBox(s),
 		c.deletedStreams(r, s),
-		c.subscriptions(r, s),
+		subscriptions,
 	)
 }
 
@@ -95,7 +96,7 @@ func results(s search, found listing, now time.Time, base string) g.Node {
 	if len(found.Streams) > 0 {
 		return g.Group{table(s.bucket, found.Streams, now), pages(s, found.Next)}
 	}
-	return s.emptyNotice("stream", h.P(g.Text("Make the first one, and it shows up here:")),
+	return s.emptyNotice("stream", h.P(g.Text("Create the first one, and it shows up here:")),
 		command("curl -X PUT "+base+streamPath(s.bucket, "hello")+" -H 'Content-Type: application/json' -d '{\"text\":\"Hello, stream!\"}'"))
 }
 
@@ -124,12 +125,19 @@ func table(bucket string, streams []listedStream, now time.Time) g.Node {
 				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, s.Name)), g.Text(s.Name)), g.If(s.Status == "Closed", badge("closed")),
 					g.If(s.title != "", g.El("bdi", h.Class("muted title"), g.Text(s.title)))),
 				h.Td(h.Class("wide muted"), g.Text(s.ContentType)),
-				h.Td(h.Class("number"), g.Text(size(s.Size)),
-					g.If(s.stored >= s.Size+minExtra, h.Span(h.Class("muted stored"), g.Text(size(s.stored)+" stored")))),
+				h.Td(h.Class("number"), s.sizes()),
 				h.Td(h.Class("wide number muted"), ago(s.created(), now)),
 			)
 		})),
 	))
+}
+
+// sizes shows a stream's length, as its own page does, and its stored bytes if those differ. A fork
+// or a trimmed stream stores less, and one with a snapshot may store more.
+func (l *listedStream) sizes() g.Node {
+	length, stored := max(l.Tail, l.Size), max(l.stored, l.Size)
+	return g.Group{g.Text(size(length)),
+		g.If(stored < length || stored >= length+minExtra, h.Span(h.Class("muted stored"), g.Text(size(stored)+" stored")))}
 }
 
 func badge(text string) g.Node { return h.Span(h.Class("badge"), g.Text(text)) }
@@ -165,7 +173,8 @@ type listedStream struct {
 	Name        string `json:"stream_id"`
 	Status      string `json:"status"`
 	ContentType string `json:"content_type"`
-	Size        int64  `json:"size"` // in bytes
+	Size        int64  `json:"size"` // retained bytes that are not inherited
+	Tail        int64  `json:"tail_offset"`
 	CreatedMS   int64  `json:"created_at_ms"`
 	title       string
 	stored      int64 // size including snapshot, fold and what forks keep; 0 if unknown
