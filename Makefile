@@ -117,17 +117,18 @@ run: build ## build, then serve on 127.0.0.1:4437 with the data in ./data
 cluster: build ## build, then run a cluster of three nodes, or of NODES, and print what to try
 	exec integration/playground.sh $(call absolute,$(BINARY)) $(NODES)
 
-.PHONY: example-agent example-inbox example-job example-text
-example-agent: build docs/examples/node_modules/.package-lock.json ## watch an agent's runs through a deploy, a kill, retries and stops
-	@docs/examples/run.sh agent
-example-chat: build docs/examples/node_modules/.package-lock.json ## chat with a mock model whose answers survive reloads and crashes
-	@docs/examples/run.sh chat
-example-inbox: build docs/examples/node_modules/.package-lock.json ## watch an inbox of agent runs over two requests
-	@docs/examples/run.sh inbox
-example-job: build docs/examples/node_modules/.package-lock.json ## watch a job's progress in a page
-	@docs/examples/run.sh job
-example-text: build docs/examples/node_modules/.package-lock.json ## write with others in a Markdown editor, also offline
-	@docs/examples/run.sh text
+EXAMPLES := $(addprefix example-,agent chat inbox job text)
+
+.PHONY: $(EXAMPLES)
+example-agent: ## watch an agent's runs through a deploy, a kill, retries and stops
+example-chat: ## chat with a mock model whose answers survive reloads and crashes
+example-inbox: ## watch an inbox of agent runs over two requests
+example-job: ## watch a job's progress in a page
+example-text: ## write with others in a Markdown editor, also offline
+$(EXAMPLES): example-%:
+	@docs/examples/run.sh --check
+	@$(MAKE) --no-print-directory build docs/examples/node_modules/.package-lock.json
+	@docs/examples/run.sh $*
 
 # Operators who deploy only servers need no Node or Python.
 NPM := $(shell command -v npm)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # run.sh EXAMPLE: runs an example beside a server of its own, which begins empty and ends with it.
+# run.sh --check: only fails if that server's port is in use.
 set -euo pipefail
 CDPATH='' cd "$(dirname "$0")"
 
@@ -13,9 +14,10 @@ export SERVER=http://$URSULA_LISTEN no_proxy='*' NO_PROXY='*'
 answers() { curl -q --silent --output /dev/null "$SERVER"; }
 
 if answers; then
-    echo "A server listens at $SERVER already, such as that of \`make run\`. End it, or choose other addresses in URSULA_LISTEN and URSULA_ADMIN_LISTEN." >&2
+    echo "A server listens at $SERVER already, such as that of \`make run\`. Stop it, or choose other addresses in URSULA_LISTEN and URSULA_ADMIN_LISTEN." >&2
     exit 1
 fi
+[[ $1 != --check ]] || exit 0
 URSULA_DATA=$(mktemp -d)
 export URSULA_DATA
 # shellcheck source=/dev/null
