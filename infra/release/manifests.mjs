@@ -30,6 +30,6 @@ writeJSON("package.json", {
   ...sdk,
   exports: JSON.parse(JSON.stringify(sdk.exports).replaceAll('"./dist/', '"./edge/sdk/dist/')),
   files: sdk.files.map((path) => `edge/sdk/${path}`),
-  scripts: { prepare: "tsc --project edge/sdk --noCheck" },
+  scripts: { prepare: "tsc --project edge/sdk --noCheck && node infra/release/sdk-readme.mjs" },
   devDependencies: Object.fromEntries(buildNeeds.map((name) => [name, sdk.devDependencies[name]])),
 });

@@ -70,6 +70,7 @@ func upgradesSDK(t *testing.T, server *harness.Server, source, version string) {
 	}
 	shell(t, project, `code=$(dirname "$(node --print 'require.resolve("@ursula/sdk")')")
 		ls "$code/index.d.ts"
+		diff node_modules/@ursula/sdk/README.md "$1/../README.md"
 		diff --recursive --exclude '*.d.*ts' "$code" "$1"`, harness.Path(t, "edge", "sdk", "dist"))
 	shell(t, project, `node follow.mjs "$1"`, server.URL()+"/v1/stream/after")
 }
