@@ -33,6 +33,7 @@ PYTHON_LINT_DIR := bin/python-lint
 PYTHON_RELAY_DIR := bin/python-relays
 PYTHON_BUILD_DIR := bin/python-build
 PYTHON_AGENT_DIR := bin/python-agents
+PYTHON_SITE_DIR := bin/python-site
 CLAUDE_CLI_DIR := bin/python-claude-cli
 LONG_MODULES := integration/relays/long/node_modules integration/sessions/long/node_modules
 
@@ -178,7 +179,7 @@ test-rest: ## install further tools, and run all tests that `make test` leaves o
 
 .PHONY: test-long
 test-long: ## all repetitions, deployments and architectures, the simulation's coverage, large tests under the race detector, and fuzzing: before a release
-	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz'
+	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz site'
 
 .PHONY: test-unit test-unit-quick test-unit-slow
 test-unit: test-unit-quick test-unit-slow ## test every package that needs no ursula process
@@ -353,6 +354,13 @@ docs: integration/manual/api/node_modules/.package-lock.json $(SDK)/node_modules
 	python3 integration/manual/api/python_api.py
 	go test -vet=off -count=1 ./cmd/ursula ./cmd/ursula/config ./infra/otel ./infra/bench/cost -run '^TestDocumentLists' -rewrite
 
+.PHONY: site
+site: $(PYTHON_SITE_DIR)/.installed infra/site/node_modules/.package-lock.json ## build the manual as a static site with search in bin/site/html; a broken link fails it
+	rm -rf bin/site
+	python3 infra/site/stage.py bin/site
+	PYTHONPATH=$(call absolute,$(PYTHON_SITE_DIR)) python3 -m zensical build --strict --config-file bin/site/mkdocs.yml
+	@echo 'To read it at http://127.0.0.1:8000/, run: python3 -m http.server --bind 127.0.0.1 --directory bin/site/html'
+
 GO_FILES := git ls-files -co --exclude-standard '*.go'
 
 .PHONY: format
@@ -486,7 +494,8 @@ $(PYTHON_DIR)/.installed: integration/client/requirements.txt
 $(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt
 $(PYTHON_RELAY_DIR)/.installed: integration/relays/requirements.txt
 $(PYTHON_BUILD_DIR)/.installed: infra/release/requirements.txt
-$(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed:
+$(PYTHON_SITE_DIR)/.installed: infra/site/requirements.txt
+$(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed $(PYTHON_SITE_DIR)/.installed:
 	rm -rf $(@D)
 	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
 	    --no-deps --no-compile --only-binary :all: --target $(@D) -r $<
@@ -514,4 +523,4 @@ system-packages: ## install three browsers, nginx, HAProxy and others where they
 
 .PHONY: clean
 clean: ## remove what was built and installed
-	rm -rf bin $(LONG_MODULES) $(PYTHON_DIR) $(SDK)/dist $(PEER_DIR)/durable-streams-* $(PEER_DIR)/ursula-* $(NODE_DIRS:%=%/node_modules)
+	rm -rf bin infra/site/node_modules $(LONG_MODULES) $(PYTHON_DIR) $(SDK)/dist $(PEER_DIR)/durable-streams-* $(PEER_DIR)/ursula-* $(NODE_DIRS:%=%/node_modules)
