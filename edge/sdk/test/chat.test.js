@@ -38,17 +38,16 @@ async function respond(incoming, outgoing, handle) {
   return outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
 }
 
-for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guide's backend and page show a chat to another tab and after a reload, in mid-answer`, async (t) => {
-  const [stack, browser, file] = [await stackOf(name), await launch(), fresh()];
-  t.after(() => browser.close());
-  const guide = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/ai-chat.md`, "utf8");
-  const [route, component] = ["js", "jsx"].map((language) => new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(guide)[1]);
-  // The second answer waits before its second word.
-  let held = true;
-  globalThis.model = new Backend(stack, { turns: [[], []] }, (step) => step === 7 && until(() => !held)).model;
+const guideOf = (name) => readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/${name}`, "utf8");
+
+/** Serves the backend and the page of a guide, with the package `name` as the AI SDK. Returns the page's URL. */
+async function serveGuide(guide, name, alias, model) {
+  const file = fresh();
+  const [route, component] = ["js", "jsx"].map((language) => new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(guideOf(guide))[1]);
   const write = (suffix, text) => writeFileSync(new URL(file + suffix, import.meta.url), text);
-  write("-app.js", 'export const { model } = globalThis, userOf = () => "ann@example.com";');
-  write("-route.js", route.replace('"ai"', JSON.stringify(resolve(name))).replace("./app.js", `./${file}-app.js`));
+  globalThis.model = model;
+  write("-model.js", "export const { model } = globalThis;");
+  write("-route.js", route.replace('"ai"', JSON.stringify(resolve(name))).replace('"zod"', JSON.stringify(resolve("zod"))).replace("../../../model.js", `./${file}-model.js`));
   write(".jsx", `${component}
     import * as React from "react";
     import { createRoot } from "react-dom/client";
@@ -56,14 +55,39 @@ for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guid
     window.texts = () => [...document.querySelectorAll("p, output")].map((element) => element.textContent).join("|");`);
   const methods = await import(`./${file}-route.js`);
   write(".js", `import "./${file}.jsx";`);
-  const site = await serve(`${file}.js`, (incoming, outgoing) => incoming.url.startsWith("/api/") && respond(incoming, outgoing, methods[incoming.method]), { alias });
+  return serve(`${file}.js`, (incoming, outgoing) => incoming.url.startsWith("/api/") && respond(incoming, outgoing, methods[incoming.method]), { alias });
+}
+
+const shows = (page, want) => until(async () => (await page.evaluate(() => window.texts())) === want);
+
+async function ask(page, text) {
+  await page.waitForFunction(() => document.forms[0], undefined, { polling: 20 });
+  await page.evaluate((value) => ((document.forms[0].elements.text.value = value), document.forms[0].requestSubmit()), text);
+}
+
+for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guide's tools run in the page, and after an approval that outlasts a reload`, async (t) => {
+  const [stack, browser] = [await stackOf(name), await launch()];
+  t.after(() => browser.close());
+  const steps = [[{ tool: "locate", input: { name: "a" } }], [{ tool: "pay", input: { name: "b", euros: 20 } }]];
+  const site = await serveGuide("ai-tools.md", name, alias, new Backend(stack, { turns: [steps] }).model);
+  const page = await load(await (await browser.newContext()).newPage(), site, "texts");
+  const [pending, paid] = ["Pay 20 euros?YesNo", "[Paid 20 euros.] The END"].map((end) => `Pay|Step 0[Berlin] Step 1${end}|`);
+  await ask(page, "Pay");
+  await shows(page, pending);
+  await shows(await load(page, site, "texts"), pending);
+  await page.evaluate(() => document.querySelector("button").click());
+  await shows(page, paid);
+  await shows(await load(page, site, "texts"), paid);
+});
+
+for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guide's backend and page show a chat to another tab and after a reload, in mid-answer`, async (t) => {
+  const [stack, browser] = [await stackOf(name), await launch()];
+  t.after(() => browser.close());
+  // The second answer waits before its second word.
+  let held = true;
+  const site = await serveGuide("ai-chat.md", name, alias, new Backend(stack, { turns: [[], []] }, (step) => step === 7 && until(() => !held)).model);
   const context = await browser.newContext();
   const [first, second] = [await load(await context.newPage(), site, "texts"), await load(await context.newPage(), site, "texts")];
-  const shows = (page, want) => until(async () => (await page.evaluate(() => window.texts())) === want);
-  async function ask(page, text) {
-    await page.waitForFunction(() => document.forms[0], undefined, { polling: 20 });
-    await page.evaluate((value) => ((document.forms[0].elements.text.value = value), document.forms[0].requestSubmit()), text);
-  }
   await ask(first, "One");
   for (const page of [first, second]) await shows(page, "One|The END|");
   await ask(second, "Two");
@@ -73,13 +97,13 @@ for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guid
   for (const page of [first, second]) await shows(page, "One|The END|Two|The END|");
 });
 
-for (const [version, , alias] of versions) test(`AI SDK ${version}: the reference's page repeats no part when it resumes within a tool's input`, async (t) => {
+for (const [version, , alias] of versions) test(`AI SDK ${version}: the guide's page with its own history repeats no part when it resumes within a tool's input`, async (t) => {
   const [name, browser] = [fresh(), await launch()];
   t.after(() => browser.close());
   const chunks = [{ type: "start", messageId: "m" }, { type: "start-step" }, { type: "tool-input-start", toolCallId: "c", toolName: "server" }, { type: "error", errorText: "cut" }];
   await writeAnswer(await create(name, json), ReadableStream.from(chunks), { messages: [] });
   const history = [{ id: "m", role: "assistant", parts: [{ type: "step-start" }, { type: "tool-server", toolCallId: "c", state: "input-streaming" }] }];
-  const [outside, inside] = /```ts\n([^]*?)```/.exec(readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/reference/chat.md`, "utf8"))[1].split(/\/\/ In a component.*/);
+  const [outside, inside] = /```ts\n([^]*?)```/.exec(guideOf("ai-tools.md"))[1].split(/\/\/ In a component.*/);
   writeFileSync(new URL(`${name}.js`, import.meta.url), `${outside}
     import { createElement } from "react";
     import { createRoot } from "react-dom/client";
