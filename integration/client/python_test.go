@@ -119,10 +119,14 @@ func TestPythonPackageSubjects(t *testing.T) {
 	})
 }
 
-// TestPythonSessionGuide runs the files of the guide, as they stand in the page, against a cluster.
+// TestPythonSessionGuide runs the guide's backend, as it stands in the page, and the example's
+// audit against a cluster.
 func TestPythonSessionGuide(t *testing.T) {
 	harness.Parallel(t)
 	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(harness.Path(t, "docs", "examples", "session"))); err != nil {
+		t.Fatal(err)
+	}
 	for _, block := range manual.Read(t, "docs/use/sessions.md").Blocks {
 		if block.Language != "python" {
 			continue

@@ -1,4 +1,4 @@
-"""Tests the files of docs/use/sessions.md.
+"""Tests the backend of docs/use/sessions.md, and docs/examples/session/audit.py.
 
 The arguments are their folder, that of FastAPI, a cluster, a URL that kills a node,
 a server on which everyone may read only the stream "branch", and its owner's token.
@@ -131,7 +131,7 @@ class Cases(unittest.TestCase):
         with client.stream("GET", f"{sessions}/{self.boat}?start=9&live=true") as live:
             with mock.patch.object(app, "model", model):
                 turn(self.boat, "count")
-            bucket.stream(f"session-{self.boat}").close()
+            bucket.stream(f"sessions/{self.boat}/events").close()
             seen = [
                 json.loads(line).get("text", ".") for line in live.read().splitlines()
             ]
@@ -161,7 +161,7 @@ class Cases(unittest.TestCase):
         async def report() -> Any:
             url = os.environ["URSULA_URL"]
             async with ursula.AsyncBucket(url, retry_for=0) as own:
-                return await app.audit(own, own.stream(f"session-{self.boat}"))
+                return await app.audit(own, own.stream(f"sessions/{self.boat}/events"))
 
         needed = "Record-First", "Record-Next", "Digest", "Digest-Start", "Next-Offset"
         cases = [(self.trip, name) for name in (*needed, "Up-To-Date")]
@@ -184,7 +184,7 @@ class Cases(unittest.TestCase):
     def test_appends_during_the_audit_do_not_fail_it(self) -> None:
         def append(path: str, _: httpx.Headers, body: bytes) -> bytes:
             for name in self.trip, self.boat:
-                bucket.stream(f"session-{name}").append({})
+                bucket.stream(f"sessions/{name}/events").append({})
             return body
 
         with tampering(append):  # the replay has one of them
@@ -221,13 +221,13 @@ class Cases(unittest.TestCase):
         self.assertEqual(client.get(f"{url}?start=-1").status_code, 422)
 
     def test_a_deleted_source_is_reported(self) -> None:
-        bucket.stream(f"session-{self.trip}").delete()
+        bucket.stream(f"sessions/{self.trip}/events").delete()
         self.assertEqual(audit(self.boat), ("incomplete", 4, ["verified", "deleted"]))
 
     def test_a_trimmed_source_is_reported(self) -> None:
-        at = {"offset": bucket.stream(f"session-{self.trip}").head().offset}
+        at = {"offset": bucket.stream(f"sessions/{self.trip}/events").head().offset}
         for route in "snapshot", "retention":
-            url = f"{cluster}/v1/stream/__ds/{route}/session-{self.trip}"
+            url = f"{cluster}/v1/stream/__ds/{route}/sessions/{self.trip}/events"
             body = {"state": 1} if route == "snapshot" else None
             put(url, params=at, json=body).raise_for_status()
         self.assertEqual(audit(self.boat), ("incomplete", 4, ["verified", "trimmed"]))
@@ -237,7 +237,7 @@ class Cases(unittest.TestCase):
         source = bucket.stream_at("/other/source")
         source.create()
         source.append(1, 2)
-        source.fork(bucket.stream("session-copy"))
+        source.fork(bucket.stream("sessions/copy/events"))
         self.assertEqual(audit("copy"), ("verified", 2, ["verified"] * 2))
         source.delete()
         source.create()
