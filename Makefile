@@ -294,6 +294,7 @@ lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/n
 	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
+	cd docs/examples/webhook && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/chat && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
 	cd docs/examples/text && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
 

@@ -43,11 +43,11 @@ test("a receiver handles every message in order, although it and the server fail
   await assert.rejects(builtIn.verifyWebhook(body, signature), /key is not in/);
 });
 
-// Serves the receiver of docs/use/subscriptions.md, as the page has it. No lease expires, and the test runs the timers:
+// Serves the receiver of docs/examples/webhook. No lease expires, and the test runs the timers:
 // `tick` the renewals, `resume` the pauses, and `timeOut` the timeouts. Requests hang while `hangs` holds for their URL.
 async function manualsReceiver(t, resize) {
-  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/subscriptions.md`, "utf8");
-  const [, recipe] = /```js\n(async function receive[^]*?)```/.exec(page);
+  const source = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/examples/webhook/receiver.js`, "utf8");
+  const [, recipe] = /export (async function receive[^]*)/.exec(source);
   const [timers, pauses, timeouts, reports, logged, answers, wakes] = [new Set(), [], [], [], [], [], []];
   const network = { hangs: () => false, hung: 0 };
   async function send(url, init) {

@@ -1,8 +1,9 @@
-// The sentences of docs/use/workers.md that neither worker.js nor the shared cases in integration/client/testdata/workers.json test.
+// What docs/use/workers.md, docs/reference/subscriptions.md and the doc comments say of workers,
+// and neither worker.js nor the shared cases in integration/client/testdata/workers.json test.
 // They need the worker extension.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
@@ -29,24 +30,27 @@ function recorder() {
 // Runs a JavaScript block of the manual with these variables.
 function runBlock(number, variables) {
   const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/workers.md`, "utf8");
-  const code = [...page.matchAll(/```js\n(.*?)```/gs)][number][1].replace(/^import .*$/m, "");
+  const code = [...page.matchAll(/```js\n(.*?)```/gs)][number][1].replace(/^import .*$/m, "").replace(/^async function resize.*?^}/ms, "");
   return new runBlock.Async(...Object.keys(variables), `${code}\nreturn typeof processor === "undefined" ? undefined : processor;`)(...Object.values(variables));
 }
 runBlock.Async = (async () => undefined).constructor;
 
 test("the manual's worker handles earlier jobs, never yields, and gives up on a bad one", async () => {
-  const [from, stop, done] = [new Bucket(server, { bucket: fresh(), token, backoff }), new AbortController(), []];
+  const [from, signals, done, errors] = [new Bucket(server, { bucket: fresh(), token, backoff }), new EventEmitter(), [], []];
   await from.create();
-  await create("jobs/1", json, JSON.stringify([1, "bad", 2]), from);
-  const errors = [];
+  await create("images/1", json, JSON.stringify([1, "bad"]), from);
+  const work = (id, options, handler) => from.work(id, { ...options, onError: (error) => errors.push(error.message) }, handler);
   await runBlock(0, {
-    bucket: from, maxAttempts: 3, signal: stop.signal, onError: (error) => errors.push(error.message), giveUp: (name, job) => done.push([name, job]),
+    Bucket: function () {
+      return { stream: (name) => from.stream(name), work };
+    },
+    process: signals, console: { log: (...words) => done.push(words) },
     resize(job) {
       if (job === "bad") throw new Error("bad");
-      if (done.push(job) === 3) stop.abort();
+      if (done.push(job) === 4) signals.emit("SIGTERM");
     },
   });
-  assert.deepEqual([done, errors], [[1, ["jobs/1", "bad"], 2], Array(3).fill("bad")]);
+  assert.deepEqual([done, errors], [[1, ["giving up on", "images/1", "bad"], { resize: "cat.png" }, { resize: "dog.png" }], Array(5).fill("bad")]);
   assert.equal((await (await call("GET", "__ds/subscriptions/resizer", undefined, `/v1/buckets/${from.name}/stream`)).json()).backlog.streams, 0);
 });
 
