@@ -253,9 +253,27 @@ export class Bucket {
   }
 
   /**
-   * Creates the pull-wake subscription `id` unless it exists, and calls the handler with each batch of its streams: at least once,
-   * and in each stream's order. A batch is acknowledged when the handler returns, and retried later if it throws. The call resolves
-   * once the signal has aborted and the handlers have returned. It rejects if the server refuses the subscription, or that is deleted.
+   * Runs a worker, which calls the handler with each batch of the selected streams: at least once, and in each stream's order. It
+   * creates the pull-wake subscription `id` and its wake stream, unless they exist. Of the workers with the same `id`, one holds the
+   * lease and the others stand by.
+   *
+   * A batch is acknowledged when the handler returns, unless the batch's `signal` has aborted. If the handler throws, the batch is
+   * retried after at least 100 ms, doubling up to a minute. Handlers have no timeout.
+   *
+   * The worker reports these failures to `onError`, and continues:
+   *
+   * - If the server is unreachable, or the bucket has no room for the subscription or its wake stream, the worker retries.
+   * - If a stream is unreadable, the worker retries as if the handler had thrown. This does not increase `attempt`.
+   * - If the worker is fenced or cannot renew its lease, it aborts the handlers' signals and claims again. A handler that keeps
+   *   running still counts toward `concurrency`, and this worker starts no other call for its stream.
+   * - If the server cannot read some of the subscription's streams, the worker starts no call, and keeps the lease while a handler is
+   *   running.
+   * - If the subscription's status has a failure, `onError` gets an `UrsulaError` with that code within 30 s.
+   * - If a stream expires before its turn, the handler is not called. `onError` gets an error with the `code` `stream-expired` and
+   *   `skippedBytes`, provided that the server discovers the expiry in one of this worker's requests.
+   *
+   * The returned promise resolves once `options.signal` has aborted and the handlers have returned. It rejects, after a call of
+   * `onError`, if the worker may not subscribe, claim or read wakes, or if the subscription is deleted or has another configuration.
    */
   work<T = unknown>(id: string, options: WorkOptions, handler: (work: Work<T>) => unknown): Working {
     let onReady = (): void => undefined;
@@ -268,8 +286,9 @@ export class Bucket {
   }
 
   /**
-   * Returns the notification in a webhook's request, given its unparsed body and its `Webhook-Signature` header. It throws unless
-   * this bucket has signed the body within five minutes. The bucket's public keys are cached, so reuse the `Bucket`.
+   * Verifies a webhook's request, given its unparsed body and its `Webhook-Signature` header, and returns the notification in it. It
+   * throws unless this bucket signed the body within the last five minutes. The bucket's public keys are cached, so reuse the
+   * `Bucket`.
    */
   verifyWebhook(body: string | Uint8Array, signature: string | string[] | null | undefined): Promise<WebhookNotification> {
     return this.#webhooks.verify(body, signature);

@@ -13,10 +13,14 @@ import { escapeName } from "./urls.js";
 
 export type { SessionEntry, SessionKey, SessionMessage };
 
+/** The options of a `SessionStore`. */
 export interface SessionStoreOptions {
-  /** The names of the store's streams begin with it and a slash. It has at most 128 bytes. The default is `claude`. */
+  /** The names of the store's streams begin with this prefix and a slash. It has at most 128 bytes. The default is `claude`. */
   prefix?: string;
-  /** A new session expires after so long without use. An append or a load renews all its transcripts, at most once in a quarter of this time. */
+  /**
+   * A new session expires after this many seconds without use. An append or a load renews all transcripts of the session, at most once
+   * in a quarter of this time.
+   */
   ttlSeconds?: number;
 }
 
@@ -35,7 +39,10 @@ function unlessMissing(error: unknown): undefined {
   if (!hasCode(error, "stream-not-found", "stream-gone")) throw error;
 }
 
-/** The option `sessionStore` of the Claude Agent SDK. Each transcript is one JSON stream, which the Python package's store can use too. */
+/**
+ * A session store for the Claude Agent SDK. Pass it as the option `sessionStore`. Each transcript is one JSON stream, in the same
+ * format as the Python package's store uses.
+ */
 export class SessionStore {
   readonly #bucket: Bucket;
   readonly #prefix: string;
@@ -59,7 +66,7 @@ export class SessionStore {
     return key.subpath === undefined ? (await this.#sessions(key.projectKey)) + (await segmentOf(key.sessionId)) : (await this.#subpaths(key)) + (await segmentOf(key.subpath));
   }
 
-  /** Stores the entries together, and exactly once. After a failure, a call with the same entries counts as its repetition. */
+  /** Stores the entries atomically, and exactly once. After a failure, a call with the same entries counts as a retry. */
   async append({ ...key }: SessionKey, entries: SessionEntry[]): Promise<void> {
     const attrs = initialAttrs(key);
     if (!entries.every(isObject)) throw new TypeError("the entries of a transcript are objects");

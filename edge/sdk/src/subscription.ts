@@ -2,11 +2,15 @@
 
 /** A stream of a subscription. Its work lies between the two offsets. */
 export interface SubscribedStream {
+  /** The stream's name in its bucket. */
   name: string;
+  /** The offset up to which the stream is acknowledged. Read from here. */
   ackedOffset: string;
+  /** The offset at which the work ends. */
   tailOffset: string;
+  /** Whether the stream has unacknowledged work. */
   pending: boolean;
-  /** How many bytes before `ackedOffset` were trimmed before they were acknowledged. A server of release 0.4 does not report them. */
+  /** How many bytes before `ackedOffset` were trimmed before they were acknowledged. */
   skippedBytes: number;
 }
 

@@ -7,13 +7,17 @@ import { sleep } from "./wait.js";
 
 /** The request of a webhook subscription. */
 export interface WebhookNotification {
-  /** All subscriptions of a bucket have the same keys, so check that it is yours. */
+  /** The subscription that sent the request. All subscriptions of a bucket have the same keys, so check that this one is yours. */
   subscriptionId: string;
+  /** Identifies this wake. Send it as `wake_id` in each callback. */
   wakeId: string;
+  /** The generation of this wake. Send it in each callback. */
   generation: number;
-  /** The pending streams, and then the idle ones that the subscription names, while they fit. Servers up to release 0.5 list all, and 0.6 no idle ones. */
+  /** The pending streams, followed by the idle ones that the subscription names, as far as they fit into the request. */
   streams: SubscribedStream[];
+  /** The URL for acknowledgements, if the receiver responds before it has done the work. */
   callbackUrl: string;
+  /** The bearer token for `callbackUrl`. */
   callbackToken: string;
 }
 

@@ -124,7 +124,11 @@ class Bucket:
 
 
 class Worker:
-    """Is AsyncWorker for synchronous code. Each job has a thread."""
+    """A worker for synchronous code, with the options and behaviour of `AsyncWorker`.
+
+    Each job runs in a thread. Each call of an `async def` handler has its own event
+    loop, so calls cannot share an asynchronous client. To share one, use `AsyncWorker`.
+    """
 
     def __init__(
         self,
@@ -154,5 +158,10 @@ class Worker:
     run = _method(AsyncWorker.run, finish)
 
     def stop(self, grace: float = 20) -> None:
-        """Start no more jobs, and cancel the running ones after grace seconds."""
+        """Start no more jobs, and cancel the running ones after `grace` seconds.
+
+        Jobs that finish in time are acknowledged. The others do not count as attempts,
+        and `run` releases the lease and returns without waiting for them. A server
+        that does not respond delays that by up to half a lease.
+        """
         self._async.stop(grace)

@@ -10,7 +10,15 @@ Record = dict[str, Any]
 
 @dataclass
 class Job:
-    """The next message of a stream. Once it is cancelled, it will be repeated."""
+    """Describes one call of a worker's handler.
+
+    - `stream` is the name of the message's stream.
+    - `attempt` is 1 plus the number of earlier calls for this message that raised or
+      crashed, in any worker. To give up on the message, return from the handler.
+    - `cancelled` is a `threading.Event`. A long handler should check it and return,
+      because a cancelled job is not acknowledged, and may be running in another worker.
+    - `skipped_bytes` is how many bytes before this message were trimmed unhandled.
+    """
 
     stream: str
     attempt: int

@@ -40,13 +40,50 @@ def _may_pass(error: Exception) -> bool:
 
 @dataclass
 class AsyncWorker:
-    """Calls handler(message, job) for the streams that match the pattern.
+    """Calls `handler(message, job)` for each message of the matching JSON streams.
 
-    Of the workers with one name, one works and the others stand by.
+    Each message is handled at least once and in its stream's order, including those
+    from before the first start. It is acknowledged when the handler returns. The
+    handler is not told when a stream is closed. Handlers are tasks of your event loop,
+    which they must not block. Cancelling a job or `run` cancels them.
 
-    With cancel_on_delete=False, a handler goes on when its stream is deleted. With
-    wake_events=False, the wake events in streams that a wildcard selects are skipped.
-    The worker trims the default wake_stream, wakes-NAME, but not one that is named.
+    Of the workers with the same `name`, one holds the lease and the others stand by.
+    The holder renews the lease and polls twice a second, even when it is idle.
+
+    Options:
+
+    - `pattern` selects streams. `*` stands for one whole segment of a name, and `**`
+      for any number of segments.
+    - `lanes` is how many streams are handled at once. The streams take turns.
+    - `lease` is how many seconds a standby waits after this worker dies. The lease is
+      not renewed while a job holds the GIL, so it must be longer than such a job.
+    - With `cancel_on_delete=False`, a job continues when its stream is deleted or
+      expires. By default it is cancelled, so a handler deletes its own stream last.
+    - With `wake_events=False`, the worker skips the events in other subscriptions' wake
+      streams, which a pattern such as `**` selects.
+    - `wake_stream` is the stream through which the server wakes workers. The worker
+      creates and trims the default, `wakes-NAME`, and stops trimming with a warning if
+      that stream has other data. It never trims a stream that you name.
+
+    Failures:
+
+    - If the handler raises, the message is retried after at least 100 ms, doubling up
+      to a minute. If there is no other work, a standby takes over, or else this worker
+      continues after 0.75 s.
+    - If a message cannot be read, or the handler returns a generator or a future, the
+      error is reported and the stream pauses for up to 6.4 s. This does not increase
+      `job.attempt`.
+    - If the process dies, the next worker repeats the running jobs after the lease.
+    - If the server is unreachable, the worker reports the cause and keeps trying. It
+      obeys `Retry-After` for at most a quarter of a lease that it holds. When the lease
+      may have expired, it cancels the running jobs, which count neither as attempts nor
+      as crashes. Finished jobs are acknowledged later.
+    - If data is trimmed or expires before its turn, the loss is logged. After a trim,
+      the stream's next job has the amount in `job.skipped_bytes`.
+    - If the bucket is full or a proxy returns an error page, the worker reports the
+      cause and retries for the bucket's `retry_for` seconds. Then `run` raises
+      `UrsulaError`. The error `limit-exceeded`, from a bucket without room for the
+      subscription itself, is retried without a limit.
     """
 
     bucket: AsyncBucket
@@ -85,11 +122,19 @@ class AsyncWorker:
         self._hold = 0.0  # the retries of those streams wait until then
 
     def stop(self, grace: float = 20) -> None:
-        """Start no more jobs, and cancel the running ones after grace seconds."""
+        """Start no more jobs, and cancel the running ones after `grace` seconds.
+
+        Jobs that finish in time are acknowledged. The others do not count as attempts,
+        and `run` releases the lease and returns without waiting for them. A server
+        that does not respond delays that by up to half a lease.
+        """
         self._deadline = min(self._deadline, time.monotonic() + grace)
 
     async def run(self) -> None:
-        """Work until stop is called, or the server refuses the subscription."""
+        """Handle messages until `stop` is called.
+
+        Raises `UrsulaError` if the subscription is deleted or the server refuses it.
+        """
         if not self._running.acquire(blocking=False):
             raise RuntimeError("the worker already runs, here or in a parent process")
         try:

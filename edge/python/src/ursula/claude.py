@@ -37,9 +37,11 @@ _MAX_ID_UNITS = 1024
 
 
 class SessionStore(_Protocol):
-    """Keeps each transcript in a JSON stream below prefix. Tasks may share it.
+    """A session store for the Claude Agent SDK. Pass it as `session_store`.
 
-    With ttl_seconds, a new session expires once nobody has used it for so long. An
+    Each transcript is a JSON stream below `prefix`. Tasks may share the store.
+
+    With `ttl_seconds`, a new session expires after that many seconds without use. An
     append or a load renews all its transcripts, at most once in a quarter of the TTL.
     """
 
@@ -67,8 +69,8 @@ class SessionStore(_Protocol):
     async def append(self, key: SessionKey, entries: list[SessionStoreEntry]) -> None:
         """Store entries atomically.
 
-        After a failure, an equal next append to the transcript counts as its repeat,
-        and the entries are stored once.
+        After a failure, if the next append to the transcript has the same entries, it
+        counts as a retry, and the entries are stored once.
         """
         attrs = _creation_attrs(key)
         if not all(isinstance(entry, dict) for entry in entries):

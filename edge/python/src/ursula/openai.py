@@ -31,9 +31,10 @@ _Numbered = list[tuple[int, TResponseInputItem]]
 
 
 class Session:
-    """Keeps a conversation in one JSON stream. Tasks and processes may share that.
+    """A session for the OpenAI Agents SDK, stored in one JSON stream below `prefix`.
 
-    With ttl_seconds, a new session expires once nobody has used it for so long.
+    Several tasks and processes may use the same session. With `ttl_seconds`, a new
+    session expires after that many seconds without use.
     """
 
     session_id: str
@@ -70,8 +71,8 @@ class Session:
     async def add_items(self, items: list[TResponseInputItem]) -> None:
         """Store items atomically.
 
-        After a failure, an equal next call on this object counts as its repeat, and
-        the items are stored once.
+        After a failure, if the next call on this object has the same items, it counts
+        as a retry, and the items are stored once.
         """
         if fields := [{"item": item} for item in items]:
             async with self._appends.call(self.stream):
@@ -105,7 +106,7 @@ class Session:
                 await conflicts.pause(count, head.identity)
 
     async def clear_session(self) -> None:
-        """Remove all items, and delete their data. It takes the permission delete.
+        """Remove all items, and delete their data. This needs the permission `delete`.
 
         The stream stays, or is created: only a write tells a missing session from
         one that the token may not see. After a failure or a cancellation, data may

@@ -27,8 +27,9 @@ export async function closeIfAbandoned(stream: Stream, { seconds = 60, signal }:
 }
 
 /**
- * Is `closeIfAbandoned` for short-lived processes. It returns false at once unless the server's clock shows that the last write is `seconds` old,
- * and otherwise watches for 8 s. The default of 180 covers an outage of two minutes, and then a writer's `timeoutMs` and `backoff.maxDelay`.
+ * Closes an answer whose writer has died, and returns whether it did. Unlike `closeIfAbandoned`, it suits short-lived processes: it
+ * returns false at once unless the last write is `seconds` old by the server's clock, and otherwise watches the stream for 8 s. The
+ * default of 180 covers an outage of two minutes, plus a writer's `timeoutMs` and `backoff.maxDelay`.
  */
 export async function closeIfStale(stream: Stream, { seconds = 180, signal }: { seconds?: number } & Cancel = {}): Promise<boolean> {
   checkSeconds(seconds);

@@ -31,6 +31,7 @@ const sameResponseMs = 10;
 /** The official client begins its live reads while it downloads the stored chunks. In a longer download, they may all have ended. */
 const quickDownloadMs = 50;
 
+/** How a transport reads answers. */
 export interface ResumeOptions {
   /**
    * How long an answer may make no progress, heartbeats included, before it fails. The default of `resumable` is two minutes. Time in which the page

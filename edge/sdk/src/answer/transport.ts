@@ -40,10 +40,12 @@ export function resumable<Send extends ChatRequest, C extends Chunk>(transport: 
 }
 
 /**
- * Returns a `resumable` transport for the same backends as the official one, with the options of the AI SDK's default transport.
- * It reads in a hidden tab, too, and continues a broken read at its offset.
- * Its `giveUpMs` is five minutes by default, so that a page outlasts an outage, and sees `closeIfStale` end an answer.
- * `C` defaults to a type that every chat accepts. To read the chunks yourself, pass `UIMessageChunk`.
+ * Returns a transport for the AI SDK's `Chat` that resumes an answer after a reload, a broken connection or an expired URL. It works
+ * with `chatHandler` and with backends that use `writeAnswer`, and takes the options of the AI SDK's default transport. Unlike
+ * `resumable`, it also reads in a hidden tab, and continues a broken read at its offset.
+ *
+ * `giveUpMs` is five minutes by default, so that a page outlasts an outage, and sees `closeIfStale` end an answer. `C` defaults to a
+ * type that every chat accepts. To read the chunks yourself, pass `UIMessageChunk`.
  */
 export function chatTransport<C extends Chunk = never, M = { id: string; role: string; parts: unknown[] }>(
   { giveUpMs = 300_000, ...options }: BackendOptions<M> & ResumeOptions = {},

@@ -29,6 +29,7 @@ function checked(value: unknown): Stored | undefined {
   return chunk;
 }
 
+/** The options of `writeAnswer`. */
 export interface WriteOptions extends Cancel {
   /**
    * The least time between two appends, from 0 to 2,000 ms. The default is 100. Chunks that arrive meanwhile share the next append.
@@ -52,14 +53,16 @@ export type Generate = (signal: AbortSignal, stored: (toolCallId: string) => Pro
 
 /**
  * Writes an answer, such as `streamText(…).toUIMessageStream()`, to an empty JSON stream, and closes the stream. Each chunk is
- * stored once, and appends are retried until the signal aborts. If the source throws or a chunk cannot be stored, readers get the
- * chunks before it and an error chunk without the details. Then, and if an append is refused or the signal aborts, the source is
- * cancelled, and the promise rejects.
+ * stored once, and appends are retried until the signal aborts.
  *
- * A function is called only once this call is the stream's writer, so a repeated request starts no model and no tool.
+ * If `source` is a function, it is called only after this call has become the stream's writer. A repeated request therefore starts
+ * no model and no tool. If the answer is open and has had another writer, the call rejects with the code `record-mismatch`.
  *
- * To stop an answer from anywhere, close its stream: within 2 s and `gatherMs`, the call rejects with the code `stream-closed`.
- * If the answer is open and has had another writer, the code is `record-mismatch`. After an abort the stream stays open.
+ * If the source throws or a chunk cannot be stored, readers get the earlier chunks, and then an error chunk without the details. In
+ * that case, and also if an append is refused or the signal aborts, the source is cancelled and the promise rejects. After an abort,
+ * the stream stays open.
+ *
+ * To stop an answer from anywhere, close its stream. Within 2 s plus `gatherMs`, the call rejects with the code `stream-closed`.
  */
 export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> | Generate, { gatherMs = 100, messages, signal }: WriteOptions = {}): Promise<void> {
   // A longer interval would hold back heartbeats, and readers would take the writer for dead.

@@ -23,6 +23,7 @@ const pollMs = 50;
 
 const retryMs = 1000;
 
+/** The options of `chatClient`. */
 export type ChatClientOptions = Pick<BackendOptions, "api" | "headers" | "body" | "credentials" | "fetch"> & ResumeOptions;
 
 /** What `follow` uses of the AI SDK's `Chat`. */
@@ -35,17 +36,30 @@ export interface FollowedChat<M> {
   stop: () => Promise<void>;
 }
 
+/** The options of `ChatClient.follow`. */
 export interface FollowChatOptions<M> {
-  /** Is called each time that the chat has got its stored messages. */
+  /** Is called each time the stored messages have been loaded into the chat. */
   onLoad?: (history: History<M>) => void;
   /** Gets the refusal that ends the following, such as one with the `status` 401, or 410 after a deletion. The default is `console.error`. */
   onError?: (error: Error) => void;
 }
 
+/**
+ * A transport for the AI SDK's `Chat` that can also load, follow, stop and delete chats.
+ *
+ * The client sends a chat's POSTs and stops in the order of the calls. A `stop` may miss a question whose files are still being
+ * read, and may stop a question with `parts` that is sent after it in the same tick. If a POST fails, the POSTs that wait for it are
+ * not sent, and fail with the same error. A new request ends the client's earlier reads of that chat, as `chat.stop()` does. Neither
+ * withdraws a POST.
+ */
 export interface ChatClient<C extends Chunk = never> extends Transport<Question, C> {
   /**
-   * Gives a chat its stored messages, resumes an answer in progress, and does so again after another tab has changed the chat.
-   * Temporary failures are retried. The returned function ends that, and the chat's reading.
+   * Loads the stored messages into a chat, resumes an answer in progress, and does so again after another tab has changed the chat.
+   * Temporary failures are retried. Returns a function that stops following, and ends the chat's reading.
+   *
+   * A load replaces the chat's messages, which removes a question that was refused. If a request comes after a failed POST or an
+   * unfinished read, or skips a pending tool call, the earlier messages are loaded again once the chat is idle. The last answer keeps
+   * its error and its unsent approvals.
    */
   follow: <M extends { id: string }>(chat: FollowedChat<M>, options?: FollowChatOptions<M>) => () => void;
   /** Returns what is stored of a chat, in one request. */
@@ -206,7 +220,10 @@ class Follower<M extends { id: string }> {
   }
 }
 
-/** Returns the transport for a backend that is a `chatHandler`. It is a `chatTransport` that uploads only the last message, and has calls for the other routes. */
+/**
+ * Returns the page's transport for a backend that uses `chatHandler`. It is a `chatTransport` that uploads only the last message,
+ * and has methods for the handler's other routes.
+ */
 export function chatClient<C extends Chunk = never>(options: ChatClientOptions = {}): ChatClient<C> {
   const routes = new Routes(options);
   const transport = chatTransport<C>({ ...options, fetch: routes.fetch, prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }) });

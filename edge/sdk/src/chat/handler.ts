@@ -19,6 +19,7 @@ import { StoredChat } from "./store.js";
 export interface ChatRun<M, T = never> {
   /** The stored conversation, as UI messages. It ends with the question, or with the message that a follow-up continues. */
   messages: M[];
+  /** The handler's option `tools`. */
   tools: T | undefined;
   /** Aborts when the answer is stopped, replaced or deleted, and not when the page leaves. */
   abortSignal: AbortSignal;
@@ -26,44 +27,52 @@ export interface ChatRun<M, T = never> {
   experimental_onToolCallStart: (event: { toolCall: { toolCallId: string } }) => Promise<void>;
 }
 
-/** Whose answer it is. */
+/** The user, the chat and the request to which an answer belongs. */
 export interface ChatContext {
+  /** The ID that the option `user` returned. */
   user: string;
+  /** The ID that the page chose for the chat. */
   chatId: string;
   /** The POST, whose body has been read. */
   request: Request;
-  /** Its JSON, with the fields of the transport's option `body`. It comes from the page, unchecked. */
+  /** The parsed body of the POST, including the fields of the transport's option `body`. It is unchecked input from the page. */
   body: Record<string, unknown>;
 }
 
 /** The result of `streamText`, or a stream of UI message chunks. */
 export type ChatAnswer = { toUIMessageStream: () => ReadableStream<Chunk> } | ReadableStream<Chunk>;
 
-/** `M` is the type of a UI message, and `T` that of the tools. The options of a connection, such as `token`, apply to the requests to Ursula. */
+/**
+ * The options of `chatHandler`. `M` is the type of a UI message, and `T` the type of the tools. Connection options, such as `token`,
+ * apply to the requests to Ursula.
+ */
 export interface ChatHandlerOptions<M = never, T extends Tools = Tools> extends ConnectionOptions {
-  /** Ursula's URL. It is required, and its type admits an environment variable. */
+  /** Ursula's URL. It is required; the type includes `undefined` only so that you can pass an environment variable. */
   server: string | undefined;
-  /** A line of the server's `--url-key` file. It is required. */
+  /**
+   * A line of the server's `--url-key` file, with which the handler signs URLs. It is required. For a server without access control,
+   * any 32 characters work.
+   */
   secret: string | undefined;
   /** Returns the ID of the request's user. Without one, the response is 401. */
   user: (request: Request) => string | null | undefined | PromiseLike<string | null | undefined>;
   /** Calls the model. It is called once for each answer. */
   answer: (run: ChatRun<M, T>, context: ChatContext) => ChatAnswer | PromiseLike<ChatAnswer>;
-  /** The page may supply the results of those without `execute`. */
+  /** The chat's tools, which are passed on to `answer`. The page may supply the results of tools without `execute`. */
   tools?: T;
   /** The origins of pages, if they differ from the backend's. */
   origin?: string | readonly string[];
-  /** Gets the work that goes on after a response. A serverless platform needs it. */
+  /** Receives the work that continues after a response. A serverless platform needs it, for example `after` from `next/server`. */
   waitUntil?: (work: Promise<void>) => void;
-  /** The default is the built-in bucket. */
+  /** The bucket for the chats, which must exist and must neither expire nor trim streams. The default is the built-in bucket. */
   bucket?: string;
   /** Ursula's URL for pages. The default is `server`. */
   publicServer?: string;
-  /** How long a signed URL is valid. The default is 600. */
+  /** How many seconds a signed URL is valid. The default is 600. */
   urlSeconds?: number;
-  /** After how much silence an answer's writer counts as dead, as in `closeIfStale`. The default is 180. */
+  /** After how many seconds of silence an answer's writer counts as dead, as in `closeIfStale`. The default is 180. */
   staleSeconds?: number;
-  /** Gets each failure whose details the page does not get. The default is `console.error`. */
+  /** Receives each failure whose details are hidden from the page. The default is `console.error`. */
   onError?: (error: unknown) => void;
 }
 
@@ -207,9 +216,14 @@ class Handler<M, T extends Tools> {
 }
 
 /**
- * Returns the backend of a chat, for all methods on a path and below it. It stores each user's chats in Ursula, and keeps no state.
- * Pages use `chatClient` or `chatTransport`. From a page it takes only a question, pending approvals, and the results of pending client-side tools.
- * `M` defaults to a type that `convertToModelMessages` accepts. To read the messages yourself, annotate `run` with `ChatRun<UIMessage, typeof tools>`.
+ * Returns the backend of a chat, as a function from a `Request` to a `Response`. Route all methods on one path, and on the paths
+ * below it, to that function. The handler stores each user's chats in Ursula, and keeps no state itself.
+ *
+ * Pages use `chatClient` or `chatTransport`. From a page, the handler accepts only a question, pending approvals, and the results of
+ * pending client-side tools.
+ *
+ * `M` defaults to a type that `convertToModelMessages` accepts. To read the messages yourself, annotate `run` with
+ * `ChatRun<UIMessage, typeof tools>`.
  */
 export function chatHandler<M = never, T extends Tools = never>(options: ChatHandlerOptions<M, T>): (request: Request) => Promise<Response> {
   const handler = new Handler(options);

@@ -1,51 +1,88 @@
 import type { Cancel } from "../connection.js";
 import type { Batch } from "../live.js";
 
-/** The next batch of a stream: at most 64 KiB, or one larger message or line. */
+/**
+ * The next batch of a stream, as a worker's handler receives it. A batch has up to 64 KiB, and may exceed that by one message or
+ * line.
+ *
+ * JSON arrives in `messages`, and anything else in `bytes`. Text and NDJSON are split after a line or at the tail, so end each
+ * append with a newline. Lines over 16 MiB and binary streams are split anywhere.
+ */
 export interface Work<T = unknown> extends Batch<T> {
   /** The stream's name. */
   name: string;
-  /** How many bytes before this batch were trimmed before they were acknowledged. If there are any, the batch may be empty. */
+  /**
+   * How many bytes before this batch were deleted by retention or a trim before they were acknowledged. If any were, the batch may be
+   * empty.
+   */
   skippedBytes: number;
   /**
-   * 1 plus the earlier calls at this position of the stream that threw or crashed, in any worker. Those that a stop or an outage of the server
-   * has ended do not count. Give up only with `batch: false`, because a batch may have grown since, and has other messages than the bad one.
+   * 1 plus the number of earlier calls at this position of the stream that threw or crashed, in any worker. Calls that were ended by a
+   * stop or by an outage of the server do not count.
+   *
+   * Give up on a message only with `batch: false`, because a batch also contains good messages. After a change to `batch: false`, the
+   * first message of a failed batch inherits the batch's attempts.
    */
   attempt: number;
   /**
-   * Aborts when the worker stops (after `graceMs`), may have lost its lease, or the stream is deleted. The batch is then not acknowledged,
-   * even if the handler returns. After a deletion, its `reason` is an error with the `code` `stream-deleted`.
+   * Aborts when the worker stops (after `graceMs`), when it may have lost its lease, and within about a second when the stream is
+   * deleted or expires. The batch is then not acknowledged, even if the handler returns. Pass the signal on: a handler that ignores it
+   * may still be running when another worker takes over.
+   *
+   * After a deletion, its `reason` is an error with the `code` `stream-deleted`. The call is not repeated, and an error that it then
+   * throws is not reported to `onError`. So a handler should delete its own stream last, with `stream.handle().delete()`.
    */
   signal: AbortSignal;
 }
 
-/** The first three options are the subscription's configuration. All its workers must have the same. */
+/**
+ * The options of `Bucket.work`. `pattern`, `streams` and `wakeStream` configure the subscription, so they must be the same in all
+ * its workers. A deployment may change any other option. When `signal` aborts, the worker starts no more calls, and stops.
+ */
 export interface WorkOptions extends Cancel {
-  /** Selects streams, also future ones. `*` is one segment of a name, and `**` any number. */
+  /** Selects streams, including future ones. `*` stands for one whole segment of a name, and `**` for any number of segments. */
   pattern?: string;
   /** Selects streams by name. */
   streams?: readonly string[];
-  /** The default is `wakes-ID`, which the worker trims. Subscriptions can share one that you name, and trim. */
+  /**
+   * The stream through which the server wakes workers. The default is `wakes-ID`, which the worker keeps short. A stream that you name
+   * can be shared by several subscriptions, but grows by about 80 bytes a wake unless you trim it.
+   */
   wakeStream?: string;
-  /** Where a new subscription starts in the streams that exist. The default is `tail`, with a warning on the console if that skips data. */
+  /**
+   * Where a new subscription starts in existing streams. The default is `tail`, which logs a warning if it skips data. The option does
+   * not rewind an existing subscription. The data that a fork inherits is never handled.
+   */
   start?: "beginning" | "tail";
-  /** With `false`, each call has one message or line, which is acknowledged before the next. */
+  /**
+   * With `false`, each call has one message or line, which is acknowledged before the stream's next call. By default a call has up to
+   * 64 KiB, all of which is repeated after a failure.
+   */
   batch?: boolean;
-  /** With `true`, each stream that is closed ends with a call that has `closed`, and perhaps no data. */
+  /** With `true`, the handler gets a last call with `closed` for each stream that is closed. That call may have no data. */
   reportClose?: boolean;
-  /** With `false`, a running handler goes on when its stream is deleted, expires or leaves the subscription. */
+  /** With `false`, a running handler continues when its stream is deleted, expires or leaves the subscription. */
   abortOnDelete?: boolean;
   /** With `true`, the handler also gets the wake events in streams that a wildcard selects. */
   wakeEvents?: boolean;
-  /** How long running handlers may go on after `signal` has aborted. New work waits meanwhile. The default is 0. */
+  /**
+   * How long running handlers may continue after the worker's `signal` has aborted, before their own signals abort. The default is 0.
+   * The worker keeps the lease meanwhile, so new work waits.
+   *
+   * If a handler ignores its signal, the worker releases the lease `leaseMs` after the abort. The worker's promise still waits for
+   * that call, which is not acknowledged.
+   */
   graceMs?: number;
-  /** How long the work of a dead worker waits, from 1 s to 10 min. The default is 30 s. */
+  /** The length of the lease, which is how long a standby waits after this worker dies. It is from 1 s to 10 min, and 30 s by default. */
   leaseMs?: number;
   /** How many streams are handled at once. The default is 8. */
   concurrency?: number;
-  /** The subscription's `holder` while this worker has the lease. The default is random. */
+  /** The name that the subscription's status shows as `holder` while this worker has the lease. The default is random. */
   worker?: string;
-  /** Gets each failure, with the stream's name if it concerns one. The default logs those after which the worker goes on. Throw to stop the worker. */
+  /**
+   * Receives each failure, with the stream's name if the failure concerns one stream. By default, failures after which the worker
+   * continues are logged. Throw to stop the worker.
+   */
   onError?: (error: unknown, name?: string) => unknown;
 }
 
