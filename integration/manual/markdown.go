@@ -81,6 +81,7 @@ func parse(path, text string) Page {
 		page    = Page{Path: path}
 		prose   strings.Builder
 		open    *Block
+		indent  string // of the open block's fence, in a list item
 		next    Block
 		seen    = map[string]int{}
 	)
@@ -89,11 +90,12 @@ func parse(path, text string) Page {
 		switch {
 		case fence && open == nil:
 			open = &Block{Line: i + 1, Section: next.Section, Language: language, NotRun: next.NotRun}
+			indent, _, _ = strings.Cut(line, "```")
 			next.NotRun = ""
 		case fence:
 			page.Blocks, open = append(page.Blocks, *open), nil
 		case open != nil:
-			open.Text += line + "\n"
+			open.Text += strings.TrimPrefix(line, indent) + "\n"
 		default:
 			prose.WriteString(line + "\n")
 			next.NotRun = ""
