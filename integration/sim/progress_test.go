@@ -32,7 +32,8 @@ const (
 	// probePrefix begins the names of the streams whose creation a checkpoint must show.
 	probePrefix = "probes/"
 
-	// The bounds of core/cold/DESIGN.md, docs/operate/store-health.md and docs/reference/limits.md.
+	// The bounds of core/cold/DESIGN.md, docs/internals/store-health.md and
+	// docs/reference/limits.md.
 
 	// roundTime bounds a round of a node's jobs in the store, besides their requests.
 	roundTime = 3 * time.Second

@@ -69,7 +69,7 @@ func (e *exchange) String() string {
 }
 
 // needsLeadersStore reports whether a group's leader may have to read cold objects for a request
-// that another server has received. docs/operate/store-health.md lists these requests.
+// that another server has received. docs/internals/store-health.md lists these requests.
 func needsLeadersStore(r *http.Request) bool {
 	has := func(part string) bool { return strings.Contains(r.URL.Path, part) }
 	switch query := r.URL.Query(); r.Method {
