@@ -11,8 +11,8 @@
 //     connection, 408, 429 or 5xx, with exponential backoff or as Retry-After specifies. A plain
 //     Append is not, because it may have been stored. A Producer's append is, because the server
 //     deduplicates it. A 501 ends the call.
-//   - No call retries in silence: see Retry.OnFailure. One that runs out of attempts returns the
-//     last failure.
+//   - Every call that retries reports the cause: see Retry.OnFailure. A call that runs out of
+//     attempts returns the last failure.
 //   - A status 2xx is a success only if the response is the protocol's answer to the request. Any
 //     other, such as a proxy's page, is ErrUnconfirmed and counts as a lost connection.
 //   - A request or response that stalls for two minutes counts as a lost connection. An upload gets
@@ -23,7 +23,7 @@
 //   - Refusals are values: an *Error carries the status and the problem document, and
 //     matches the sentinels of this package with errors.Is.
 //
-// The rest needs Ursula. A Stream has snapshots (Bootstrap, PublishSnapshot), attributes and
+// Other features need Ursula. A Stream has snapshots (Bootstrap, PublishSnapshot), attributes and
 // compare-and-append (AppendIf), DeleteIfExists, and reads and forks at a message number
 // (PagesFrom, Last, CreateFork). A Bucket lists its streams, follows many of them in one request
 // (Follow, Watch) and has transactions. Buckets has the buckets of a server with their settings.
@@ -44,7 +44,7 @@ import (
 	"ursula/core/base/redirect"
 )
 
-// Offset is a position in a stream. It is opaque: only the server makes new ones.
+// Offset is a position in a stream. It is opaque: only the server creates new ones.
 type Offset string
 
 // Offsets that are valid in every stream.
@@ -56,9 +56,15 @@ const (
 // Options adjusts a Stream. Its zero value is ready for use.
 type Options struct {
 	// HTTP sends the requests. The default is a client without an overall timeout, which would
-	// interrupt live reads.
+	// interrupt live reads. The default transport uses HTTP_PROXY and HTTPS_PROXY, except for
+	// loopback addresses, and errors name the proxy.
+	//
+	// Each live read holds a connection or an HTTP/2 stream. If your transport sets
+	// MaxConnsPerHost, live reads can block writes, and the client warns: give the live reads
+	// their own HTTP client. For long-polls over HTTP/1, raise MaxIdleConnsPerHost to the number of
+	// live reads.
 	HTTP *http.Client
-	// Retry is the policy for temporary failures.
+	// Retry is the policy for transient failures.
 	Retry Retry
 	// MaxBatch bounds the bytes of one page or live batch, which is held in memory whole;
 	// 0 is DefaultMaxBatch.
@@ -73,8 +79,8 @@ type Options struct {
 	// PageBytes asks an Ursula server for pages and live batches of at most this size, or one JSON
 	// message; 0 leaves the size to the server.
 	PageBytes int64
-	// OnWarning, if set, is told of likely mistakes, such as a server URL that ends in /v1/stream.
-	// Without it they go to slog's default logger. It may be called concurrently.
+	// OnWarning, if set, receives warnings of likely mistakes, such as a server URL that ends in
+	// /v1/stream. Without it, they go to slog's default logger. It may be called concurrently.
 	OnWarning func(message string)
 }
 

@@ -4,7 +4,10 @@ import { type Connection, type Delivery, pauseAfter } from "./connection.js";
 import { hasCode, hasStatus, isTemporary, UnknownOutcomeError } from "./errors.js";
 import { Scope, sleep, timeoutError } from "./wait.js";
 
-/** Identifies an append, so that the server stores it once however often it is sent. */
+/**
+ * Identifies an append, so that the server stores it once however often it is sent. In each `epoch`, `seq` starts at 0 and has no
+ * gaps. Derive `seq` from your program's durable state.
+ */
 export interface Producer {
   id: string;
   epoch: number;

@@ -14,19 +14,20 @@ import { type WebhookNotification, WebhookVerifier } from "./webhook.js";
 import type { Work, Working, WorkOptions } from "./worker/options.js";
 import { Worker } from "./worker/worker.js";
 
+/** A stream as `Bucket.list` and `Bucket.watch` report it. */
 export interface ListedStream {
   name: string;
   contentType: string;
-  /** The tail. */
+  /** The offset of the stream's tail. */
   offset: string;
   size: number;
   closed: boolean;
   createdAtMs: number;
-  /** It also moves when a read renews a TTL. `watch` on a server of release 0.3 may lack it. */
+  /** The time of the last write, in Unix milliseconds. In a stream with a TTL, a read that renews the TTL also moves this time. */
   lastWriteAtMs?: number;
-  /** Only `list` reports it. */
+  /** Distinguishes the stream from others with the same name. `list` reports it, but `watch` does not. */
   identity?: string;
-  /** With the option `attrs`, if the client may read the stream. */
+  /** The stream's attributes. They are present if you pass the option `attrs` and may read the stream. */
   attrs?: Attrs;
 }
 
@@ -34,19 +35,19 @@ export interface ListedStream {
 export interface DeletedStream {
   name: string;
   contentType: string;
-  /** The bytes that count. */
+  /** The number of bytes that count toward the bucket's usage. */
   size: number;
   forkCount: number;
-  /** The names of those of the first 100 forks that the client may read. They may be deleted too. */
+  /** The names of the stream's first 100 forks, without those that the client may not read. A fork may itself be deleted. */
   forks: string[];
 }
 
 export interface ListOptions extends Cancel {
-  /** Include each stream's attributes. With a server of release 0.3 this takes a request for each stream, and `watch` misses their changes. */
+  /** Include each stream's attributes. */
   attrs?: boolean;
 }
 
-/** The settings of a bucket, as in docs/use/extensions.md. */
+/** The settings of a bucket. docs/use/buckets.md describes them under their names in the HTTP API, such as `ttl_seconds`. */
 export interface BucketSettings {
   ttlSeconds?: number;
   keepBytes?: number;
@@ -99,7 +100,7 @@ function listQuery(prefix: unknown, { attrs }: ListOptions): Record<string, stri
   return attrs ? { prefix: text, attrs: "true" } : { prefix: text };
 }
 
-/** The streams of one bucket on a server. */
+/** The client of one bucket on a server, and the usual starting point. Its streams share its credential and retry settings. */
 export class Bucket {
   readonly name: string;
   readonly #urls: BucketUrls;
@@ -107,7 +108,12 @@ export class Bucket {
   readonly #connection: Connection;
   readonly #webhooks: WebhookVerifier;
 
-  /** `server` is a URL such as `https://streams.example.com`. The default bucket is the one below `/v1/stream/`. */
+  /**
+   * Creates a client, without sending a request. `server` is the server's URL without `/v1/stream`, such as
+   * `https://streams.example.com`. A URL that ends in such a protocol root causes a warning, and is used as it is.
+   *
+   * The option `bucket` names the bucket. The default is the built-in bucket, whose streams are below `/v1/stream/`.
+   */
   constructor(server: string, options: ConnectionOptions & { bucket?: string } = {}) {
     this.name = options.bucket ?? builtIn;
     this.#urls = new BucketUrls(server, this.name);
@@ -117,7 +123,7 @@ export class Bucket {
     this.#webhooks = new WebhookVerifier(this.#connection, `${this.#urls.root}/__ds/jwks.json`);
   }
 
-  /** Creates the bucket, and reports whether it is new. One that exists keeps its settings. */
+  /** Creates the bucket, and returns whether it is new. An existing bucket keeps its settings. */
   async create({ signal, ...settings }: BucketSettings & Cancel = {}): Promise<boolean> {
     if (this.name === builtIn) throw new TypeError("the built-in bucket always exists");
     const fields = Object.entries(settings).map(([name, value]) => [name.replace(/[A-Z]/g, (c) => `_${c.toLowerCase()}`), value] as const);
@@ -131,12 +137,18 @@ export class Bucket {
     }
   }
 
-  /** Returns one of the streams. It shares the bucket's credential, and its provider shares one live request with the others. */
+  /**
+   * Returns the client of a stream, which need not exist yet. The stream uses the bucket's credential, and the document providers of
+   * a bucket's streams share one live request.
+   *
+   * The stream's URL is its short URL if the name has one, and is otherwise below the bucket's root. A name that collides with a
+   * route, such as `streams` or `a/attrs`, throws an error.
+   */
   stream<T = unknown>(name: string): Stream<T> {
     return new Stream(this.#urls.stream(name), this.#client);
   }
 
-  /** Lists the streams whose names begin with a prefix, in order. */
+  /** Lists the streams whose names begin with `prefix`, in the order of their names. */
   list(prefix = "", options: ListOptions = {}): AsyncGenerator<ListedStream> {
     return interruptible(options.signal, (signal) => this.#list(prefix, { ...options, signal }));
   }
@@ -145,7 +157,10 @@ export class Bucket {
     for await (const entry of this.#entries(listQuery(prefix, options), options.signal)) yield await this.#listed(entry, options);
   }
 
-  /** Lists the deleted or expired streams that forks still read, if the client may read them. A server before release 0.8 cannot. */
+  /**
+   * Lists the deleted or expired streams that forks still read, and that therefore still count toward the bucket's quota. It
+   * includes only streams that the client may read.
+   */
   listDeleted(prefix = "", { signal }: Cancel = {}): AsyncGenerator<DeletedStream> {
     return interruptible(signal, (stop) => this.#listDeleted(prefix, stop));
   }
@@ -168,8 +183,9 @@ export class Bucket {
   }
 
   /**
-   * Follows up to 10,000 streams in one request, each from its offset, `"-1"` or `"now"`, across lost connections. It ends
-   * when every stream is closed or refused, or the signal aborts.
+   * Follows up to 10,000 streams in one request, and resumes after a lost connection. `from` maps each stream's name to the offset
+   * at which to start, which may be `"-1"` or `"now"`. The generator ends when every stream is closed or refused, or when the signal
+   * aborts.
    */
   follow<T = unknown>(from: Readonly<Record<string, string>> | ReadonlyMap<string, string>, cancel: Cancel = {}): AsyncGenerator<Update<T>> {
     return interruptible(cancel.signal, (signal) => this.#follow<T>(from, { signal }));
@@ -221,7 +237,10 @@ export class Bucket {
     }
   }
 
-  /** Appends to streams of one affinity key: to all or none, and exactly once as `Stream.append` does. */
+  /**
+   * Appends to several streams that share the affinity key `key`. Either all appends are stored or none, exactly once as with
+   * `Stream.append`. The built-in bucket has no affinity keys.
+   */
   async transact(key: string, operations: readonly Operation[], { signal }: Cancel = {}): Promise<Appended[]> {
     operations = operations.map((o) => ({ ...o, producer: o.producer && { ...o.producer } })); // the caller may reuse them during the retries
     if (this.name === builtIn) throw new TypeError("the built-in bucket has no affinity keys");

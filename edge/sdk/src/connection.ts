@@ -13,24 +13,56 @@ import { abortable, Scope, sleep } from "./wait.js";
 
 export { pauseAfter };
 
+/** How a `Bucket` or `Stream` authenticates, connects and retries. */
 export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
   token?: string;
   /**
-   * Returns a new token or signed URL. It is called while there is none, and after a 401. If it fails or times out, the request is
-   * retried, unless it throws an `UrsulaError` with a status such as 401.
+   * Returns a new token or signed URL. The SDK calls it when it has no credential yet, and after a 401, and then repeats the
+   * request. `timeoutMs` and the request's signal also cover this call.
+   *
+   * If `renew` fails or times out, the request is retried. To fail the request instead, throw an `UrsulaError` with a status such as
+   * 401. If `renew` misuses `signUrl`, or returns something that is not a credential, a read fails after five retries.
    */
   renew?: () => string | Promise<string>;
-  /** How temporary failures are retried. By default after 100 ms to 5 s: appends for a minute, everything else forever. */
+  /**
+   * How transient failures are retried. By default, the pauses grow from 100 ms to 5 s, appends are retried for a minute, and all
+   * other requests without a limit.
+   *
+   * If a response breaks off, the SDK completes it with smaller requests, and each page that arrives resets the count of
+   * `maxRetries`. A snapshot, a JSON message, an append to a Yjs document and the initial listing of `watch` cannot be divided, and
+   * are retried until the link carries them whole. The same holds for one event of `follow`, of a provider's list request or of a
+   * handle's SSE, which has up to 128 KiB, or in a list a whole fold.
+   */
   backoff?: Partial<Omit<BackoffOptions, "onFailedAttempt">> & {
-    /** Gets the cause of each failed attempt. Without it, a call that retries warns once on the console. */
+    /** Receives the cause of each failed attempt. Without this hook, a call that retries warns once on the console. */
     onFailedAttempt?: FailureHook;
   };
-  /** How long a server or `renew` may be silent before the attempt fails. The default is 45 s, three heartbeats. */
+  /**
+   * How long the server or `renew` may be silent before the attempt fails. The default is 45 s, the time of three heartbeats. It
+   * limits the pauses of a response, and not its total duration.
+   *
+   * A request with a body gets another second for each 8 kB, because `fetch` does not show an upload's progress. After an upload of
+   * 8 KiB or more has timed out, that extra time doubles for later uploads of at least half its size on the same `Bucket` or
+   * `Stream`, until one of them is fast again. The server allows a request 10 minutes. A presence message gets 5 s, which double in
+   * the same way.
+   */
   timeoutMs?: number;
+  /**
+   * Replaces the global `fetch`. Its pool needs one connection for each live read, and more for writes. If a small write gets no
+   * response for 5 s while live reads are open, the SDK warns that they may hold all connections. It warns from six live reads on,
+   * or from one with your own `fetch`.
+   *
+   * Browsers allow six connections to an `http://` server. Live reads use up to four of them, and further live reads poll every
+   * second. In a secure context, all tabs share those four. With `https://`, the SDK expects HTTP/2.
+   *
+   * Node's `fetch` ignores `HTTP_PROXY`, unless you set `NODE_USE_ENV_PROXY=1` in a version that supports it, such as Node 24. The
+   * proxy then also receives requests to loopback addresses, with their tokens, unless `NO_PROXY` names the host.
+   */
   fetch?: typeof fetch;
 }
 
+/** The option with which you cancel a call. */
 export interface Cancel {
   signal?: AbortSignal;
 }

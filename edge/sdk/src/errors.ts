@@ -5,13 +5,16 @@ declare module "@durable-streams/client" {
   type BodyInit = NonNullable<RequestInit["body"]>;
 }
 
-/** A refusal by the server. */
+/** The server, or a proxy in front of it, has refused the request. `status` is the HTTP status. */
 export class UrsulaError extends Error {
   override readonly name = "UrsulaError";
 
   constructor(
     readonly status: number,
-    /** As in docs/reference/errors.md, such as `precondition-failed`. Empty for a HEAD, and for a proxy's response. */
+    /**
+     * The error code, such as `precondition-failed`, as listed in docs/reference/errors.md. It is empty for a HEAD request and for a
+     * proxy's response.
+     */
     readonly code: string,
     readonly detail: string,
     readonly headers = new Headers(),
@@ -33,10 +36,20 @@ export class UrsulaError extends Error {
 }
 
 /**
- * The retries of a write have ended without an answer that settles it. It is stored once or not at all: read the stream to find out.
+ * The retries of a write have ended, and the client cannot tell whether the write was stored. It is stored once or not at all, so
+ * read the stream to find out.
  *
- * Release 0.3 threw the last failure itself. So if that is an `UrsulaError`, a handle's `FetchError` or the `TypeError` of `fetch`,
- * this error is also an instance of that class, and has its fields. Test for `UnknownOutcomeError` first.
+ * `cause` is the last failure. If that is an `UrsulaError`, a handle's `FetchError` or the `TypeError` of `fetch`, this error is
+ * also an instance of that class, and has its fields. Therefore, test for `UnknownOutcomeError` first.
+ *
+ * A write succeeds only when Ursula itself acknowledges it. Other responses have these results:
+ *
+ * - After a proxy's own 200 or 408, the write is retried.
+ * - After a proxy's own 401, 413 or 429, the write is not stored. After a proxy's other 4xx, the outcome is unknown.
+ * - A proxy must redirect writes with 307 or 308. If a 301, 302 or 303 turns the write into a GET, the write is retried. If a 303
+ *   keeps `create` or `publishSnapshot` from reaching the server, the call throws the GET's 404.
+ * - After any redirect, an error that a GET could also get, such as 401, 403, 404 or 429, leaves the outcome unknown. `fetch` hides
+ *   the redirect's status, so the error may answer either the write, or a GET that followed a stored write.
  */
 export class UnknownOutcomeError extends Error {
   override readonly name = "UnknownOutcomeError";

@@ -9,13 +9,22 @@ import type { Head } from "./results.js";
 import { type Place, splitAtServer, withQuery } from "./urls.js";
 import { type Attrs, creationHeaders, headersOf } from "./writing.js";
 
-/** Without `offset` or `record`, the fork point is the source's tail. */
+/** The options of `Stream.fork`. Without `offset` or `record`, the fork begins with everything up to the source's tail. */
 export interface ForkOptions {
-  /** An offset that the source has returned. */
+  /** The fork inherits the data before this offset, which the source must have returned. */
   offset?: string;
-  /** The fork inherits the messages 0 to `record - 1` of a JSON stream, so its next message has this number. */
+  /**
+   * The fork inherits the messages 0 to `record - 1` of a JSON stream, so its next message has this number. Any number from the
+   * source's `firstRecord` to its `nextRecord` works, even in the middle of an append.
+   *
+   * A larger number fails with 400 `record-beyond-tail`, a trimmed one with 410 `record-gone`, and a source that is not JSON with
+   * 400 `records-not-numbered`.
+   *
+   * The SDK looks the number up with a HEAD and a read of the source. If the source is replaced after that, the call fails with 400,
+   * or with 409 if the type differs; but with `record: 0`, a JSON replacement is forked.
+   */
   record?: number;
-  /** The source's are not inherited. */
+  /** The fork's attributes. A fork does not inherit those of its source. */
   attrs?: Attrs;
   /** By default, the fork has the source's TTL or time of expiry. */
   ttlSeconds?: number;

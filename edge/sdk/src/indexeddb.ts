@@ -49,7 +49,13 @@ function write(state: IDBObjectStore, pending: IDBObjectStore, data: Uint8Array,
 /** Reports whether an error means that this page has no IndexedDB, or may not use it. */
 const isUnavailable = (error: unknown): boolean => !("indexedDB" in globalThis) || (error instanceof DOMException && error.name === "SecurityError");
 
-/** Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. */
+/**
+ * Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. Where IndexedDB is
+ * absent or throws a `SecurityError`, the storage counts as empty, and only its writes fail.
+ *
+ * The storage's `clear()`, and `indexedDB.deleteDatabase`, erase a document without opening it, so its unsent edits are not
+ * uploaded.
+ */
 export function indexedDbStorage(name: string): Storage & Required<Omit<Storage, "saveIf">> {
   const listeners = new Set<() => void>();
   let opening: Promise<IDBDatabase> | undefined;

@@ -6,15 +6,20 @@ import { UrsulaError } from "./errors.js";
 import { isJson, json } from "./media.js";
 import { withQuery } from "./urls.js";
 
-/** What follows an offset: `messages` in a JSON stream, `bytes` in any other. Both may be empty. */
+/** A piece of a stream: `messages` in a JSON stream, and `bytes` in any other. Both may be empty. */
 export interface Batch<T = unknown> {
   messages: T[];
   bytes: Uint8Array;
-  /** After the batch. */
+  /** The offset after the batch. Pass it to `read` to resume. */
   offset: string;
+  /** Whether the batch reaches the stream's current tail. */
   upToDate: boolean;
+  /** Whether the stream is closed, and nothing follows this batch. */
   closed: boolean;
-  /** The number of the first message, or of the next if there is none. Only `last` and a read by `record` have it. */
+  /**
+   * The number of the batch's first message, or of the next message if the batch is empty. Only `last` and a read by `record` set
+   * it, because the server does not report numbers in a read by offset.
+   */
   firstRecord?: number;
 }
 

@@ -9,14 +9,24 @@ import { hull, Ranges } from "./provider/ranges.js";
 import { Stream } from "./stream.js";
 
 export interface LoroOptions extends ProviderOptions {
-  /** A store to share with the document's other clients. The keys that this one has set last do not time out. It stays yours to destroy. */
+  /**
+   * A store whose contents are shared with the document's other clients as presence. The keys that this client has set last do not
+   * time out. Destroy the store yourself.
+   */
   ephemeral?: EphemeralStore;
 }
 
 /** Loro has no event for an edit that is not committed, or an import without a visible change, so the document is polled. */
 const pollMs = 1000;
 
-/** Keeps a Loro document in a stream, which it creates if there is none. It commits edits that are left open for a second. */
+/**
+ * Keeps a Loro document in a stream, and creates the stream if it is missing. The provider commits uncommitted edits within a
+ * second, and in `flush` and `destroy`. Loro's objects may come from any copy or build of the library.
+ *
+ * A shallow snapshot causes a `writeError`, unless the stream has the history before it, and edits that are concurrent with that
+ * history cause a `readError`. Open an empty document instead. Never publish a shallow snapshot, because clients that start from it
+ * cannot merge such edits.
+ */
 export function connectLoro(doc: LoroDoc, stream: Stream | string, options: LoroOptions = {}): Provider<LoroDoc> {
   // Loro has one build for each kind of bundler, so the class comes from the application's document.
   const Doc = doc.constructor as new () => LoroDoc;

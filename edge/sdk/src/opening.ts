@@ -10,12 +10,16 @@ import { pauseAfter } from "./retries.js";
 import type { Place } from "./urls.js";
 import { Scope, sleep } from "./wait.js";
 
+/** The options of `Stream.open`. */
 export interface OpenOptions {
   /** Begin with the fold of a State stream that has one, instead of its history or snapshot. */
   compacted?: boolean;
   /**
-   * The most stream bytes in a batch. The history then comes in several batches, each read when you ask for it, and only the first
-   * has `reset`. A snapshot or a JSON message that is larger comes whole. By default, the whole history is one batch.
+   * The maximum number of stream bytes in a batch. By default, the whole history is one batch, which is held in memory. With this
+   * option, the history arrives in several batches, each read when you ask for it, and only the first has `reset`.
+   *
+   * A snapshot, a JSON message or an append to a Yjs document that is larger arrives whole. Other batches of bytes may end inside an
+   * append. A relay must allow the requests that this option needs: HEAD, the snapshot's own route, and reads with `max_bytes`.
    */
   maxBytes?: number;
 }

@@ -6,15 +6,19 @@ import { pager, readWhole } from "./resume.js";
 import { longPoll } from "./slots.js";
 import { withQuery } from "./urls.js";
 
-/** Without `offset` or `record`, a read begins at the start. */
+/** The options of `Stream.read`. Without `offset` or `record`, a read begins at the start of the stream. */
 export interface ReadOptions extends Cancel {
-  /** An offset that the stream has returned, `"-1"` or `"now"`. */
+  /** Where to begin: the `offset` of an earlier batch or append, `"-1"` for the start, or `"now"` for the tail. */
   offset?: string;
-  /** The number of the first message to read from a JSON stream. Every batch then has `firstRecord`. */
+  /**
+   * The number of the first message to read from a JSON stream, counted from 0. Every batch then has `firstRecord`. A number beyond
+   * the tail fails with 400 `record-beyond-tail`, and a trimmed one with 410 `record-gone`. With `maxBytes`, the first batch has one
+   * message.
+   */
   record?: number;
-  /** The most stream bytes in a batch. A JSON message that is larger comes whole. */
+  /** The maximum number of stream bytes in a batch. A JSON message that is larger arrives whole. */
   maxBytes?: number;
-  /** Go on at the tail, until the stream is closed or the signal aborts. */
+  /** Keep following the stream at its tail, until the stream is closed or the signal aborts. */
   live?: boolean;
 }
 

@@ -9,7 +9,10 @@ export interface Snapshot {
   digest: string;
 }
 
-/** A batch of a document. With `reset`, it replaces everything before it: the state is `snapshot`, if any, and the batch. */
+/**
+ * A batch from `Stream.open`. If `reset` is set, discard your state, and rebuild it from `snapshot`, if there is one, and this
+ * batch.
+ */
 export interface DocumentEvent<T = unknown> extends Batch<T> {
   reset: boolean;
   snapshot?: Snapshot;
@@ -17,17 +20,21 @@ export interface DocumentEvent<T = unknown> extends Batch<T> {
   truncated?: boolean;
 }
 
-/** What tells a stream from others of its name. A server of release 0.3 reports neither field. */
+/** The fields that distinguish a stream from others with the same name. */
 export interface Origin {
-  /** Stays the same through a restore and in a copy. A stream that is created again has another. */
+  /**
+   * The stream's identity. It stays the same through a restore and in a copy, but a stream that is deleted and created again gets a
+   * new one.
+   */
   identity?: string;
-  /** Differs in a copy, whose offsets are its own. */
+  /** When the stream was created. It differs in a copy, which also has its own offsets. */
   createdAt?: string;
 }
 
+/** The state of a stream, as `Stream.head` returns it. */
 export interface Head extends Origin {
   contentType: string;
-  /** The tail. */
+  /** The offset of the stream's tail. */
   offset: string;
   etag: string;
   closed: boolean;
@@ -44,7 +51,7 @@ export interface Head extends Origin {
   /** The SHA-256 of the bytes from `digestStart` to the tail, as `sha-256=:BASE64:`. */
   digest?: string;
   digestStart?: string;
-  /** The URL path of a fork's source, if the client may read that. A server before release 0.8 does not report it. */
+  /** The URL path of a fork's source, if the client may read the source. */
   forkedFrom?: string;
   /** With `forkedFrom`: the offset of the source at which the fork diverges. */
   forkOffset?: string;

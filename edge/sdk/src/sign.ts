@@ -4,11 +4,15 @@ import { BucketUrls, builtIn, withQuery } from "./urls.js";
 
 /** What a signed URL grants: one stream, or all whose names begin with a prefix. */
 export type Permission = ({ name: string; prefix?: never } | { prefix: string; name?: never }) & {
-  /** Omit it for the built-in bucket. `"v1"` is refused, because it may be the name of a tenant. */
+  /**
+   * The bucket's name. Omit the key for the built-in bucket. `"v1"` is refused, because it may be the name of a tenant.
+   *
+   * A `bucket` or `name` that is present but empty or `undefined` throws a `TypeError`, because it would select other streams.
+   */
   bucket?: string;
-  /** The default is `["read"]`. */
+  /** The operations that the holder may perform. If it is omitted or `undefined`, the URL grants only reading. */
   may?: readonly ("read" | "append" | "create" | "delete")[];
-  /** How long it is valid. The default is ten minutes. */
+  /** How long the URL is valid. If it is omitted or `undefined`, the URL lasts ten minutes. */
   seconds?: number;
   /** Names the holder in the server's log and limits. */
   subject?: string;
@@ -40,7 +44,11 @@ export async function signToken(secret: string, permission: Permission): Promise
   return `${signed}.${toBase64Url(new Uint8Array(await crypto.subtle.sign("HMAC", key, encodeText(signed))))}`;
 }
 
-/** Returns a signed URL on a server: that of the stream, or for a prefix one that an `EventSource` can follow. */
+/**
+ * Returns a signed URL. With `name`, it is the URL of that stream. With `prefix`, it is a URL at which an `EventSource` can watch
+ * the matching streams. `secret` is a line of the server's `--url-key` file and grants everything, so call this function only on a
+ * backend.
+ */
 export async function signUrl(server: string, secret: string, permission: Permission): Promise<string> {
   const urls = new BucketUrls(server, permission.bucket ?? builtIn);
   const token = await signToken(secret, permission);

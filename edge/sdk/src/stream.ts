@@ -21,9 +21,15 @@ import { append, type Appended, type AppendOptions, type Attrs, checkAttrs, type
 
 export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, ForkOptions, Head, Origin, Snapshot };
 
-/** One stream, with Ursula's extensions. `T` is the type of its JSON messages, which is not checked. */
+/**
+ * The client of one stream. Get one from `Bucket.stream`, or construct one from a URL. `T` is the type of the stream's JSON
+ * messages, which is not checked at run time.
+ *
+ * Calls copy their data and options before the first request, so you may reuse both while a call is retrying. A header value that
+ * cannot be sent throws a `TypeError`.
+ */
 export class Stream<T = unknown> {
-  /** Without a token. */
+  /** The stream's URL, without a token. */
   readonly url: string;
   /** @internal */
   readonly client: Client;
@@ -31,7 +37,7 @@ export class Stream<T = unknown> {
   readonly place: Place;
   #connection: Connection;
 
-  /** `url` may be a signed URL. */
+  /** Opens a stream by its URL, without sending a request. `url` may be a short URL, a URL below any protocol root, or a signed URL. */
   constructor(url: string | URL, options?: ConnectionOptions);
   /** @internal */
   constructor(url: string | URL, client: Client);
@@ -52,19 +58,59 @@ export class Stream<T = unknown> {
     return stream;
   }
 
-  /** How temporary failures are retried. */
+  /** The settings by which transient failures are retried. */
   get backoff(): Readonly<BackoffOptions> {
     return this.#connection.backoff;
   }
 
-  /** Returns the official client's handle, with this stream's credential and exactly-once appends. */
+  /**
+   * Returns the official client's `DurableStream` for this stream, for libraries that expect one. The handle uses this stream's
+   * credential, appends exactly once, and retries as the SDK does. It keeps the official client's errors and JSON rules. A handle
+   * that writes needs the stream's type, as in `stream.handle({ contentType })`.
+   *
+   * **A handle's `delete()` is repeated after a lost response, and can then delete a new stream of the same name.** Use
+   * `Stream.delete` instead.
+   *
+   * Reading through a handle:
+   *
+   * - `bodyStream()` and `textStream()` deliver the last data of a closed stream, which the official client can drop.
+   * - A stream of type `text/event-stream` is read like any other text. The response's `headers` show that type in capitals.
+   * - `head` retries like any read. To make it fail at once, pass `backoffOptions` with `maxRetries: 0`.
+   * - `timeoutMs` applies, except to the wait of a long-poll, which the server decides. An SSE response may be silent for 45 s, or
+   *   for `timeoutMs` if that is longer.
+   *
+   * Writing through a handle:
+   *
+   * - `create` retries a full bucket for up to 15 s, and within `maxRetries`. It then throws the 429, even if the handle's signal
+   *   ended the wait. Appends to a full bucket fail at once.
+   * - Concurrent appends share requests and keep their order. An append of a promise is queued when the promise resolves. An append
+   *   that was aborted, or whose outcome is unknown, may still arrive after later ones.
+   * - To use your own producer with `append`, `appendStream` or `close`, pass either `producer`, or all of `producerId`,
+   *   `producerEpoch` and `producerSeq`. Such a write gets its own request. The official client by itself ignores these options.
+   * - Other options of `Stream.append`, such as `ifMatch`, throw a `TypeError`. Likewise, `Stream.append` refuses the handle's
+   *   options `seq` and `producerId`.
+   * - An `IdempotentProducer` that you construct sends its own requests, without the SDK's checks.
+   *
+   * Using `writable()`:
+   *
+   * - A write resolves as soon as it is queued. Only `close`, which also closes the stream, confirms that all writes are stored. In
+   *   a JSON stream, each write must consist of whole messages.
+   * - Requests are retried without a time limit. After the first failure, later writes are not sent, `write`, `close` and `pipeTo`
+   *   reject with the cause, and the stream stays open. Without `onError`, the failure also logs a warning.
+   * - Pending writes keep Node running, but `process.exit` drops them, with a warning.
+   * - **Do not reuse a `producerId`.** The server drops the new writer's first requests as duplicates, which causes only a warning.
+   *   By default, each writer has a new ID.
+   */
   handle(options: HandleOptions = {}): DurableStream {
     return new Handle(this.url, this.client, options);
   }
 
-  /** Creates a JSON stream. If it exists with other options, the error has status 409. */
+  /** Creates a JSON stream. The call is safe to repeat, but fails with status 409 if the stream exists with other options. */
   create(): Promise<void>;
-  /** Creates the stream. If it exists with other options, the error has status 409. */
+  /**
+   * Creates the stream with these options. The call is safe to repeat, but fails with status 409 if the stream exists with other
+   * options.
+   */
   // eslint-disable-next-line @typescript-eslint/unified-signatures -- an optional parameter would change `Parameters` of this method
   create(options: CreateOptions & Cancel): Promise<void>;
   async create(options: CreateOptions & Cancel = { contentType: json }): Promise<void> {
@@ -74,8 +120,18 @@ export class Stream<T = unknown> {
   }
 
   /**
-   * Creates `target` as a fork of this stream, and returns it. The target's credential must also permit reading this stream.
-   * The call can be repeated. If the target exists, but is not such a fork, the error has status 409.
+   * Creates `target` as a fork of this stream, and returns `target`. The fork begins with this stream's data up to the tail, an
+   * `offset`, or a message's number (`record`). The target's credential must also permit reading this stream.
+   *
+   * The call is retried, and safe to repeat. If the fork exists already, the call succeeds and changes nothing, even if the source
+   * has since grown, or was trimmed or deleted. If the target is another stream, or has other options, the call fails with status
+   * 409.
+   *
+   * @example
+   * ```ts
+   * const retry = await run.fork(bucket.stream("runs/2"), { record: 2 }); // inherits the messages 0 and 1
+   * const { forkedFrom, nextRecord } = await retry.head(); // the source's path, and 2
+   * ```
    */
   async fork<F extends Stream>(target: F, options: ForkOptions & Cancel = {}): Promise<F> {
     if (!(#connection in Object(target))) throw new TypeError("the target of a fork is a Stream, such as bucket.stream(name)");
@@ -83,19 +139,26 @@ export class Stream<T = unknown> {
     return target;
   }
 
+  /** Returns the stream's attributes: its title and metadata. */
   async attrs({ signal }: Cancel = {}): Promise<Attrs> {
     return (await this.#connection.request(extensionUrl(this.place, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
   }
 
-  /** Replaces all attributes. It takes the `create` permission. */
+  /** Replaces all attributes of the stream. It needs the permission `create`. */
   async setAttrs(attrs: Attrs, { signal }: Cancel = {}): Promise<void> {
     checkAttrs(attrs);
     await this.#connection.request(extensionUrl(this.place, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
   }
 
   /**
-   * Yields the stream's batches up to its tail, and with `live` beyond it. The last batch before the tail is `upToDate`, and may
-   * be empty. If the signal aborts, a live read ends, and any other throws.
+   * Yields the stream's data in batches, up to the tail. With `live`, it then keeps following the stream until the stream is closed.
+   * Each batch is requested when your loop asks for it.
+   *
+   * A read yields at least one batch. The batch that reaches the tail has `upToDate`, and may be empty. After a lost connection, the
+   * read resumes without a gap or a repeat. It fails with status 410 if retention has deleted its next message.
+   *
+   * If the signal aborts, a live read ends normally, and any other read throws. A read closes its connection when its signal aborts,
+   * when the generator's `return` is called, or when a `ReadableStream` around it is cancelled.
    */
   read({ signal, ...options }: ReadOptions = {}): AsyncGenerator<Batch<T>> {
     checkPosition(options);
@@ -103,27 +166,45 @@ export class Stream<T = unknown> {
     return interruptible(signal, (stop) => new Reading<T>(this.#connection, this.url, options.maxBytes, stop).batches(options));
   }
 
-  /** Returns the last `count` messages of a JSON stream, or all that it has, with `firstRecord`. Follow it from the batch's `offset`. */
+  /**
+   * Returns one batch with the last `count` messages of a JSON stream, or with all messages if there are fewer. `firstRecord` is the
+   * number of the first of them. To follow the stream from there, read from the batch's `offset`.
+   */
   async last(count: number, { signal }: Cancel = {}): Promise<Batch<T>> {
     return readLast(this.#connection, this.url, count, signal);
   }
 
+  /** Returns the stream's current state, such as its tail, its message numbers and whether it is closed, without reading its data. */
   async head({ signal }: Cancel = {}): Promise<Head> {
     return fetchHead(this.#connection, this.url, signal);
   }
 
   /**
-   * Appends a value as one JSON message, exactly once. For a string, use `appendAll`. It throws `UnknownOutcomeError` if the
-   * retries end without an answer that settles the append.
+   * Appends a value as one JSON message, even if the value is an array. The message is stored exactly once, even if a response is
+   * lost or the browser repeats the request: the SDK gives the append a temporary producer, and retries it for a minute.
+   *
+   * If the call throws `UnknownOutcomeError` or is aborted, the append is stored once or not at all, so read the stream before you
+   * call again. After any other error, the append is not stored. Concurrent calls succeed or fail independently, and are stored in
+   * no particular order.
+   *
+   * The value is encoded with `JSON.stringify`, whose rules apply to everything inside it. A string throws a `TypeError`, because it
+   * may be JSON already; store one with `appendAll([text])`. So does `undefined`, a function, binary data, a `Promise`, `Map`,
+   * `Set`, `Blob` or `ReadableStream`.
    */
   append(value: T, options?: WriteOptions & { contentType?: undefined }): Promise<Appended>;
-  /** Appends data that is encoded already, exactly once. A JSON stream stores each element of an array as a message. */
+  /**
+   * Appends text, bytes or already encoded JSON, exactly once. An array of numbers counts as bytes. A JSON stream stores each
+   * element of an encoded array as a separate message.
+   */
   append(data: string | Uint8Array, options: AppendOptions & WriteOptions): Promise<Appended>;
   async append(value: unknown, options: WriteOptions & { contentType?: string } = {}): Promise<Appended> {
     return append(this.client, this.#connection, this.url, encode(value, options.contentType), options);
   }
 
-  /** Appends each value as a JSON message: all or none, and exactly once. Only an append that closes the stream may have no values. */
+  /**
+   * Appends each value as a JSON message. Either all values are stored or none, exactly once as with `append`. An empty list throws
+   * a `TypeError`, unless the call has the option `close`.
+   */
   async appendAll(values: readonly T[], options: WriteOptions = {}): Promise<Appended> {
     const content = encodeAll(values);
     refuseOptions(options, ["contentType"], "the values are stored as JSON");
@@ -131,21 +212,33 @@ export class Stream<T = unknown> {
     return append(this.client, this.#connection, this.url, content, options);
   }
 
-  /** Ends the stream, so that it takes no more appends and live reads end. It returns the final offset, and can be repeated. */
+  /** Closes the stream, so that it accepts no more appends and live reads finish. It returns the final offset, and is safe to repeat. */
   async close({ signal }: Cancel = {}): Promise<{ offset: string }> {
     const { offset } = await append(this.client, this.#connection, this.url, { body: new Uint8Array() }, { close: true, signal });
     return { offset };
   }
 
   /**
-   * Deletes the stream, and reports whether it has deleted one. Without `missingOk`, a missing stream is an error.
-   * If the client may read the stream, a retry spares a later stream of the same name.
+   * Deletes the stream, and returns whether it deleted one.
+   *
+   * The call sends a HEAD, and then a DELETE with the stream's identity, so that a retry cannot delete a newer stream of the same
+   * name. A relay must allow and forward the header `Stream-Identity-Match`. Without the permission `read`, the DELETE has no
+   * identity.
+   *
+   * If the stream is missing, or is replaced after the HEAD, the call fails with status 404, 410 or 412. With `missingOk`, it
+   * returns `false` instead. After a lost response, those statuses count as success.
    */
   async delete(options: DeleteOptions = {}): Promise<boolean> {
     return remove(this.#connection, this.url, options);
   }
 
-  /** Reads the snapshot and everything after it in one request, or in smaller ones if that is cut. `parts` are the appends of a stream that is not JSON. */
+  /**
+   * Returns the stream's snapshot and everything after it. In a stream that is not JSON, `parts` holds the single appends.
+   * `truncated` means that retention has deleted the first messages and no snapshot replaces them, as in a trimmed State stream.
+   *
+   * The history is downloaded in one compressed response, or in smaller requests if that breaks off, and is held in memory whole.
+   * For a long history, use `open` with `maxBytes`.
+   */
   bootstrap({ signal }: Cancel = {}): Promise<Bootstrap<T>> {
     return this.load(signal, true);
   }
@@ -170,8 +263,12 @@ export class Stream<T = unknown> {
   }
 
   /**
-   * Opens a document by its bootstrap and follows it, across lost connections, until it is closed or the signal aborts. If
-   * the server no longer has the reader's offset, it starts again with another `reset`. A trimmed State stream begins with its fold.
+   * Yields the stream's snapshot and history, and then follows the stream until it is closed or the signal aborts. It resumes after
+   * a lost connection.
+   *
+   * The first batch has `reset`. If the server can no longer serve the reader's offset, for example after a trim, `open` starts
+   * again with another `reset`. Once retention has trimmed a compacted State stream, `open` begins with its fold, even without
+   * `compacted`.
    */
   open({ compacted, maxBytes, signal }: OpenOptions & Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
     checkMaxBytes(maxBytes);
@@ -179,8 +276,8 @@ export class Stream<T = unknown> {
   }
 
   /**
-   * Publishes the state after all messages before `offset`, and returns its digest. With `replaces`, the current snapshot
-   * must have that digest. If another client was first, the error has status 409.
+   * Publishes `data` as the application's state after all messages before `offset`, and returns the snapshot's digest. With
+   * `replaces`, the current snapshot must have that digest. If another client has published first, the call fails with status 409.
    */
   async publishSnapshot(offset: string, data: string | Uint8Array, options: { contentType?: string; replaces?: string } & Cancel = {}): Promise<string> {
     const headers = headersOf({ "Content-Type": options.contentType ?? binary, "Stream-Snapshot-Match": options.replaces });
@@ -188,7 +285,7 @@ export class Stream<T = unknown> {
     return header(await this.#connection.request(extensionUrl(this.place, "snapshot", offset), init), "Stream-Snapshot-Digest");
   }
 
-  /** Deletes the data before an offset, which must not be after the snapshot. */
+  /** Permanently deletes the data before `offset`, which must not be later than the stream's snapshot. */
   async trim(offset: string, { signal }: Cancel = {}): Promise<void> {
     await this.#connection.request(extensionUrl(this.place, "retention", offset), { method: "PUT", signal, proof: statusIs(204) });
   }

@@ -6,50 +6,79 @@ import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.
 import type { Content } from "./messages.js";
 import { isCreated, statusIs } from "./proofs.js";
 
+/** The attributes of a stream, which label it in listings. */
 export interface Attrs {
   title?: string;
   metadata?: Record<string, unknown>;
 }
 
+/** The options of `Stream.create`. */
 export interface CreateOptions {
+  /** The stream's media type, such as `application/json`. If JavaScript code omits it, the stream is `application/octet-stream`. */
   contentType: string;
   attrs?: Attrs;
+  /** The stream expires after this many seconds without use. `0` makes it expire at once, and causes a warning. */
   ttlSeconds?: number;
-  /** Creates a stream again that a restore has lost, so that providers upload their copies of it. */
+  /** Recreates a stream that a restore has lost with its former identity, so that document providers upload their copies of it. */
   identity?: string;
 }
 
+/** The content type and the conditions of an append. */
 export interface AppendOptions {
   contentType: string;
-  /** Append only if the stream has this ETag. Otherwise the error has status 412. */
+  /** Append only if the stream has this ETag, for example the `etag` from `head`. Otherwise the call fails with status 412. */
   ifMatch?: string;
-  /** Append only if the JSON stream has this many messages. Otherwise the error has status 412. */
+  /** Append only if the JSON stream has exactly this many messages. Otherwise the call fails with status 412. */
   recordMatch?: number;
-  /** Append only if the stream has this identity. Otherwise the error has status 412. A server that reports no identity in `head` ignores it. */
+  /**
+   * Append only if the stream has this identity. Otherwise the call fails with status 412. A server that reports no identity in
+   * `head` ignores this option.
+   */
   identityMatch?: string;
-  /** The SDK has producers of its own. Yours also makes an append exactly-once across a restart of your program, and is retried without a time limit. */
+  /**
+   * Your own producer, in place of the SDK's temporary one. It keeps an append exactly-once across a restart of your program, or an
+   * outage of more than a minute. Such an append is retried for as long as a read, and you can repeat the call after
+   * `UnknownOutcomeError`.
+   *
+   * **Never send different data under a sequence number whose outcome is unknown.** The server may drop it as a duplicate.
+   */
   producer?: Producer;
+  /** Close the stream after this append. */
   close?: boolean;
 }
 
 /** The options of `Stream.append` and `Stream.appendAll`, apart from the content type. */
 export interface WriteOptions extends Omit<AppendOptions, "contentType">, Cancel {
   /**
-   * Create the stream if it is missing, with these settings. A stream that exists keeps its own. A missing stream fails
-   * `ifMatch`, `identityMatch` and a `recordMatch` above 0, so the error then has status 404.
+   * Create the stream if it is missing, optionally with these settings. If the stream exists, or another writer creates it first,
+   * the append is stored there and the stream keeps its own settings. Only a missing stream needs the permission `create`.
+   *
+   * A missing stream is not created in these cases:
+   *
+   * - The append has `ifMatch`, `identityMatch` or a `recordMatch` above 0. The call fails with status 404.
+   * - Your own `producer` has a `seq` above 0. The call fails with 409 `producer-sequence-gap`.
+   * - The stream is deleted, but forks keep its name. The call fails with status 410.
+   *
+   * If a response is lost and the stream is deleted before the retry, the result is either `UnknownOutcomeError`, or a new stream
+   * that has the append once.
    */
   create?: boolean | Pick<CreateOptions, "attrs" | "ttlSeconds">;
-  /** The append takes all the producer's numbers up to this one. */
+  /** Makes the append use up all of the producer's sequence numbers from `seq` to this one. */
   lastSeq?: number;
-  /** The most seconds of a `Retry-After` that are obeyed. */
+  /** The longest `Retry-After` that the append obeys, in seconds. */
   maxRetryAfter?: number;
 }
 
+/** The result of an append. */
 export interface Appended {
+  /** The offset after the appended data. */
   offset: string;
-  /** For the next conditional append. A duplicate may have none, and in a transaction only an operation with `ifMatch` has one. */
+  /**
+   * The ETag to pass as `ifMatch` in the next conditional append. A duplicate may have none, and in a transaction only an operation
+   * with `ifMatch` has one.
+   */
   etag?: string;
-  /** The server had the append of your `producer` already. */
+  /** Whether the server had already stored this append of your own `producer`. */
   duplicate: boolean;
 }
 

@@ -11,11 +11,18 @@ import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
 
 export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOptions {
-  /** An `Awareness` of `y-protocols`, to share with the document's other clients. It stays yours to destroy. */
+  /** An `Awareness` of `y-protocols`, whose state is shared with the document's other clients as presence. Destroy it yourself. */
   awareness?: A;
   /**
-   * Marks the document, for good, as one that keeps deleted content, which versions made with `Y.snapshot` need. Every provider that
-   * sees the mark sets its document's `gc` to false. `false` removes no mark: it only silences the warning about `gc: false` without one.
+   * Permanently marks the document as one that keeps deleted content, which versions from `Y.snapshot` need. Every provider that
+   * sees the mark sets its document's `gc` to false. Each subdocument needs its own mark.
+   *
+   * `flush` also waits for the mark, but the mark never counts as `pending`. If the server refuses the mark, for example from a
+   * reader or in a closed stream, a client without edits warns once and is `synced`. It tries again when it reconnects, and before
+   * its first edit.
+   *
+   * If a document has `gc: false` but no mark, the provider warns once on the console. `keepHistory: false` silences that warning,
+   * and does not remove a mark.
    */
   keepHistory?: boolean;
 }

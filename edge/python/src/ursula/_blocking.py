@@ -35,7 +35,7 @@ def _method(
 
 
 class Writer:
-    """Is AsyncWriter for synchronous code. A thread sends the appends."""
+    """The synchronous form of `AsyncWriter`. A thread sends the appends."""
 
     def __init__(self, writer: AsyncWriter) -> None:
         self._async = writer
@@ -52,7 +52,7 @@ class Writer:
 
 
 class Stream:
-    """Is AsyncStream for synchronous code. Threads may share it."""
+    """The synchronous form of `AsyncStream`. Threads may share it."""
 
     def __init__(self, stream: AsyncStream) -> None:
         self._async, self.name, self.url = stream, stream.name, stream.url
@@ -93,7 +93,10 @@ class Stream:
 
 
 class Bucket:
-    """Is AsyncBucket for synchronous code. Threads may share it."""
+    """The synchronous form of `AsyncBucket`, which describes the arguments.
+
+    Threads may share it. Use it in a `with` statement, or call `close` at the end.
+    """
 
     def __init__(
         self,

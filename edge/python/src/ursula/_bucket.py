@@ -18,11 +18,55 @@ from ._urls import BUILT_IN, listing_path, locate, root_path, server_url, traili
 
 
 class AsyncBucket:
-    """A bucket of a server. Keep it: it has the connections.
+    """The client of one bucket on a server, for asyncio.
 
-    Failures that can pass are retried for retry_for seconds, and given to on_retry.
-    http is a client with your own TLS, proxy, auth or timeout. You close it yourself.
-    json_default converts dates, models and the like, as default of json.dumps does.
+    Keep one for the life of your program, because it holds the connections. Tasks may
+    share it, and each call in progress uses one connection. Each event loop and each
+    forked process opens its own connections. An open writer and a running worker stay
+    with the parent process, and raise `RuntimeError` in the child.
+
+    - `server` is the server's URL without `/v1/stream`. A URL that ends in such a root
+      causes a warning.
+    - `bucket` is the bucket's name. The default is the built-in bucket.
+    - `token` is a bearer token.
+    - `retry_for` is the number of seconds for which transient failures are retried.
+      Appends are retried for at most 60 s, and live reads and workers without a limit.
+    - `on_retry` receives the error of each failed attempt. Without it, the logger
+      `ursula` warns once for each series of failures.
+    - `http` is your own httpx client, for certificates (`verify`), a `proxy`, a
+      `timeout`, or tokens that change (`auth`).
+    - `json_default` converts dates, models and other values in messages and attributes,
+      like `default` in `json.dumps`.
+
+    **Timeouts.** An attempt fails when the server is silent for 45 s, or for the
+    `timeout` of your own httpx client, whose default is 5 s. A slow upload or download
+    is not silence, and a live read waits at least 30 s for new data. A silent server
+    holds a call no longer than `retry_for`, but each attempt gets at least a second,
+    and `retry_for=0` makes one attempt with the whole timeout. To retry after a
+    silence, choose a `timeout` below `retry_for`.
+
+    **Proxies.** The package uses `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and
+    `NO_PROXY`, but always reaches `localhost` and loopback addresses directly. Errors
+    name the proxy, and an unusable proxy setting raises `ValueError`. SOCKS needs
+    `httpx[socks]`.
+
+    **Your own httpx client.** If you pass `http`, mind these points:
+
+    - Lift its limits with `limits=httpx.Limits(max_connections=None,
+      max_keepalive_connections=None)`. Each live read holds a connection. With httpx's
+      defaults, 20 live reads end the reuse of connections, and 100 block all appends.
+      The logger warns at the first limit.
+    - With `http2=True`, a live read can delay an append by a second, and 100 live reads
+      block appends. The logger warns of this. Give live reads a bucket with another
+      client. Threads should use HTTP/1.1, because httpx's HTTP/2 is not thread-safe.
+    - A subclass that overrides `send` returns whole responses, so a response that
+      breaks off is repeated, and not resumed in pages.
+    - The client follows httpx's rules for proxies, so `HTTP_PROXY` also receives
+      loopback requests and their token. `trust_env=False` prevents that.
+    - Create the client in the process that uses it. In another process or a second
+      event loop, calls raise `RuntimeError` and send nothing.
+    - Close the client yourself. Closing the bucket neither closes it nor interrupts its
+      requests.
     """
 
     def __init__(
@@ -73,11 +117,18 @@ class AsyncBucket:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Close the connections, which ends the calls in progress."""
+        """Close the bucket's connections.
+
+        Calls in progress end with `UnavailableError` or `UnknownOutcomeError`, and
+        later calls raise `RuntimeError`.
+        """
         await self._connection.runtime.close()
 
     def stream(self, name: str) -> AsyncStream:
-        """Return a stream, which need not exist. The name is not percent-encoded."""
+        """Return the client of a stream, which need not exist yet.
+
+        Pass the name as it is, without percent-encoding.
+        """
         return AsyncStream(self._connection, self._appender, self._root, name)
 
     def stream_at(self, url: str) -> AsyncStream:
@@ -93,10 +144,23 @@ class AsyncBucket:
     def streams(
         self, prefix: str = "", *, deleted: bool = False, attrs: bool = False
     ) -> AsyncSteps[dict[str, Any]]:
-        """Yield the entries of the listing, in the order of their stream_id.
+        """Yield a dict for each stream whose name begins with `prefix`, in name order.
 
-        With deleted, they are the deleted or expired streams that forks still read.
-        With attrs, the entry of each stream that you may read has its "attrs".
+        The call sends one request for each page. With `deleted`, it lists the deleted
+        or expired streams that forks still read. The main keys are below, and
+        docs/openapi.yaml has the others.
+
+        - `stream_id` is the name to pass to `stream`, and `content_type` is the type.
+        - `status` is `Open` or `Closed`, or `deleted` with the option `deleted`.
+        - `next_offset` is the offset of the tail.
+        - `size` is the number of retained bytes that are not inherited from a source.
+        - `created_at_ms` and `last_write_at_ms` are Unix times in milliseconds. In a
+          stream with a TTL, a read also moves `last_write_at_ms`.
+        - `attrs` has the stream's attributes, or `{}`. It is present with the option
+          `attrs`, if you may read the stream.
+
+        After an error or a cancellation, the iterator continues where it was, like that
+        of `AsyncStream.read`.
         """
         query = {"prefix": prefix} | ({"deleted": "true"} if deleted else {})
         if attrs:

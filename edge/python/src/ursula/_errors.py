@@ -4,7 +4,12 @@ import httpx
 
 
 class UrsulaError(Exception):
-    """A refusal. The code, such as "bucket-full", is empty for a proxy and for HEAD."""
+    """The server or a proxy has refused the request, and a retry cannot help.
+
+    Examples are a full bucket, a redirected write, 501, and any 4xx except 408 and 429.
+    `status` is the HTTP status. `code` is the error code, such as "bucket-full", and is
+    empty for a proxy's response and for a HEAD request.
+    """
 
     def __init__(
         self, status: int, code: str, detail: str, headers: httpx.Headers | None = None
@@ -18,11 +23,18 @@ class UrsulaError(Exception):
 
 
 class UnavailableError(Exception):
-    """The retries have ended. An append was not stored. __cause__ is the reason."""
+    """The retries have run out. If the call was an append, it was not stored.
+
+    The message names the reason, and `__cause__` is the last failure.
+    """
 
 
 class UnknownOutcomeError(Exception):
-    """An append is stored once or not at all. __cause__ is the last failure."""
+    """The client cannot tell whether an append was stored.
+
+    The append is stored once or not at all. Read the stream to find out, or repeat an
+    append that has `record_match`. `__cause__` is the last failure.
+    """
 
 
 class ForeignAnswerError(Exception):

@@ -34,13 +34,13 @@ class Batch:
     """A piece of a stream. A read from its offset continues after it."""
 
     data: bytes
-    """The bytes. A JSON stream has a line for each message, as its digest covers it."""
+    """The raw bytes. In a JSON stream, each message is a line, as in the digest."""
     content_type: str
     offset: str
     up_to_date: bool
     closed: bool
     first_record: int | None = field(default=None, compare=False)
-    """The number of the first message, after last and in a read by record."""
+    """The number of the first message. Only `last` and a read by `record` set it."""
 
     @cached_property
     def messages(self) -> list[Any]:
@@ -92,7 +92,7 @@ class Head:
 
     content_type: str
     offset: str
-    """The tail."""
+    """The offset of the stream's tail."""
     closed: bool
     identity: str | None
     retained_offset: str | None

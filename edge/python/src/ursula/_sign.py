@@ -25,9 +25,12 @@ def sign_url(
     seconds: float = 600,
     subject: str | None = None,
 ) -> str:
-    """Return the signed URL of a stream, or for a prefix one that follows its streams.
+    """Return a signed URL, by default for ten minutes of reading.
 
-    The secret is a line of the server's --url-key file.
+    Pass either the `name` of one stream, or a `prefix` for a URL that watches all
+    streams whose names begin with it. `may` lists the permitted operations, and
+    `subject` names the holder in the server's log and limits. `secret` is a line of the
+    server's `--url-key` file and grants everything, so keep it on a backend.
     """
     key, root = secret.strip().encode(), root_path(bucket)
     if len(key) < 32:

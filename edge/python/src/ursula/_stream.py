@@ -30,7 +30,10 @@ _NO_IDENTITY = "__ds-no-stream"
 
 
 class AsyncStream:
-    """One stream, from a bucket's stream or stream_at. Tasks may share it."""
+    """The client of one stream, for asyncio. Tasks may share it.
+
+    Get one from `AsyncBucket.stream` or `AsyncBucket.stream_at`.
+    """
 
     def __init__(
         self, connection: Connection, appender: Appender, root: str, name: str
@@ -48,9 +51,12 @@ class AsyncStream:
         attrs: Mapping[str, object] | None = None,
         ttl_seconds: float | None = None,
     ) -> None:
-        """Create the stream, unless it exists with these options.
+        """Create the stream, by default for JSON messages.
 
-        If it has other options or attributes, or is closed, the status is 409.
+        Repeating the call succeeds while the stream is open and has these options.
+        Otherwise, for example after `close` or `set_attrs`, it raises an `UrsulaError`
+        with status 409. `ttl_seconds=0` makes the stream expire at once, and logs a
+        warning.
         """
         headers = creation_headers(self.name, self._default, attrs, ttl_seconds)
         await self._put(headers | {"Content-Type": content_type})
@@ -62,11 +68,23 @@ class AsyncStream:
         record_match: int | None = None,
         create: bool | Mapping[str, Any] = False,
     ) -> str:
-        """Store JSON messages exactly once, and return the offset after them.
+        """Append JSON messages exactly once, and return the offset after them.
 
-        With record_match, the stream must have so many messages before.
-        With create, a missing stream is created, unless record_match is above 0.
-        create is True, or has the attrs and ttl_seconds for a new stream.
+        - `close` closes the stream after these messages.
+        - `record_match` makes the append conditional: the stream must have exactly this
+          many messages before it. Such an append is safe to repeat after
+          `UnknownOutcomeError`.
+        - `create` creates the stream if it is missing, even after a deletion. Pass
+          True, or a dict with the `attrs` and `ttl_seconds` of a new stream. An
+          existing stream keeps its own. With a `record_match` above 0, a missing stream
+          is not created, and the call fails with status 404.
+
+        A cancelled append is stored once or not at all. If the bucket's appends to a
+        stream do not overlap, a cancelled one cannot be stored after a later one that
+        begins within a minute.
+
+        Like `close` and `set_attrs`, the call acts on whichever stream has this name,
+        even if that has replaced an earlier one.
         """
         if not messages:
             raise ValueError("an append has at least one message")
@@ -81,10 +99,11 @@ class AsyncStream:
         close: bool = False,
         create: bool | Mapping[str, Any] = False,
     ) -> str:
-        """Store bytes exactly once, and return the offset after them.
+        """Append data exactly once, and return the offset after it.
 
-        Text is stored as UTF-8. A file or an iterable is first read into memory.
-        create is as for append, and gives a new stream the content_type.
+        `data` may be bytes, text, a buffer, a file or an iterable. Text is stored as
+        UTF-8, and a file or an iterable is first read into memory. `close` and `create`
+        work as in `append`, and a new stream gets the `content_type`.
         """
         if not data:
             raise ValueError("an append has at least one byte")
@@ -93,7 +112,10 @@ class AsyncStream:
         )
 
     def writer(self, *, interval: float = 0.1) -> AsyncWriter:
-        """Return a writer that sends an append at most every interval seconds."""
+        """Return a writer, which gathers small messages into few appends.
+
+        It sends an append at most every `interval` seconds. See `AsyncWriter`.
+        """
         return AsyncWriter(
             self._connection.runtime, self._bind, interval, self.url, self._default
         )
@@ -109,15 +131,21 @@ class AsyncStream:
             return None  # a write needs no permission to read, and gets its own refusal
 
     async def close(self) -> None:
-        """End the stream, so that it takes no more appends and live reads end."""
+        """Close the stream, so that it accepts no more appends and live reads end."""
         request = self._connection.build("POST", self._path, {"Stream-Closed": "true"})
         await self._connection.request(request, _is_done)
 
     async def delete(self, *, missing_ok: bool = False) -> bool:
-        """Delete the stream. If it is missing, or hidden from you, the status is 404.
+        """Delete the stream, and return whether it existed.
 
-        With missing_ok, the result is then False. If a response is lost, the result
-        is whether the stream existed when the call began.
+        If the stream is missing or hidden from you, the call fails with status 404,
+        unless one of its earlier attempts may have deleted the stream. With
+        `missing_ok`, it returns False instead. If a response is lost, the result is
+        whether the stream existed when the call began.
+
+        The call first asks for the stream's identity, so that a retry cannot delete a
+        newer stream of the same name. Without the permission `read` it cannot do so,
+        and may delete whichever stream has the name.
         """
         # Only a DELETE without an identity cancels a pending fork, as delete() does.
         return await self._delete(missing_ok, _NO_IDENTITY if missing_ok else None)
@@ -157,10 +185,33 @@ class AsyncStream:
         live: bool = False,
         max_bytes: int | None = None,
     ) -> AsyncSteps[Batch]:
-        """Yield batches from the start, an offset or a message's number, to the tail.
+        """Yield the stream's data in batches, from the start up to the tail.
 
-        A live read goes on until the stream is closed, and retries without a limit.
-        With max_bytes, a batch has at most so many bytes, or one larger message.
+        - `offset` begins the read after an earlier batch or append.
+        - `record` begins it at a message's number. Each batch then has `first_record`.
+        - `live` keeps following the stream until it is closed, and retries without a
+          limit.
+        - `max_bytes` limits a batch to this many bytes, or to one larger message. With
+          `record`, the first batch then has one message. By default, a batch has
+          everything up to the tail, or up to the server's `--page-bytes`.
+
+        If a response breaks off, the batch is read in smaller pages, and each page
+        renews `retry_for`. A relay must therefore forward the parameters `max_bytes`
+        and `max_records`. If it refuses or drops them, or if one message is larger than
+        the link carries, the read raises `UnavailableError`, and a live read keeps
+        retrying. A response that a proxy has damaged is retried too: one that cuts off
+        a JSON message, or has neither data nor the `Stream-` header that says why.
+
+        After an error or a cancellation, the iterator continues where it was. For
+        example, you can send heartbeats between calls of
+        `asyncio.wait_for(anext(batches), 15)`, while the request, its timeout and its
+        retries continue. The request ends with the task that called `anext`, at
+        `batches.aclose()`, or after 5 s without a reader. If other tasks continue the
+        iterator of a cancelled task, the request ends only at `aclose()`, or after 5 s
+        without a reader.
+
+        `aclose()` also ends the loop of a task that is waiting. The `close()` of a
+        synchronous iterator does not wake a waiting thread; close the bucket for that.
         """
         if offset is not None and record is not None:
             raise ValueError("a read begins at an offset or at a record, not at both")
@@ -176,24 +227,28 @@ class AsyncStream:
         return AsyncSteps(reader.step)
 
     async def last(self, count: int = 1) -> Batch:
-        """Return the last count messages of a JSON stream, or all if it has fewer."""
+        """Return one batch with the last `count` messages of a JSON stream.
+
+        If the stream has fewer, the batch has all of them. `first_record` is the number
+        of the first one. To follow the stream, read from the batch's `offset`.
+        """
         count = whole(count)
         if type(count) is not int or not 0 <= count < 2**53:
             raise ValueError("count is a whole number from 0 to 2**53-1")
         return await read_last(self._connection, self._path, count)
 
     async def head(self) -> Head:
-        """Return the stream's state."""
+        """Return the stream's tail, message numbers, digest and fork source."""
         request = self._connection.build("HEAD", self._path)
         return Head.of(await self._connection.request(request, has_offset))
 
     async def attrs(self) -> dict[str, Any]:
-        """Return the title and the metadata."""
+        """Return the stream's attributes: its title and metadata."""
         request = self._connection.build("GET", self._attrs_path)
         return dict((await self._connection.request(request, has_fields())).json())
 
     async def set_attrs(self, attrs: Mapping[str, object]) -> None:
-        """Replace all attributes. It takes the permission create."""
+        """Replace all attributes of the stream. It needs the permission `create`."""
         headers, body = (
             {"Content-Type": JSON},
             encode(checked_attrs(attrs), self._default),
@@ -210,9 +265,12 @@ class AsyncStream:
         attrs: Mapping[str, object] | None = None,
         ttl_seconds: float | None = None,
     ) -> "AsyncStream":
-        """Create the target as a fork of this stream, and return it.
+        """Create `target` as a fork of this stream, and return `target`.
 
-        It inherits all data, or that before an offset, or the messages 0 to record-1.
+        The fork inherits all data, or the data before `offset`, or the messages 0 to
+        `record - 1`. If the target is already a fork of this stream, a fork at the tail
+        succeeds and changes nothing: the target keeps its own messages, and does not
+        get the source's newer ones.
         """
         check_target(target, AsyncStream)
         if target._connection.server != self._connection.server:

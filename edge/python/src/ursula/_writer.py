@@ -44,11 +44,34 @@ class _Counts:
 
 
 class AsyncWriter:
-    """Appends messages in order, each once. Use it in a with statement.
+    """Gathers small messages, such as a model's tokens, into few appends.
 
-    The end of the block stores the rest, also after an exception, but not after a
-    cancellation. SystemExit waits for 3 s at most. Whatever fails, the stream has a
-    prefix of the messages, and the logger warns of the others.
+    Get one from `AsyncStream.writer`, and use it in a `with` statement. It stores the
+    messages in order, each once. The end of the block stores the remaining messages,
+    even after an exception, but not after a cancellation. Whatever fails, the stream
+    has a prefix of the messages.
+
+    - `append`, `close` and `fork` do not wait for a writer's messages. Call them after
+      the block, or after `flush`.
+    - The logger `ursula` warns whenever messages are dropped: after a failure, a
+      cancellation or Ctrl-C, and when the program exits while a daemon thread is in the
+      block.
+    - `sys.exit` in the block stores the waiting messages, for at most 3 s, and keeps
+      the exit status. With asyncio, an exit from another task or a signal handler is a
+      cancellation, so leave the block first.
+    - Closing a generator, for example when its consumer leaves the loop, cancels a
+      writer inside it and drops the waiting messages. Flush before you yield the last
+      one.
+    - The writer first asks for the stream's identity, and fails with status 412 if
+      another stream takes the name later. Without the permission `read` it cannot ask,
+      and writes to whichever stream has the name.
+    - If a restore loses the writer's messages, its next append raises a 409 or
+      `UnknownOutcomeError`, so that the stream has no gap. The writer can miss the loss
+      if it was idle for a minute, or if other calls of its bucket append to that
+      stream.
+    - After Ctrl-C, a synchronous writer waits for its request in progress, so that no
+      later append can overtake it. If the server is silent, the writer warns, and waits
+      for the timeout or a second Ctrl-C.
     """
 
     def __init__(
@@ -124,7 +147,7 @@ class AsyncWriter:
             await task.join()
 
     async def add(self, message: object) -> None:
-        """Queue a message. It raises the error of an earlier append."""
+        """Queue a message. If an earlier append has failed, raise its error."""
         self._check_process()
         data = encode(message, self._default)
         while True:

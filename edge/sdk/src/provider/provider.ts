@@ -22,7 +22,29 @@ const eraseMs = 10_000;
 
 const destroyed = (): Error => new DOMException("the provider was destroyed", "AbortError");
 
-/** Keeps a CRDT document in a stream of updates. edge/sdk/DESIGN.md has the invariants. */
+/**
+ * Keeps a Yjs or Loro document in a stream of updates. `connectYjs` and `connectLoro` return a provider.
+ *
+ * A provider has these limits:
+ *
+ * - It keeps a second copy of the document in memory. Only the storage limits the number of unsent edits.
+ * - Updates are split if they exceed 16 MiB or get a 413, but a single value must fit into the server's `--max-body`. A link that
+ *   keeps breaking must carry the snapshot, and each update, in one piece.
+ * - An update may be stored twice, for example when several clients upload what a restore lost. That does not change the document.
+ * - An open but idle document renews its stream's TTL only when its live read reconnects, about once a minute.
+ * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks at each
+ *   reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set during the check. The
+ *   check passes wrongly if the stream has the same bytes there again, and a snapshot that is being uploaded during the rollback can
+ *   hide edits.
+ * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
+ *
+ * Browsers run a hidden tab's timers once a minute, so the provider also runs overdue timers at each network event. Without a live
+ * read there are no such events, so a poll, or a retry while offline, may wait for up to a minute.
+ *
+ * Responses that arrive while a tab is frozen or the device sleeps do not time out. If the pause was longer than `timeoutMs`, a
+ * broken connection is noticed within a tenth of `timeoutMs` after it. Over HTTP/1.1, a frozen tab keeps its connections. Setting
+ * the clock does not disturb the document.
+ */
 export class Provider<Doc extends object = object> {
   /** Keeps Vue from wrapping the provider in a proxy, which has no private fields. */
   readonly [Symbol.toStringTag]: string = "Provider";
@@ -59,7 +81,10 @@ export class Provider<Doc extends object = object> {
     void this.#publishStatus();
   }
 
-  /** Resolves when the document has what the stream had. It rejects if the server refuses the stream; read it again after that has changed. */
+  /**
+   * Resolves when the document has what the stream had. It rejects if the server refuses the stream. Once the cause is fixed, read
+   * this property again for a new promise.
+   */
   get loaded(): Promise<void> {
     if (this.#session.loaded) return Promise.resolve();
     if (!this.#loading) {
@@ -88,9 +113,20 @@ export class Provider<Doc extends object = object> {
   }
 
   /**
-   * Gives the document its initial content, unless it has ever had any. Of all clients that try, only one succeeds. `fill` gets a new
-   * document to edit, and only if this one is still empty. The result tells whether its edits became the content; either way, the
-   * document then has what was first. It waits while an empty document is offline, and rejects on a refusal, an abort or `destroy`.
+   * Gives the document its initial content, unless the stream or the local document has ever had any. Of all clients that try, only
+   * one succeeds, and the result is true in that client. In every client, the document then has the content that was first.
+   *
+   * `fill` receives a new document to edit. It is called at most once, only if the document is still empty, and is awaited. Its
+   * edits become one append, which must fit into the server's `--max-body`. If it makes no edits, the result is false. A draft that
+   * lacks part of its history, such as a shallow Loro snapshot or a partial Yjs update, is rejected: import a whole document, or
+   * copy the content.
+   *
+   * The call waits while an empty document is offline, but a local copy with content does not wait for the server. Failures that are
+   * retried go to `backoff.onFailedAttempt`, or else cause one warning. The call rejects on a refusal, such as a 403 for a reader of
+   * an empty document or a replaced stream, and on `destroy` or an abort. After an abort, the append may still arrive.
+   *
+   * If a restore loses all of a document's content, a new client can fill the document before an earlier client has uploaded its
+   * copy. The document then has both contents.
    */
   async initialize(fill: (draft: Doc) => unknown, { signal }: Cancel = {}): Promise<boolean> {
     if (typeof fill !== "function") throw new TypeError("initialize takes a function that edits a new document");
@@ -111,9 +147,15 @@ export class Provider<Doc extends object = object> {
   }
 
   /**
-   * Resolves when a new client would see every edit that the document or its storage has now. It waits while the client is offline.
-   * It rejects on a refusal that a retry cannot cure, when the signal aborts, and when the provider is destroyed.
-   * If the storage cannot be read, it uploads the document's edits unless the client is offline, and then rejects too.
+   * Resolves when a new client would see every edit that the document or its storage has now. It waits while the client is offline,
+   * so pass a `signal` to limit the wait.
+   *
+   * It rejects when the signal aborts, when the provider is destroyed, and when a retry cannot help:
+   *
+   * - The server answers with 403, 413, or 401 without `renew`, or the bucket is full.
+   * - The stream is closed, missing or replaced.
+   * - Some content cannot be uploaded (see `Status.writeError`), or retention has deleted updates (see `Status.readError`).
+   * - The storage cannot be read. Unless the client is offline, the document's edits are uploaded first.
    */
   async flush({ signal }: Cancel = {}): Promise<void> {
     signal?.throwIfAborted();
@@ -153,17 +195,20 @@ export class Provider<Doc extends object = object> {
   }
 
   /**
-   * Disconnects from the document at once. Then it stores the last edits, and uploads them for up to 5 s. If some are neither
-   * stored nor uploaded in the end, `onError` gets an error.
+   * Stops the provider. It disconnects from the document at once, so later edits are lost. It then stores the last edits, and
+   * uploads them for up to 5 s. If some are neither stored nor uploaded in the end, `onError` receives an error.
    */
   destroy(): Promise<void> {
     return (this.#destroying ??= this.#shutDown());
   }
 
   /**
-   * Erases the local copy at once, and destroys the provider. Edits that it cannot upload meanwhile are lost. If the document is `gone`,
-   * another tab may have put a new one in the storage. That one stays, unless `everything` is set, as it should be to sign out.
-   * It rejects if the storage fails or takes more than 10 s, and can then be called again.
+   * Erases the local copy at once, and destroys the provider. **Edits that it cannot upload meanwhile are lost.** Providers that
+   * connected earlier, in any tab, stop using the storage and report a `storageError`.
+   *
+   * If the document is `gone`, another tab may have put a new document into the storage. That document stays, unless you set
+   * `everything`, as you should to sign out. The call rejects if the storage fails or takes more than 10 s, and can then be
+   * repeated.
    */
   async erase({ everything = false }: { everything?: boolean } = {}): Promise<void> {
     const { storage } = this.#options;
