@@ -1,4 +1,4 @@
-"""Checks what docs/use/python.md says about live reads of the official Python client.
+"""Checks what docs/reference/official-clients.md says about live reads in Python.
 
 The address of a stream is the only argument. The server must rotate SSE soon.
 """

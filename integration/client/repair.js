@@ -1,4 +1,4 @@
-// Copy this file to repair the official YjsProvider, as docs/use/applications.md describes.
+// Copy this file to repair the official YjsProvider, as docs/use/yjs-provider.md describes.
 import * as decoding from "lib0/decoding";
 import * as Y from "yjs";
 

@@ -16,7 +16,7 @@ const newDocument = () => bucket.stream(`docs/${fresh()}/notes`);
 const lenient = new Bucket(server, { bucket: fresh(), token, backoff });
 await lenient.create();
 
-// The recipe of docs/use/documents.md. Keep the two alike.
+// The recipe of docs/use/yjs-provider.md. Keep the two alike.
 async function keepSnapshots(bucket, signal) {
   const open = (name) => {
     try {

@@ -1,4 +1,4 @@
-// The hook of docs/use/documents.md, as the page has it.
+// The hook of docs/use/document-editors.md, as the page has it.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -15,7 +15,7 @@ const { createElement, StrictMode, useEffect, useMemo, useState } = tool("react"
 const { createRoot } = tool("react-dom/client");
 
 test("the hook keeps one provider under StrictMode, and loses no edit when its document changes", async (t) => {
-  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/documents.md`, "utf8");
+  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/document-editors.md`, "utf8");
   const [, recipe] = /export (function useDocument[^]*?\n})/.exec(page);
   const [storages, open] = [new Map(), new Set()];
   let connections = 0;

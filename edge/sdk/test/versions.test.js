@@ -277,7 +277,7 @@ for (const closed of [false, true]) {
 
 for (const contentType of [json, "application/octet-stream"]) {
   test(`${contentType}: the manual's backend keeps the content and its versions, and skips what is no update`, async (t) => {
-    const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/documents.md`, "utf8");
+    const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/document-snapshots.md`, "utf8");
     const publish = new Function("Y", "decoding", `${/^async function publishSnapshot.*?(?=^```)/ms.exec(page)[0]} return publishSnapshot`)(Y, tool("lib0/decoding"));
     const stream = await create(fresh(), contentType);
     const author = await open(t, stream, editor());
