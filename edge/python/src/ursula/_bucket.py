@@ -38,19 +38,18 @@ class AsyncBucket:
     - `json_default` converts dates, models and other values in messages and attributes,
       like `default` in `json.dumps`.
 
-    **Timeouts.** An attempt fails when the server is silent for 45 s, or for the
-    `timeout` of your own httpx client, whose default is 5 s. A slow upload or download
-    is not silence, and a live read waits at least 30 s for new data. A silent server
-    holds a call no longer than `retry_for`, but each attempt gets at least a second,
-    and `retry_for=0` makes one attempt with the whole timeout. To retry after a
-    silence, choose a `timeout` below `retry_for`.
+    An attempt fails when the server is silent for 45 s, or for the `timeout` of your
+    own httpx client, whose default is 5 s. A slow upload or download is not silence,
+    and a live read waits at least 30 s for new data. A silent server holds a call no
+    longer than `retry_for`, but each attempt gets at least a second, and `retry_for=0`
+    makes one attempt with the whole timeout. To retry after a silence, choose a
+    `timeout` below `retry_for`.
 
-    **Proxies.** The package uses `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and
-    `NO_PROXY`, but always reaches `localhost` and loopback addresses directly. Errors
-    name the proxy, and an unusable proxy setting raises `ValueError`. SOCKS needs
-    `httpx[socks]`.
+    The package uses `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`, but always
+    reaches `localhost` and loopback addresses directly. Errors name the proxy, and an
+    unusable proxy setting raises `ValueError`. SOCKS needs `httpx[socks]`.
 
-    **Your own httpx client.** If you pass `http`, mind these points:
+    If you pass your own httpx client as `http`, mind these points:
 
     - Lift its limits with `limits=httpx.Limits(max_connections=None,
       max_keepalive_connections=None)`. Each live read holds a connection. With httpx's
