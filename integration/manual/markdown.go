@@ -77,7 +77,7 @@ func (p Page) Section(heading string) []Block {
 func parse(path, text string) Page {
 	var (
 		heading = regexp.MustCompile(`^#+ (.*)`)
-		marker  = regexp.MustCompile(`^<!-- not run: (.+) -->$`)
+		marker  = regexp.MustCompile(`^ *<!-- not run: (.+) -->$`)
 		page    = Page{Path: path}
 		prose   strings.Builder
 		open    *Block
