@@ -23,6 +23,12 @@ FIRST = ["Bucket", "Stream", "Writer", "Batch", "Head", "Steps", "Worker", "Job"
 RETURNED = {"Steps": "_steps", "AsyncSteps": "_steps"}
 """Classes that the package returns but does not export, with their modules."""
 
+ITERATORS = """\
+The iterators that `Stream.read` and `Bucket.streams` return. Use them in a `for` or
+`async for` loop. If a step raises an exception, the iterator skips nothing.
+To end an iterator early, call `close()` on `Steps` or `aclose()` on `AsyncSteps`."""
+"""The text for RETURNED, whose docstrings describe the implementation."""
+
 CONSTRUCTED = {"Bucket", "Worker", "SessionStore", "Session"}
 """Classes that users construct. The package creates the instances of the others."""
 
@@ -92,7 +98,8 @@ def markdown(text: str | None) -> str:
         return {"*": r"\*", "<": "&lt;"}.get(match[0], match[0].replace("``", "`"))
 
     token = (
-        r"`*(?P<page>docs/[\w/-]+\.md(?:#[\w-]+)?)`*|`+[^`]+`+|https?://\S+|[*<]"
+        r"`*(?P<page>docs/[\w/-]+\.(?:md|yaml)(?:#[\w-]+)?)`*|`+[^`]+`+"
+        r"|https?://\S+|[*<]"
         r"|(?P<name>\b(?:\w+\.)*(?:\w*_\w+|\w+(?=\(\))|Async[A-Z]\w+|[A-Z]\w+Error)"
         r"(?:\.\w+)*(?:\(\)|=\w+)?|\B--[a-z][a-z-]*)"
     )
@@ -239,7 +246,9 @@ def sections(module: str) -> Iterator[tuple[str, list[str]]]:
             continue
         assert isinstance(node, ast.ClassDef), name
         other_home, other = found.get(f"Async{name}", ("", None))
-        if isinstance(other, ast.ClassDef):
+        if name in RETURNED:
+            yield f"{name} and Async{name}", [ITERATORS]
+        elif isinstance(other, ast.ClassDef):
             yield f"{name} and Async{name}", [*class_blocks(other_home, other, node)]
         else:
             about = markdown(ast.get_docstring(parse(module))) if prefix else ""
