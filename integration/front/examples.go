@@ -35,10 +35,10 @@ func DenyList() Rules { return Rules{"if ($uri ~", "http-request deny if"} }
 // AllowList admits only the bucket "public", and the streams below "public/".
 func AllowList() Rules { return Rules{"if ($request_uri !~", "http-request deny unless"} }
 
-// Nginx starts nginx with the manual's example and the rules, in front of some servers.
+// Nginx starts nginx with the configuration in infra/proxies and the rules, in front of servers.
 func (r Rules) Nginx(t testing.TB, listen string, servers ...Server) string {
 	pem := pem(t)
-	return "https://" + nginx(t, listen, adapt(t, balancing(t, "upstream ursula", servers), map[string]string{
+	return "https://" + nginx(t, listen, adapt(t, balancing(t, "nginx.conf", servers), map[string]string{
 		"listen 443":             optional(t, r.nginx) + "listen " + listen,
 		"/etc/nginx/streams.pem": pem, "/etc/nginx/streams.key": pem,
 		"127.0.0.1:4442": harness.Address(t, "127.0.0.1"), "/var/cache/nginx-ursula": t.TempDir(),
@@ -52,7 +52,7 @@ func (r Rules) HAProxy(t testing.TB, listen string, servers ...Server) string {
 
 func (r Rules) runHAProxy(t testing.TB, listen string, servers []Server, changes map[string]string) string {
 	changes["abns@ursula"] = "abns@" + listen // all processes of a host share these names
-	config := adapt(t, balancing(t, "global\n", servers), changes) + optional(t, r.haproxy)
+	config := adapt(t, balancing(t, "haproxy.cfg", servers), changes) + optional(t, r.haproxy)
 	return run(t, listen, find(t, "haproxy"), "-db", "-f", write(t, config))
 }
 
@@ -66,9 +66,10 @@ func origin(t testing.TB, servers []Server) string {
 	return Rules{}.runHAProxy(t, listen, servers, map[string]string{":443 ssl crt /etc/haproxy/streams.pem alpn h2,http/1.1": listen})
 }
 
-// balancing returns an example whose three nodes are the servers, repeated if there are fewer.
-func balancing(t testing.TB, beginning string, servers []Server) string {
-	config, healthPort := Example(t, beginning), servers[0].HealthPort
+// balancing returns a configuration of infra/proxies whose three nodes are the servers, repeated if
+// there are fewer.
+func balancing(t testing.TB, name string, servers []Server) string {
+	config, healthPort := published(t, "proxies", name), servers[0].HealthPort
 	if healthPort == "" {
 		config = withoutChecks(config)
 		healthPort = "1" // what is left of the checks must parse, but is not used
@@ -108,11 +109,11 @@ func TokenNginx(t testing.TB, listen, server, token string) string {
 	}))
 }
 
-// ExampleCaddy starts Caddy with the manual's example. It gets a certificate from the test, so it
-// asks no authority for one.
+// ExampleCaddy starts Caddy with the configuration in infra/proxies. It gets a certificate from the
+// test, so it asks no authority for one.
 func ExampleCaddy(t testing.TB, listen string, servers ...Server) string {
 	host, port, _ := strings.Cut(listen, ":")
-	site := adapt(t, balancing(t, "(nodes) {", servers), map[string]string{
+	site := adapt(t, balancing(t, "Caddyfile", servers), map[string]string{
 		"streams.example.com {": fmt.Sprintf("https://:%s {\nbind %s\ntls %[3]s %[3]s", port, host, pem(t)),
 	})
 	// No HTTP/3: the UDP port is not reserved.
@@ -163,11 +164,17 @@ func CachingNginx(t testing.TB, listen string, servers ...Server) string {
 // recommended returns a configuration of infra/cdn with the addresses and paths of a test.
 func recommended(t testing.TB, name string, changes map[string]string) string {
 	t.Helper()
-	text, err := os.ReadFile(harness.Path(t, "infra", "cdn", name))
+	return adapt(t, published(t, "cdn", name), changes)
+}
+
+// published returns a configuration file from a directory of infra.
+func published(t testing.TB, directory, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(harness.Path(t, "infra", directory, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return adapt(t, string(text), changes)
+	return string(text)
 }
 
 // adapt replaces the addresses and paths in a configuration. It stops the test if one is missing,
