@@ -1,6 +1,6 @@
 # Alert rules for Prometheus. A page needs somebody now, a ticket within a day or two. `runbook` is
 # the section that says what to do. Give the targets of each cluster a label `cluster` if you have
-# more than one; README.md has the scrape configuration.
+# more than one; docs/operate/monitoring.md has the scrape configuration.
 groups:
   - name: ursula-servers
     rules:

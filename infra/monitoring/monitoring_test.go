@@ -33,7 +33,10 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// ofTargets are the labels that Prometheus adds, by the configuration in README.md.
+// guide is the page with the scrape configuration.
+const guide = "../../docs/operate/monitoring.md"
+
+// ofTargets are the labels that Prometheus adds, by the configuration in the guide.
 var ofTargets = []string{"cluster", "instance", "job"}
 
 // exported returns the labels of each series that a server, its agent or Prometheus makes.
@@ -134,11 +137,11 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestConditionsFireInTime adds up what the rules and README.md make of the two minutes in which an
+// TestConditionsFireInTime adds up what the rules and the guide make of the two minutes in which an
 // alert must name a sick node.
 func TestConditionsFireInTime(t *testing.T) {
 	const detection, goal = 30 * time.Second, 2 * time.Minute // docs/operate/node-health.md
-	scrape, err := time.ParseDuration(regexp.MustCompile(`scrape_interval: (\w+)`).FindStringSubmatch(read(t, "README.md"))[1])
+	scrape, err := time.ParseDuration(regexp.MustCompile(`scrape_interval: (\w+)`).FindStringSubmatch(read(t, guide))[1])
 	if err != nil {
 		t.Fatal(err)
 	}

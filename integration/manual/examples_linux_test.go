@@ -23,10 +23,10 @@ import (
 func executed(page string) bool {
 	if path.Dir(page) == "docs/operate" {
 		// Exclude the pages whose examples need AWS or other services, or have tests of their own.
-		return !slices.Contains([]string{"access.md", "aws.md", "aws-changes.md", "aws-runbooks.md", "cdn.md", "costs.md", "deletion.md", "lambda.md"}, path.Base(page))
+		return !slices.Contains([]string{"aws.md", "aws-changes.md", "aws-runbooks.md", "costs.md", "deletion.md", "identity-providers.md"}, path.Base(page))
 	}
 	return slices.Contains([]string{"docs/use", "docs/examples"}, path.Dir(page)) ||
-		slices.Contains([]string{"README.md", "docs/reference/configuration.md", "docs/reference/limits.md"}, page)
+		slices.Contains([]string{"README.md", "docs/reference/cluster.md", "docs/reference/configuration.md", "docs/reference/limits.md"}, page)
 }
 
 func scenarios(t *testing.T) []string {

@@ -1,4 +1,4 @@
-// Package relays runs the relays of docs/operate/proxies.md, as published, in their real
+// Package relays runs the relays of docs/operate/relays.md, as published, in their real
 // frameworks.
 package relays
 

@@ -17,7 +17,7 @@ import (
 )
 
 // recipe describes a provider as its own documentation does. The flags and the policy come from
-// docs/operate/access.md.
+// docs/operate/identity-providers.md.
 type recipe struct {
 	section   string
 	command   int // index among the section's commands
@@ -219,10 +219,10 @@ func firebase(key signingKey) recipe {
 	}
 }
 
-// blocks returns the code blocks of a language in a section of docs/operate/access.md.
+// blocks returns the code blocks of a language in a section of the page with the recipes.
 func blocks(t *testing.T, section, language string) (all []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/operate/access.md")
+	page, err := os.ReadFile("../../../docs/operate/identity-providers.md")
 	must(t, err)
 	_, text, _ := strings.Cut(string(page), "\n### "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n##")

@@ -28,7 +28,7 @@ func TestDocumentListsCurrentPrices(t *testing.T) {
 		"README.md":                    m.readme(),
 		"docs/operate/aws-backends.md": m.backends(),
 		"docs/operate/costs.md":        m.costs(),
-		"docs/operate/members.md":      m.members(),
+		"docs/operate/growing.md":      m.growing(),
 		"docs/operate/sizing.md":       m.sizing(),
 		"docs/reference/aws.md":        m.aws(),
 		"docs/reference/sizing.md":     m.sizingReference(),
@@ -260,7 +260,7 @@ func (m manual) costs() []passage {
 	}
 }
 
-func (m manual) members() []passage {
+func (m manual) growing() []passage {
 	const tib, days = 1 << 40, 3
 	return []passage{phrase("16,000 PUTs and at least 131,000 GETs (#), and at most # in temporary storage",
 		cents(16_000*m.S3Put+131_000*m.S3Get), cents(tib/gb*m.S3GBMonth*days*24/m.Hours))}

@@ -94,7 +94,7 @@ variable "audience" {
 }
 
 variable "auth_settings" {
-  description = "More settings for the JWTs of the issuer, by key, as in the recipes of docs/operate/access.md. Nodes, edges and the Lambda get them."
+  description = "More settings for the JWTs of the issuer, by key, as in the recipes of docs/operate/identity-providers.md. Nodes, edges and the Lambda get them."
   type        = map(string)
   default     = {}
   nullable    = false

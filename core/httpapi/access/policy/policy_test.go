@@ -195,14 +195,16 @@ concurrent = 3
 }
 
 func TestTheDocumentedFileIsValid(t *testing.T) {
-	text, err := os.ReadFile("../../../../docs/operate/access.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, example, _ := strings.Cut(string(text), "```toml\n")
-	example, _, _ = strings.Cut(example, "```")
-	r := parse(t, example)
-	if err := r.Grants(&policy.Principal{Subject: "ann"}).Decide(access.Append, "v1/users/ann/notes"); err != nil {
-		t.Errorf("a user's own tree: %v", err)
+	for _, page := range []string{"docs/operate/access.md", "docs/reference/access.md"} {
+		text, err := os.ReadFile("../../../../" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, example, _ := strings.Cut(string(text), "```toml\n")
+		example, _, _ = strings.Cut(example, "```")
+		r := parse(t, example)
+		if err := r.Grants(&policy.Principal{Subject: "ann"}).Decide(access.Append, "v1/users/ann/notes"); err != nil {
+			t.Errorf("%s: a user's own tree: %v", page, err)
+		}
 	}
 }
