@@ -1,7 +1,7 @@
 // Package cdn proves that shared caches before the server collapse equal reads, and never give a
 // client what it may not have: bytes of a stream together with those of its successor, or what
 // another client's credential permits. The caches are Varnish and nginx as docs/operate/cdn.md
-// configures them. It also tests the proxies of docs/operate/proxies.md, with healthy and with
+// configures them. It also tests the proxies of infra/proxies, with healthy and with
 // failing nodes.
 package cdn
 

@@ -19,7 +19,7 @@ import (
 )
 
 // TestFailover puts every proxy of the manual in front of one cluster, whose nodes hang, become
-// unready, die and restart. With -v, it prints the failover times that docs/operate/proxies.md
+// unready, die and restart. With -v, it prints the failover times that infra/proxies/README.md
 // states.
 func TestFailover(t *testing.T) {
 	harness.Parallel(t)
