@@ -28,7 +28,7 @@ func (s *Stream) Bootstrap(ctx context.Context) (d Document, err error) {
 }
 
 // BootstrapAfter is Bootstrap for a reader that has everything before an offset: the document has
-// no snapshot, and only the updates after the offset. Release 0.3 refuses it with status 400.
+// no snapshot, and only the updates after the offset.
 func (s *Stream) BootstrapAfter(ctx context.Context, after Offset) (d Document, err error) {
 	return s.bootstrap(ctx, url.Values{"after": {string(after)}})
 }

@@ -179,8 +179,7 @@ type Listed struct {
 	Identity    string `json:"identity,omitempty"` // see Info.Identity
 
 	// Attributes is "{}" for a stream without any. It is empty if they are unknown: without
-	// Bucket.WithAttributes, without the permission to read the stream, and from a server before
-	// 0.4.
+	// Bucket.WithAttributes, or without the permission to read the stream.
 	Attributes JSONText `json:"attrs,omitempty"`
 }
 

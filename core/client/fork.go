@@ -21,8 +21,8 @@ const (
 )
 
 // ForkedFrom returns the URL path of a fork's source and the fork point, as CreateOptions takes
-// them. Only Head reports them. They are empty if the stream is no fork, if the client may not read
-// the source, and from a server before release 0.8.
+// them. Only Head reports them. They are empty if the stream is not a fork, or if the client may
+// not read the source.
 func (i Info) ForkedFrom() (source string, at Offset) {
 	return i.Header.Get(headerForkSource), Offset(i.Header.Get(headerForkPoint))
 }

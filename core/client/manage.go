@@ -46,8 +46,8 @@ type CreateOptions struct {
 	ForkOf string // URL path of the stream that this one is a fork of; empty: none
 	ForkAt Offset // where the fork diverges; empty: at the source's tail
 
-	// Identity is that of the stream; empty: the server's choice. Servers before release 0.4 ignore
-	// it, so check Info.Identity.
+	// Identity is the new stream's identity. If it is empty, the server chooses one. A server that
+	// does not support identities ignores it, so check Info.Identity.
 	Identity string
 }
 
