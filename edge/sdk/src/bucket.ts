@@ -42,6 +42,7 @@ export interface DeletedStream {
   forks: string[];
 }
 
+/** The options of `Bucket.list` and `Bucket.watch`. */
 export interface ListOptions extends Cancel {
   /** Include each stream's attributes. */
   attrs?: boolean;

@@ -8,6 +8,7 @@ import { Provider } from "./provider/provider.js";
 import { hull, Ranges } from "./provider/ranges.js";
 import { Stream } from "./stream.js";
 
+/** The options of `connectLoro`. */
 export interface LoroOptions extends ProviderOptions {
   /**
    * A store whose contents are shared with the document's other clients as presence. The keys that this client has set last do not

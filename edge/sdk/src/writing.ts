@@ -82,6 +82,7 @@ export interface Appended {
   duplicate: boolean;
 }
 
+/** The options of `Stream.delete`. */
 export interface DeleteOptions extends Cancel {
   /** Return `false` for a missing stream instead of throwing. */
   missingOk?: boolean;

@@ -10,6 +10,7 @@ import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
 import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
 
+/** The options of `connectYjs`. */
 export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOptions {
   /** An `Awareness` of `y-protocols`, whose state is shared with the document's other clients as presence. Destroy it yourself. */
   awareness?: A;
@@ -27,6 +28,7 @@ export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOpt
   keepHistory?: boolean;
 }
 
+/** The provider that `connectYjs` returns. It adds these members to `Provider`. */
 export interface YjsProvider<A extends Awareness = Awareness> extends Provider<Y.Doc> {
   /** The option `awareness`, where editor bindings such as Tiptap's carets look for it. */
   awareness: A | undefined;
