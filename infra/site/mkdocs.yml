@@ -18,6 +18,8 @@ theme:
       scheme: default
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
+extra_css:
+  - assets/site.css
 extra_javascript:
   - assets/mermaid.min.js
 # Only what GitHub renders too, with GitHub's anchors.

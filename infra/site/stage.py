@@ -21,6 +21,7 @@ INDEX = Path("docs/README.md")
 ASSETS = [
     Path("control/console/assets/icon.svg"),
     HERE / "node_modules/mermaid/dist/mermaid.min.js",
+    HERE / "site.css",
 ]
 # Files that a browser gets unchanged.
 DOWNLOADS = re.compile(r"\.(png|svg|gif)$|/openapi\.yaml$")
@@ -48,7 +49,8 @@ def page_of(source: Path) -> Path:
         return source / "README.md"
     if source.suffix == ".md" or DOWNLOADS.search(str(source)):
         return source
-    return Path(f"{source}.md")
+    # With its dot, the page of an index.html would replace that of its directory.
+    return source.with_name(source.name.replace(".", "-") + ".md")
 
 
 def markdown(source: Path) -> str:
