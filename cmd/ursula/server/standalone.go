@@ -20,7 +20,8 @@ type standalone struct{ *storage }
 func (s *standalone) routeAdmin(mux *http.ServeMux) {
 	s.handle(mux, &s.routes.cluster, admin.StandalonePath)
 	s.handle(mux, refuse(http.StatusNotFound, "no-cluster", "this node is not a member of a cluster: it runs without --cluster-listen"), "/v1/")
-	s.handle(mux, refuse(http.StatusNotFound, "no-cluster", "this is the admin port. "+admin.StreamsHint), "/v1/stream/", "/v1/buckets/")
+	s.handle(mux, refuse(http.StatusNotFound, "no-cluster", "this is the admin port. "+admin.StreamsHint),
+		"/v1/stream", "/v1/stream/", "/v1/buckets", "/v1/buckets/")
 	s.routeStores(mux)
 }
 
