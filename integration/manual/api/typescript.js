@@ -107,6 +107,7 @@ function inlineFields(type) {
   return fields.filter((field) => field.comment).flatMap((field) => [bullet(field.name, comment(field)), ...inlineFields(field.type)]);
 }
 
+/** Returns a list item. Items need an empty line between them, or the site would join one of several paragraphs with the next. */
 function bullet(head, text) {
   return `- ${code(head)}${text ? `: ${indent(text)}` : ""}`;
 }
@@ -116,7 +117,7 @@ function property(item) {
   const readonly = item.flags.isReadonly || (item.getSignature && !item.setSignature);
   const head = `${readonly ? "readonly " : ""}${item.name}${item.flags.isOptional ? "?" : ""}: ${type}`;
   const text = comment(item) || comment(item.getSignature) || comment(type?.declaration?.signatures?.[0]);
-  return [bullet(head.replaceAll("__namedParameters", "options"), text), ...inlineFields(type).map(indent)].join("\n    ");
+  return [bullet(head.replaceAll("__namedParameters", "options"), text), ...inlineFields(type).map(indent)].join("\n\n    ");
 }
 
 function callable(name, item, owner) {
@@ -125,7 +126,7 @@ function callable(name, item, owner) {
   return [
     fence(item.signatures.map((call) => signature(name, call))),
     ...new Set([item, ...item.signatures].map(comment)),
-    [...new Set([...notes, ...item.signatures.flatMap((call) => inlineFields(call.type))])].join("\n"),
+    [...new Set([...notes, ...item.signatures.flatMap((call) => inlineFields(call.type))])].join("\n\n"),
     related([item], owner),
   ];
 }
@@ -147,7 +148,7 @@ function declaration(item, exported) {
     blocks.push(fence([head + (item.extendedTypes ? ` extends ${item.extendedTypes.join(", ")}` : "")]));
   }
   const indexes = (item.indexSignatures ?? []).map((s) => bullet(`[${s.parameters[0].name}: ${s.parameters[0].type}]: ${s.type}`, comment(s)));
-  blocks.push(comment(item), [...inlineFields(item.type), ...properties.map(property), ...indexes].join("\n"), related([item, ...properties], item));
+  blocks.push(comment(item), [...inlineFields(item.type), ...properties.map(property), ...indexes].join("\n\n"), related([item, ...properties], item));
   for (const member of members) {
     if (member.kindOf(Kind.Constructor) && member.sources && isValue(item) && !item.name.endsWith("Error")) {
       blocks.push(`### new ${item.name}`, ...callable(`new ${item.name}`, member, item));
