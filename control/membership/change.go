@@ -331,5 +331,6 @@ func (c cluster) isInitialMember(self Hello) bool {
 
 func otherDisk(m Member, disk string) string {
 	return fmt.Sprintf("node %s of this cluster has another disk (%.8s, here %.8s): this directory is empty or from elsewhere; "+
+		"if most nodes have lost their disks, see docs/operate/recovery.md; otherwise, "+
 		"to put an empty disk in its place: ursula ctl cluster replace %s=%s", m.ID, m.Disk, disk, m.ID, m.Address)
 }

@@ -98,7 +98,7 @@ func TestANodeDecidesHowItBegins(t *testing.T) {
 		"others were faster":             {two, []membership.Hello{part("1", nil)}, membership.Bootstrap, "part of cluster"},
 		"others have a list already":     {two, []membership.Hello{part("1", list(t))}, membership.Bootstrap, "part of cluster"},
 		"lost its disk early":            {with(two, newDisk), []membership.Hello{part("1", nil)}, membership.Refuse, "another disk (disk-2, here fresh)"},
-		"lost its disk":                  {with(two, newDisk), []membership.Hello{part("1", list(t))}, membership.Refuse, "ursula ctl cluster replace 2=host-2:1"},
+		"lost its disk":                  {with(two, newDisk), []membership.Hello{part("1", list(t))}, membership.Refuse, "recovery.md; otherwise, to put an empty disk in its place: ursula ctl cluster replace 2=host-2:1"},
 		"lost its disk, others silent":   {with(two, newDisk), nil, membership.Wait, "no answer"},
 		"its old disk is leaving":        {with(two, newDisk), []membership.Hello{part("1", list(t, replaced))}, membership.Wait, "is being removed"},
 		"its old disk has left":          {with(two, newDisk), []membership.Hello{part("1", list(t, replaced, gone))}, membership.Join, "joining"},

@@ -220,7 +220,8 @@ func (c *cursor) publish(ctx context.Context, source, target head) error {
 	case hasCode(err, "invalid-offset") && c.mayDelete && c.dest.origin.created:
 		return outdated.errorf("the source's snapshot lies inside appends that were joined")
 	case hasCode(err, "invalid-offset"):
-		err = failuref("%w, but not the snapshot, which lies inside appends that were joined; delete the destination to start again", errIncomplete)
+		err = failuref("%w, but not the snapshot, which lies inside appends that were joined; "+
+			"copy to another name, or delete the destination to start again, but only if its data is not needed", errIncomplete)
 	case hasStatus(err, http.StatusRequestEntityTooLarge):
 		err = failuref("%w, but not the snapshot: %w", errIncomplete, err)
 	default:

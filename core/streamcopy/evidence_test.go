@@ -18,7 +18,7 @@ func TestASourceThatLeadsToTheDestinationIsRefused(t *testing.T) {
 		newRun(from, to, false).finish(t, true)
 		from.around = func(r *http.Request, _ func() *http.Response) (*http.Response, error) { return to.RoundTrip(r) }
 		to.hide("s/ab", !listed)
-		newRun(from, to, true, "a").finish(t, false, map[bool]string{true: "are the same stream", false: "may be the source itself"}[listed])
+		newRun(from, to, true, "a").finish(t, false, map[bool]string{true: "or SRC is a restored copy of DST", false: "may be the source itself"}[listed])
 		expect(t, "copy", to.bootstrap("s/a"), "state|two")
 	}
 }

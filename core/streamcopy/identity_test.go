@@ -68,7 +68,7 @@ func TestAnEmptyCopyOfAnEarlierSourceIsNotContinued(t *testing.T) {
 		newRun(from, to, mayDelete).finish(t, true)
 		from.do("DELETE", "s/a%20b", "")
 		from.create("s/a%20b", asText, "new")
-		newRun(from, to, mayDelete).finish(t, false, "identity of another stream", "delete the destination")
+		newRun(from, to, mayDelete).finish(t, false, "identity of another stream", "copy to another name", "delete the destination", "only if its data is not needed")
 		expect(t, "data", to.retained("s/a%20b"), "")
 
 		to.do("DELETE", "s/a%20b", "")

@@ -92,8 +92,10 @@ func (l *lineage) loadOrigin(ctx context.Context, target head) error {
 	return nil
 }
 
-// errSameStream refuses a destination that is the source under another URL.
-var errSameStream = failuref("SRC and DST are the same stream: a redirect, a proxy or a second host name leads from one to the other")
+// errSameStream refuses a destination that is the source under another URL. A restored copy of
+// the destination has the same creation time, so it is refused too.
+var errSameStream = failuref("SRC and DST are the same stream: a redirect, a proxy or a second host name leads from one to the other, " +
+	"or SRC is a restored copy of DST. In that case, copy only the missing streams (see --list), or copy to another name")
 
 // distinguish fails if the destination is the source. If that can neither be shown nor excluded, it
 // sets mayBeSource.

@@ -284,7 +284,7 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source, target head
 	case c.kind == unsupported:
 		err = c
 	default:
-		err = fmt.Errorf("%w; delete the destination to start again", c)
+		err = fmt.Errorf("%w; copy to another name, or delete the destination to start again, but only if its data is not needed", c)
 	}
 	if dest.replaced != "" {
 		err = fmt.Errorf("%v: %w", dest.replaced, err)

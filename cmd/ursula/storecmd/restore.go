@@ -255,6 +255,10 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 		_, err = fmt.Fprintln(out)
 		return err
 	}
+	if target != source {
+		fmt.Fprint(out, "\nIf this is a drill, add --drill to the command below, or the node calls the original's webhooks.\n"+
+			"A drill also needs free ports in --listen and --admin-listen.")
+	}
 	return printNextStep(out, r.options.Node, target)
 }
 

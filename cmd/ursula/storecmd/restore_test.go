@@ -74,6 +74,9 @@ func TestRestore(t *testing.T) {
 					t.Errorf("no %q in:\n%s", want, out)
 				}
 			}
+			if strings.Contains(out, "add --drill") != (c.to != "") {
+				t.Errorf("only a restore into another store can be a drill; with --to %q:\n%s", c.to, out)
+			}
 			if strings.Contains(out, "cold verify --from "+c.goesOn) != (c.to == "") {
 				t.Errorf("only a restore in place leaves objects unchecked; with --to %q:\n%s", c.to, out)
 			}
