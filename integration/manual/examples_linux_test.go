@@ -35,6 +35,7 @@ func scenarios(t *testing.T) []string {
 
 // examples returns the commands of a page's section, or without a heading those of the whole page.
 // A TOML example that starts with a comment naming a file in /etc/ursula is installed on all hosts.
+// One that starts with "# policy.toml" is saved in the current directory.
 func examples(t *testing.T, page, heading string) (steps []command) {
 	t.Helper()
 	parsed := Read(t, page)
@@ -53,6 +54,9 @@ func examples(t *testing.T, page, heading string) (steps []command) {
 		case block.NotRun != "":
 		case configuration && block.Language == "toml":
 			script := fmt.Sprintf("install_everywhere %s <<'END'\n%sEND", strings.Fields(name)[0], block.Text)
+			steps = append(steps, command{origin: origin, host: defaultHost, script: script})
+		case strings.HasPrefix(block.Text, "# policy.toml\n") && block.Language == "toml":
+			script := fmt.Sprintf("cat > policy.toml <<'END'\n%sEND", block.Text)
 			steps = append(steps, command{origin: origin, host: defaultHost, script: script})
 		case block.Language == "console":
 			steps = append(steps, commands(origin, block)...)
