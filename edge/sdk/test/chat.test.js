@@ -80,6 +80,21 @@ for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guid
   await shows(await load(page, site, "texts"), paid);
 });
 
+for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guide's page shows an approval that is not yet stored, and a denied call`, async (t) => {
+  const [stack, browser] = [await stackOf(name), await launch()];
+  t.after(() => browser.close());
+  const site = await serveGuide("ai-tools.md", name, alias, new Backend(stack, { turns: [[[{ tool: "pay", input: { name: "b", euros: 20 } }]]] }).model);
+  const page = await load(await (await browser.newContext()).newPage(), site, "texts");
+  const pending = "Pay|Step 0Pay 20 euros?YesNo|";
+  await ask(page, "Pay");
+  await shows(page, pending);
+  await page.evaluate(() => ((window.fetch = () => Promise.reject(new TypeError("offline"))), document.querySelector("button").click()));
+  await shows(page, "Pay|Step 0|Sending...");
+  await shows(await load(page, site, "texts"), pending);
+  await page.evaluate(() => document.querySelectorAll("button")[1].click());
+  await shows(page, "Pay|Step 0[Denied] The END|");
+});
+
 for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guide's backend and page show a chat to another tab and after a reload, in mid-answer`, async (t) => {
   const [stack, browser] = [await stackOf(name), await launch()];
   t.after(() => browser.close());
