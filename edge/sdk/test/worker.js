@@ -185,6 +185,7 @@ test("the handler learns of a trim before or after the claim, also if no message
   }
   await trim(...streams.before);
   await trim(...streams.empty);
+  const warn = t.mock.method(console, "warn", () => undefined);
   let reported;
   const worker = start(t, id, {
     async fetch(url, init) {
@@ -200,6 +201,8 @@ test("the handler learns of a trim before or after the claim, also if no message
   for (const name in streams) await acknowledged(id, `${id}/${name}`);
   const seen = worker.batches.map((b) => [b.name.split("/")[1], b.skippedBytes, new TextDecoder().decode(b.bytes)]);
   assert.deepEqual([seen.sort(), reported, worker.errors], [[["after", 4, "kept"], ["before", 4, "kept"], ["empty", 4, ""]], reportsSkips ? 2 : 0, []]);
+  const warned = warn.mock.calls.map((c) => /\/(\w+): 4 bytes .* trimmed/.exec(c.arguments[0])?.[1]);
+  assert.deepEqual(warned.sort(), ["after", "before", "empty"]);
 });
 
 test("streams that are deleted or unlinked during a claim cost no other its ack", async (t) => {

@@ -243,6 +243,8 @@ export class Lanes<T> {
     const work = wakeEvents || pattern === name || streams?.includes(name) ? all : withoutWakes(all);
     if (work !== all) term.keepUntil = now() + afterWakeEventMs;
     if (!this.#hasNews(work, work)) return;
+    // This is no failure for onError, which may stop a worker whose handler deals with the loss.
+    if (skippedBytes > 0) console.warn(`stream ${name}: ${String(skippedBytes)} bytes before offset ${cursor.offset} were trimmed before their turn`);
     [turn.called, turn.calledAt] = [true, now()];
     // The handler may never return, and the platform may kill the process for that.
     const excuse = (): void => { if (this.context.stop.aborted && !lease.lost.aborted) record(term, cursor, excused(cursor.attempts)); };

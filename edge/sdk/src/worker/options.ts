@@ -12,8 +12,8 @@ export interface Work<T = unknown> extends Batch<T> {
   /** The stream's name. */
   name: string;
   /**
-   * How many bytes before this batch were deleted by retention or a trim before they were acknowledged. If any were, the batch may be
-   * empty.
+   * How many bytes before this batch were deleted by retention or a trim before they were acknowledged. If any were, the worker logs a
+   * warning, and the batch may be empty.
    */
   skippedBytes: number;
   /**
