@@ -58,6 +58,21 @@ class Contract(ClaudeCase):
             lambda: SessionStore(self.lossy, prefix=f"suite/{next(numbers)}")
         )
 
+    async def test_load_warns_once_of_retention(self) -> None:
+        await self.store.append(KEY, [title("a" * 1000)])
+        with self.assertNoLogs("ursula", "WARNING"):
+            await self.store.load(KEY)
+        patch = {"Content-Type": "application/merge-patch+json"}
+        url, settings = f"{server}/{self.name}", {"keep_bytes": 50}
+        (await self.http.patch(url, json=settings, headers=patch)).raise_for_status()
+        while not (await self.store.stream(KEY).head()).first_record:
+            await self.store.append(KEY, [title("b")])
+            await asyncio.sleep(1)
+        with self.assertLogs("ursula", "WARNING") as logs:
+            for store in self.store, self.second:
+                await store.load(KEY)
+        self.assertEqual(len(logs.output), 1)
+
     async def test_package_imports_no_framework(self) -> None:
         check = (
             "import sys, ursula;"

@@ -254,6 +254,36 @@ class Clearing(OpenAICase):
         await self.session.clear_session()
         self.assertLess(await self.stored_bytes(), 100)
 
+    async def test_only_a_foreign_trim_warns_and_only_once(self) -> None:
+        with self.assertNoLogs("ursula", "WARNING"):
+            await self.session.add_items(items(0))
+            await self.session.clear_session()
+            await self.session.add_items(items(1))
+            self.assertEqual(await self.session.get_items(), items(1))
+            offset = (await self.session.stream.head()).offset
+            await self.session.add_items(items(2))
+            for step, body in ("snapshot", b"[]"), ("retention", None):
+                url = f"{server}/v1/buckets/{self.name}/stream/__ds/{step}/"
+                url += f"{self.session.stream.name}?offset={offset}"
+                (await self.http.put(url, content=body)).raise_for_status()
+            self.assertEqual(await self.session.get_items(1), items(2))
+        with self.assertLogs("ursula", "WARNING") as logs:
+            for session in self.session, self.second:
+                self.assertEqual(await session.get_items(), items(2))
+        self.assertEqual(len(logs.output), 1)
+
+    async def test_guide_waits_for_the_first_item(self) -> None:
+        live = importlib.import_module("follow_items").follow(self.session.stream)
+        self.addAsyncCleanup(live.aclose)
+
+        async def missing(request: Any) -> Any:
+            response = await self.link.forward(request)
+            await self.second.add_items(items(1))
+            return response
+
+        self.link.on("HEAD", "", missing)
+        self.assertEqual([(await anext(live))["item"]], items(1))
+
     async def test_guide_follows_from_before_a_clear(self) -> None:
         await self.session.add_items(items(1))
         live = importlib.import_module("follow_items").follow(self.second.stream)

@@ -30,6 +30,7 @@ type Transcript = ListedStream & { id: string };
 type Session = Cache & { sessionId: string };
 
 const maxPrefixBytes = 128;
+const maxTrimmed = 1000;
 
 /** How many transcripts a listing reads at once. */
 const parallelReads = 8;
@@ -49,6 +50,8 @@ export class SessionStore {
   readonly #ttlSeconds: number | undefined;
   readonly #appends = new Appends();
   readonly #renewals: Renewals;
+  /** The streams of whose trim the store has warned. */
+  readonly #trimmed = new Set<string>();
   /** For each session with writes in progress, the end of the last. */
   readonly #writes = new Map<string, Promise<unknown>>();
 
@@ -94,6 +97,7 @@ export class SessionStore {
       await this.#checkBucket(key);
       return null;
     }
+    await this.#warnOfTrim(key);
     await this.#renew(key);
     return entries.size > 0 ? [...entries.values()] : null;
   }
@@ -130,6 +134,15 @@ export class SessionStore {
       });
       await remove(stream);
     });
+  }
+
+  /** A read from the start of a trimmed stream begins at what is left, so only HEAD shows the loss. */
+  async #warnOfTrim(key: SessionKey): Promise<void> {
+    const [name, stream] = [await this.streamName(key), await this.#stream(key)];
+    if (this.#trimmed.has(name) || !(await stream.head().catch(() => undefined))?.firstRecord) return;
+    if (this.#trimmed.size >= maxTrimmed) this.#trimmed.clear();
+    this.#trimmed.add(name);
+    console.warn(`${name}: retention or a trim has deleted the beginning of the session. Use ttlSeconds instead of the bucket's keep_bytes or keep_days`);
   }
 
   /** Throws if the bucket is missing, which a listing reports but a read does not. */

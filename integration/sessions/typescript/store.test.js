@@ -42,6 +42,22 @@ test("an attempt that arrives after its repetition, or just before it, is not st
   }
 });
 
+test("a load warns once of a trimmed beginning", async (t) => {
+  const [key, warn] = [freshKey(), t.mock.method(console, "warn", () => undefined)];
+  await store.append(key, titled("a"));
+  await store.load(key);
+  assert.equal(warn.mock.callCount(), 0);
+  const stream = await streamOf(key);
+  const { offset } = await stream.head();
+  await store.append(key, titled("b"));
+  await stream.publishSnapshot(offset, "[]");
+  await stream.trim(offset);
+  // Unlike a trim behind a snapshot, retention lets a read begin at what is left.
+  const retained = new SessionStore(new Bucket(server, { fetch: (url, init) => fetch(String(url).replace("offset=-1", `offset=${offset}`), init) }));
+  await assert.rejects(store.load(key), { status: 410 });
+  assert.deepEqual([await retained.load(key), await retained.load(key), warn.mock.callCount()], [titled("b"), titled("b"), 1]);
+});
+
 test("a late attempt spares a later stream of the same name", async () => {
   const key = freshKey();
   await store.append(key, titled("a"));

@@ -13,9 +13,11 @@ import time
 from collections.abc import AsyncIterator, Hashable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 from ._bucket import AsyncBucket
+from ._connection import log
 from ._errors import UrsulaError
 from ._json import encode
 from ._reader import read_proof, read_request
@@ -79,6 +81,16 @@ async def head_of(stream: AsyncStream) -> Head | None:
         if not is_missing(error):
             raise
         return None
+
+
+@lru_cache(maxsize=1000)
+def warn_of_trim(path: str) -> None:
+    """Warn once for each stream, because a request often has a new store."""
+    log.warning(
+        "%s: retention or a trim has deleted the beginning of the session."
+        " Use ttl_seconds instead of the bucket's keep_bytes or keep_days",
+        path,
+    )
 
 
 async def check_bucket(bucket: AsyncBucket, stream: AsyncStream) -> None:

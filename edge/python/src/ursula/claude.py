@@ -25,10 +25,12 @@ from ._transcripts import (
     Appends,
     check_bucket,
     check_store,
+    head_of,
     is_missing,
     segment,
     text_of,
     utf16,
+    warn_of_trim,
 )
 
 __all__ = ["SessionStore"]
@@ -98,6 +100,8 @@ class SessionStore(_Protocol):
                 raise
             await check_bucket(self._bucket, self.stream(key))
             return None
+        if (head := await head_of(self.stream(key))) and head.first_record:
+            warn_of_trim(self.stream(key)._path)
         await self._renew(key)
         return list(entries.values()) or None
 

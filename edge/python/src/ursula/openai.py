@@ -19,6 +19,7 @@ from ._transcripts import (
     is_missing,
     read_range,
     segment,
+    warn_of_trim,
 )
 from ._urls import stream_path
 
@@ -110,7 +111,8 @@ class Session:
 
         The stream stays, or is created: only a write tells a missing session from
         one that the token may not see. After a failure or a cancellation, data may
-        still be stored, so call it again.
+        still be stored, so call it again. A full bucket refuses the call, which
+        appends a message: use `stream.delete()` there.
         """
         async with self._appends.call(self.stream):
             await self._clear()
@@ -120,6 +122,7 @@ class Session:
 
         The fork gets a copy, in one append, so each session can be cleared or can
         expire without the other. If session_id has items, it raises ValueError.
+        A session that does not exist counts as empty, and so is its fork.
         """
         fork = Session(
             session_id,
@@ -206,6 +209,8 @@ async def _last_from(
                     items.append((end, item))
                 case {"drop": int(record)}:
                     end = min(end, record)
+        if len(items) < limit and 0 < end <= first:  # a clear leaves a drop to 0
+            warn_of_trim(stream._path)
         if len(items) == limit or end <= first:
             return items, count
         window *= 2
