@@ -62,6 +62,7 @@ type Cluster struct {
 	counts    map[string]int
 	features  map[string]bool // whether the plan's mix has them
 	failures  []error
+	figures   []string
 	fullDisks [][2]time.Time // the start and end of each interval
 	checks    []func() error
 }
@@ -199,6 +200,12 @@ func (c *Cluster) Logf(format string, args ...any) {
 	io.WriteString(c.log, line)
 }
 
+// Report adds a measurement to the simulation's Result. Only the simulation's own goroutine may
+// call it.
+func (c *Cluster) Report(format string, args ...any) {
+	c.figures = append(c.figures, fmt.Sprintf(format, args...))
+}
+
 // tracef adds a line to the servers' log only.
 func (c *Cluster) tracef(format string, args ...any) {
 	fmt.Fprintf(c.log, "%s %s\n", time.Now().UTC().Format(timeLayout), fmt.Sprintf(format, args...))
@@ -241,6 +248,13 @@ func (c *Cluster) draw(usual time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return usual + time.Duration(c.random.Int64N(int64(usual)+1))
+}
+
+func (c *Cluster) syncTime() time.Duration {
+	if c.Plan.ExactSyncs {
+		return c.Plan.SyncLatency
+	}
+	return c.draw(c.Plan.SyncLatency)
 }
 
 func (c *Cluster) intN(n int) int {

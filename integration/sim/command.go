@@ -90,7 +90,7 @@ type attempt struct {
 func (a *attempt) run(run command) error {
 	c, r := a.cluster, a.random
 	p := &process{server: &Server{ID: "ctl", cluster: c}, stopping: context.Background()}
-	p.server.process, p.disk = p, newDisk(a.disk, func() time.Duration { return c.draw(c.Plan.SyncLatency) }, p.useDisk)
+	p.server.process, p.disk = p, newDisk(a.disk, c.syncTime, p.useDisk)
 	open := func(ctx context.Context, d coldstore.Description) (coldstore.Store, error) {
 		if !d.Shared() {
 			return openDirectory(p.disk, d, true)

@@ -43,6 +43,8 @@ type Plan struct {
 
 	// The usual latencies. Each operation takes between once and twice as long.
 	NetworkLatency, SyncLatency, StoreLatency time.Duration
+	// ExactSyncs makes each sync take exactly SyncLatency.
+	ExactSyncs bool
 	// UploadTime is how much longer the upload of a new cold object takes while the clients work.
 	// If it is not 0, the flushers are saturated.
 	UploadTime time.Duration

@@ -332,6 +332,9 @@ func play(t *testing.T, p Plan, scenario func(*scene)) {
 		scenario(s)
 		return nil
 	})
+	for _, figure := range r.Figures {
+		t.Log("figure:", figure)
+	}
 	t.Logf("simulated %v in %v of CPU time", r.Simulated, r.CPU)
 }
 
