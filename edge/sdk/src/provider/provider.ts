@@ -196,7 +196,8 @@ export class Provider<Doc extends object = object> {
 
   /**
    * Stops the provider. It disconnects from the document at once, so later edits are lost. It then stores the last edits, and
-   * uploads them for up to 5 s. If some are neither stored nor uploaded in the end, `onError` receives an error.
+   * uploads them for up to 5 s, or until a request fails. If some are neither stored nor uploaded in the end, `onError` receives an
+   * error, but the call still resolves. To wait out an outage, call `flush` first.
    */
   destroy(): Promise<void> {
     return (this.#destroying ??= this.#shutDown());
