@@ -401,10 +401,10 @@ ELECTRIC := $(if $(shell command -v cargo),$(RUST_PEER))
 needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
 
 .PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
-bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream,bin/nats-server) \
+bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream floor,bin/nats-server) \
     $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json) \
-    $(call needed,default documents replay,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda) \
-    $(call needed,tonbo,$(TONBO))
+    $(call needed,default documents replay floor,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda) \
+    $(call needed,tonbo,$(TONBO)) $(call needed,floor,bin/floor helm-tools)
 bench: ## compare with other servers and the goals, or run only PARTS (integration/bench/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
@@ -422,8 +422,8 @@ bench-edge: build s3-server $(ELECTRIC) ## measure edges beside nodes, Electric'
 bench-turns: build bin/tokens ## compare this build with OLD, the path of another one, in turns of a second
 	@OLD=$(or $(OLD),$(error OLD is the path of the other build)) $(BENCH) turns
 
-.PHONY: bin/soak bin/tokens bin/year bin/age bin/ursula-lambda
-bin/soak bin/tokens bin/year:
+.PHONY: bin/floor bin/soak bin/tokens bin/year bin/age bin/ursula-lambda
+bin/floor bin/soak bin/tokens bin/year:
 	$(GO) build -o $@ ./infra/bench/$(@F)
 bin/age:
 	$(GO) build -o $@ ./integration/sim/age

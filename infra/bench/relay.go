@@ -9,21 +9,23 @@ import (
 )
 
 // Relay forwards the connections of ln to an address, and delays each direction by half of
-// roundTrip. It stands in for netem, which needs root and which many kernels lack. It returns when
-// ln is closed.
+// roundTrip. A new connection first waits for one round trip, like TCP's handshake. Relay stands in
+// for netem, which needs root and which many kernels lack. It returns when ln is closed.
 func Relay(ln net.Listener, to string, roundTrip time.Duration) error {
 	for {
 		caller, err := ln.Accept()
 		if err != nil {
 			return err
 		}
-		callee, err := net.Dial("tcp", to)
-		if err != nil {
-			_ = caller.Close()
-			continue
-		}
-		go copyLate(callee, caller, roundTrip/2)
-		go copyLate(caller, callee, roundTrip/2)
+		time.AfterFunc(roundTrip, func() {
+			callee, err := net.Dial("tcp", to)
+			if err != nil {
+				_ = caller.Close()
+				return
+			}
+			go copyLate(callee, caller, roundTrip/2)
+			copyLate(caller, callee, roundTrip/2)
+		})
 	}
 }
 

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -16,6 +17,10 @@ type schedule struct {
 	start  time.Time
 	rate   int                // requests per second of all workers
 	timers []timerslack.Timer // one per worker
+
+	// If jitter is not 0, each request is due up to that much later, at random. Over shorter times,
+	// requests then arrive like those of independent clients.
+	jitter time.Duration
 }
 
 func newSchedule(rate, workers int) (*schedule, error) {
@@ -36,6 +41,9 @@ func newSchedule(rate, workers int) (*schedule, error) {
 // schedule is closed.
 func (s *schedule) await(worker, i int) (due time.Time, err error) {
 	due = s.due(worker, i)
+	if s.jitter > 0 {
+		due = due.Add(rand.N(s.jitter))
+	}
 	return due, s.timers[worker].SleepUntil(due)
 }
 

@@ -39,9 +39,14 @@ metric() {
         awk -v name="ursula_$1" '$1 == name || index($1, name "{") == 1 { sum += $NF } END { printf "%.0f\n", sum }'
 }
 
-# launch N COMMAND... starts a server.
+# launch N COMMAND... starts a server. If $slow_syncs is a time such as 40ms, each of its syncs takes that much longer,
+# and gets a line in $tmpfs/N.syncs. The server remains the process that was started, and strace ends with it.
 launch() {
-    printf '%s </dev/null >>%q 2>&1 &\necho $! >%q\n' "$(printf '%q ' "${@:2}")" "$work/$1.log" "$work/$1.pid" >"$work/$1.sh"
+    local tracer=()
+    if [[ ${slow_syncs:-} ]]; then
+        tracer=(strace -D -f -qq --seccomp-bpf -o "$tmpfs/$1.syncs" -e signal=none -e 'trace=fsync,fdatasync' -e "inject=fsync,fdatasync:delay_exit=$slow_syncs")
+    fi
+    printf '%s </dev/null >>%q 2>&1 &\necho $! >%q\n' "$(printf '%q ' "${tracer[@]}" "${@:2}")" "$work/$1.log" "$work/$1.pid" >"$work/$1.sh"
     bash "$work/$1.sh"
 }
 
@@ -132,12 +137,12 @@ jetstream() {
     if [[ ${route_certificate:-} ]]; then
         tls=", tls { cert_file: \"$work/$route_certificate.crt\", key_file: \"$work/$route_certificate.key\", ca_file: \"$work/ca.crt\" }"
     fi
-    for id in "${@:4}"; do urls+="nats://$(address "$id")?streams=$3," routes+="nats://$(address "$id" 2),"; done
+    for id in "${@:4}"; do urls+="nats://$(address "$id")?streams=$3," routes+="nats://$(cluster_address "$id"),"; done
     for id in "${@:4}"; do
         cat >"$work/$id.conf" <<END
 server_name: n$id, listen: "$(address "$id")"
 jetstream { store_dir: "$work/$id", sync_interval: "$2" }
-cluster { name: "$1", listen: "$(address "$id" 2)", routes: [${routes%,}]$tls }
+cluster { name: "$1", listen: "$(address "$id" 2)", advertise: "$(cluster_address "$id")", routes: [${routes%,}]$tls }
 END
         launch "$id" bin/nats-server --config "$work/$id.conf"
     done

@@ -2,6 +2,7 @@
 # Each function part_NAME is one benchmark. It runs in a subshell, and its servers are stopped afterwards.
 # infra/bench/goals finds the results by the names of their reports and targets.
 source integration/bench/helpers.sh
+source integration/bench/floor.sh
 source integration/bench/soak.sh
 source integration/bench/tokens.sh
 source integration/bench/tonbo.sh
