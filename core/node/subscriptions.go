@@ -84,6 +84,17 @@ func (r subscriptionMetadata) List(ctx context.Context, home, prefix string, vis
 	return err
 }
 
+// Peek implements subscription.Metadata. A follower would often miss the last commit.
+func (r subscriptionMetadata) Peek(home string, read func(subscription.Entries)) {
+	if g := r.groups.At(r.groups.CurrentHome(home)); g.Remote == nil && g.Leads() {
+		g.View(func(m *stream.Machine) {
+			if m.CheckHome(home) == nil {
+				read(m)
+			}
+		})
+	}
+}
+
 // Term implements subscription.Metadata.
 func (r subscriptionMetadata) Term(home string) uint64 {
 	return r.groups.Term(r.groups.CurrentHome(home))

@@ -49,7 +49,7 @@ func (b *buckets) isOrphan(ctx context.Context, head wake.Subscription) (bool, e
 }
 
 // confirmBucket returns ErrNotFound for an orphan. It must come between reading streams and showing
-// them, because they may be those of a later bucket.
+// them, because they may be those of a later bucket. store.update has such a check of its own.
 func (b *buckets) confirmBucket(ctx context.Context, head wake.Subscription) error {
 	orphan, err := b.isOrphan(ctx, head)
 	if orphan {
@@ -61,8 +61,18 @@ func (b *buckets) confirmBucket(ctx context.Context, head wake.Subscription) err
 // currentKeys returns the keys of the bucket that has this name now. Errors wrap
 // stream.ErrNoBucket.
 func (b *buckets) currentKeys(ctx context.Context, bucket string) (*keys.Ring, error) {
-	created, err := b.bucketCreated(ctx, bucket)
-	return b.keys.Of(bucket, created), err
+	var created int64
+	var ring *keys.Ring
+	if err := together(ctx, func() (err error) {
+		created, err = b.bucketCreated(ctx, bucket)
+		return err
+	}, func(ctx context.Context) (err error) {
+		ring, err = b.keys.Read(ctx)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	return ring.Of(bucket, created), nil
 }
 
 // keysOf returns the keys of a subscription's bucket.
@@ -71,8 +81,13 @@ func (b *buckets) keysOf(head wake.Subscription) *keys.Ring {
 }
 
 func (b *buckets) token(ctx context.Context, head wake.Subscription) (string, error) {
+	return b.issue(ctx, b.keysOf(head), head)
+}
+
+// issue is token for a caller that has the bucket's keys.
+func (b *buckets) issue(ctx context.Context, ring *keys.Ring, head wake.Subscription) (string, error) {
 	grant := keys.Grant{Subscription: head.ID, Generation: head.Generation, WakeID: head.WakeID}
-	return b.keysOf(head).Issue(ctx, grant, b.options.Now().Add(b.options.TokenTTL))
+	return ring.Issue(ctx, grant, b.options.Now().Add(b.options.TokenTTL))
 }
 
 // verify returns the content of a token that the subscription's bucket has issued.

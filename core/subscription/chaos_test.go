@@ -35,6 +35,9 @@ type chaos struct {
 
 func newChaos(w *subscriptiontest.World, seed uint64) *chaos {
 	c := &chaos{World: w, random: rand.New(rand.NewPCG(seed, 0))}
+	if seed%2 == 1 {
+		c.Metadata.LagAtRandom(seed)
+	}
 	c.Metadata.Fail(func(string, string) error { return c.fault(7) })
 	c.Streams.Fail(func(string, string) error { return c.fault(11) })
 	w.Close()

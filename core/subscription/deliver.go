@@ -128,7 +128,7 @@ func (dl deliverer) send(ctx context.Context, d *delivery) (sent, error) {
 	ctx, cancel := context.WithTimeout(ctx, wake.DeliveryTimeout)
 	defer cancel()
 	current, views, err := dl.attempt(ctx, d.head, d.repeats > 0)
-	if err == nil {
+	if err == nil && current.Changed { // the bucket was read before the commit, which may be slow
 		err = dl.buckets.confirmBucket(ctx, current.Head)
 	}
 	if err != nil {

@@ -20,6 +20,8 @@ type draft struct {
 	state.Machine
 	store     *store
 	allowance *allowance
+
+	unconfirmed bool // the record is from this node's replica, and may be stale
 }
 
 // read loads the links in the set and their tails, and returns the links.
@@ -77,7 +79,7 @@ func (d *draft) readLinks(ctx context.Context, paths []string) error {
 		if err := d.allowance.use(ctx, int64(len(keys))*(linkWork+wake.MaxError)); err != nil {
 			return err
 		}
-		values, err := d.store.metadata.GetAll(ctx, Home(d.Head.ID), keys)
+		values, err := d.getAll(ctx, keys)
 		if err != nil {
 			return wrap("read links", err)
 		}
@@ -110,7 +112,7 @@ func (d *draft) readAll(ctx context.Context) error {
 	prefix := state.LinkKey(d.Head.ID, "")
 	var stored []wake.Link
 	var decodeErr error
-	err := d.store.metadata.List(ctx, Home(d.Head.ID), prefix, func(key string, value []byte, _ uint64) bool {
+	err := d.visitAll(ctx, prefix, func(key string, value []byte, _ uint64) bool {
 		link, err := wake.DecodeLink(strings.TrimPrefix(key, prefix), value)
 		stored, decodeErr = append(stored, link), err
 		d.allowance.used += int64(len(link.Attempt.Error))
@@ -194,7 +196,7 @@ func (d *draft) readBlocks(ctx context.Context, numbers []uint64) (err error) {
 		for i, number := range numbers {
 			keys[i] = state.BlockKey(d.Head.ID, number)
 		}
-		if values, err = d.store.metadata.GetAll(ctx, Home(d.Head.ID), keys); err != nil {
+		if values, err = d.getAll(ctx, keys); err != nil {
 			return wrap("read marks", err)
 		}
 	}
@@ -244,14 +246,4 @@ func (d *draft) bookmark(ctx context.Context) (wake.Bookmark, error) {
 func (d *draft) list(ctx context.Context, from Cursor) ([]stream.Info, Cursor, error) {
 	infos, next, err := d.store.streams.List(ctx, inBucket(d.Head, wake.Prefix(d.Head.Config.Pattern)), from)
 	return infos, next, wrap("list streams", err)
-}
-
-// torn reports whether links may have been read after another change. A commit notices that by
-// itself, but a refusal could be based on an old head and newer links.
-func (d *draft) torn(ctx context.Context) bool {
-	if some, _ := d.Links.Loaded(); !some {
-		return false
-	}
-	_, version, err := d.store.metadata.Get(ctx, Home(d.Head.ID), state.HeadKey(d.Head.ID))
-	return err == nil && version != d.Version
 }

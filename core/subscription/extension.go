@@ -1,7 +1,6 @@
 package subscription
 
 import (
-	"cmp"
 	"context"
 	"maps"
 
@@ -26,9 +25,6 @@ type Terms struct {
 func (l leases) reissue(ctx context.Context, head wake.Subscription, worker, wakeID string) (Claim, error) {
 	if head.Phase != wake.Leased || !head.Extended() || head.Holder != worker || head.WakeID != wakeID {
 		return Claim{}, wake.ErrFenced
-	}
-	if err := l.buckets.confirmBucket(ctx, head); err != nil {
-		return Claim{}, err
 	}
 	token, err := l.buckets.token(ctx, head)
 	return Claim{
@@ -115,7 +111,7 @@ func (l leases) listWork(ctx context.Context, d *draft, v survey, attempts []Att
 		return nil, nil, err
 	}
 	links, err = d.read(ctx, d.Links.StagedSince(before))
-	if err = cmp.Or(err, l.buckets.confirmBucket(ctx, d.Head)); err != nil {
+	if err != nil {
 		return nil, nil, err
 	}
 	views = append(views, d.ViewsExcept(links, keep)...)

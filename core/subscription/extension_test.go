@@ -269,6 +269,9 @@ func TestOneLeaseServesAllJobsWhateverFails(t *testing.T) {
 		limits := subscription.Limits{Links: 6, Hints: 5}
 		subscriptiontest.Holding(t, limits, subscription.Terms{Closes: true, LeaseTTL: new(int64(wake.MaxLeaseTTL))}, func(h *subscriptiontest.Holder) {
 			c := &chaos{World: h.World, random: rand.New(rand.NewPCG(seed, 2))}
+			if seed%2 == 1 {
+				h.Metadata.LagAtRandom(seed)
+			}
 			h.Metadata.Fail(func(string, string) error { return c.fault(29) })
 			h.Streams.Fail(func(string, string) error { return c.fault(17) })
 			c.faulty.Store(true)

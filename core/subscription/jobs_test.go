@@ -18,6 +18,9 @@ func TestNoJobIsLostOrRepeatedWhateverFails(t *testing.T) {
 		subscriptiontest.InJobs(t, subscription.Limits{Links: 6, Hints: 5}, func(j *subscriptiontest.Jobs) {
 			j.Pool("s", "jobs/*")
 			c := &chaos{World: j.World, random: rand.New(rand.NewPCG(seed, 1))}
+			if seed%2 == 1 {
+				j.Metadata.LagAtRandom(seed)
+			}
 			j.Metadata.Fail(func(string, string) error { return c.fault(23) })
 			j.Streams.Fail(func(string, string) error { return c.fault(17) })
 			c.faulty.Store(true)

@@ -74,7 +74,10 @@ func (l leases) Claim(ctx context.Context, id, worker string, terms Terms) (Clai
 		}
 		return err
 	})
-	return claim, errors.Join(err, refusal)
+	if err = cmp.Or(err, refusal); err != nil { // after an error, the refusal is not confirmed
+		return Claim{}, err
+	}
+	return claim, nil
 }
 
 func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms) (Claim, error) {
@@ -90,20 +93,23 @@ func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms)
 		return Claim{}, err
 	}
 	lease, err := d.Agree(terms.Closes, terms.LeaseTTL)
-	if err == nil {
-		err = catchUp(ctx, d)
-	}
 	if err != nil {
 		return Claim{}, err
 	}
-	views, err := readViews(ctx, d, state.Dirty{Scope: state.Linked})
-	if err == nil {
-		err = l.buckets.confirmBucket(ctx, d.Head)
-	}
-	if err != nil {
-		return Claim{}, err
-	}
-	if err := d.Claim(views, worker, lease, l.options.now(), wakeID); err != nil {
+	var views []wake.View
+	ring := l.buckets.keysOf(d.Head)
+	if err := together(ctx, func() (err error) {
+		if err := catchUp(ctx, d); err != nil {
+			return err
+		}
+		if views, err = readViews(ctx, d, state.Dirty{Scope: state.Linked}); err != nil {
+			return err
+		}
+		return d.Claim(views, worker, lease, l.options.now(), wakeID)
+	}, func(ctx context.Context) (err error) {
+		ring, err = ring.Read(ctx)
+		return err
+	}); err != nil {
 		return Claim{}, err
 	}
 	head := d.Head
@@ -114,7 +120,7 @@ func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms)
 	} else {
 		claim.Streams = present(views)
 	}
-	claim.Token, err = l.buckets.token(ctx, head)
+	claim.Token, err = l.buckets.issue(ctx, ring, head)
 	return claim, err
 }
 

@@ -133,6 +133,11 @@ type Metadata interface {
 	// of their keys, until visit returns false.
 	List(ctx context.Context, home, prefix string, visit Visit) error
 
+	// Peek calls read with the entries of home's group as this node has them at one instant, if it
+	// believes that it leads the group. It asks no other node, so they are committed, but may be
+	// stale. read must not block.
+	Peek(home string, read func(Entries))
+
 	// Term is the term in which this node leads home's group, 0 when it does not. No two nodes lead
 	// in one term. It does not wait.
 	Term(home string) uint64
@@ -170,6 +175,13 @@ type Metadata interface {
 	// Settle returns nil once every commit that has reached the leader of home's group is applied,
 	// or never will be. Until then, a read may miss a commit whose outcome is open.
 	Settle(ctx context.Context, home string) error
+}
+
+// Entries are the metadata entries of one replica. Values may be kept but not modified.
+// *stream.Machine is one.
+type Entries interface {
+	Metadata(key string) (value []byte, version uint64)
+	EachMetadata(prefix string, visit func(key string, value []byte, version uint64) bool)
 }
 
 // Visit receives a record; it returns false to see no more. The value may be kept but not modified.

@@ -112,6 +112,8 @@ func TestAnOvertakenAckIsFenced(t *testing.T) {
 		w.Streams.Write("events/a", "123")
 		slow := w.MustClaim("s", "slow")
 		synctest.Wait()
+		// Without a usable replica, the record and the link are read at different times.
+		w.Metadata.SetReplica(subscriptiontest.NewMetadata().Snapshot)
 		var overtaken atomic.Bool
 		w.Metadata.Fail(func(operation, key string) error {
 			if operation == "get" && key == "link/s/events/a" && !overtaken.Swap(true) {

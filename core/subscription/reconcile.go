@@ -137,11 +137,18 @@ func (r reconciler) prepare(ctx context.Context, d *draft, j *job, idle bool) (e
 	if j.listed && !fresh {
 		return nil
 	}
+	follows := fresh || j.stalePatterns || idle && j.dirty.Scope >= state.Linked
+	if follows || j.backlog.Adopt(d.Head, j.dirty).WantsListing() {
+		// The patterns and the listing outlast this draft, and another try does not repeat them.
+		if err := d.confirmRecord(ctx); err != nil {
+			return err
+		}
+	}
 	if fresh { // the reports so far were about the streams of its predecessor
 		j.dirty.Widen(state.Linked)
 	}
 	j.backlog, j.listed, j.deleted = j.backlog.Adopt(d.Head, j.dirty), false, nil
-	if fresh || j.stalePatterns || idle && j.dirty.Scope >= state.Linked {
+	if follows {
 		if err := d.readAll(ctx); err != nil {
 			return err
 		}

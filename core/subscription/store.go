@@ -45,23 +45,29 @@ const maxConflicts = 64
 // it erases. The draft replaces the allowance's previous one.
 func (st *store) load(ctx context.Context, id string, a *allowance) (*draft, error) {
 	for range maxConflicts {
-		a.reset()
-		value, version, err := st.metadata.Get(ctx, Home(id), state.HeadKey(id))
-		if err != nil || version == 0 {
-			return nil, cmp.Or(wrap("read", err), ErrNotFound)
-		}
-		head, err := wake.DecodeSubscription(value)
+		d, err := st.readRecord(ctx, id, a)
 		if err != nil {
 			return nil, err
 		}
-		if orphan, err := st.buckets.isOrphan(ctx, head); !orphan {
-			return st.newDraft(head, version, a), err
-		}
-		if err := erase(ctx, st.metadata, id, version); err != nil && !errors.Is(err, stream.ErrMetadataConflict) {
-			return nil, err
+		if err := d.confirmBucket(ctx); !errors.Is(err, errOutdated) {
+			return d, err
 		}
 	}
 	return nil, fmt.Errorf("%w: %q", ErrContended, id)
+}
+
+// readRecord is load without a look at the bucket.
+func (st *store) readRecord(ctx context.Context, id string, a *allowance) (*draft, error) {
+	a.reset()
+	value, version, err := st.metadata.Get(ctx, Home(id), state.HeadKey(id))
+	if err != nil || version == 0 {
+		return nil, cmp.Or(wrap("read", err), ErrNotFound)
+	}
+	head, err := wake.DecodeSubscription(value)
+	if err != nil {
+		return nil, err
+	}
+	return st.newDraft(head, version, a), nil
 }
 
 func (st *store) newDraft(head wake.Subscription, version uint64, a *allowance) *draft {
@@ -82,19 +88,38 @@ func (st *store) change(ctx context.Context, id string, stage func(*draft) error
 }
 
 // update is change without the reconciliation. With an error, committed means that the outcome is
-// unknown.
+// unknown. stage may get a stale draft, so what it has found counts only if update returns nil or
+// stage's own error.
 func (st *store) update(ctx context.Context, id string, stage func(*draft) error) (committed bool, err error) {
 	a := &allowance{memory: st.memory}
 	defer a.release()
-	for range maxConflicts {
-		d, err := st.load(ctx, id, a)
-		if err != nil {
-			return false, err
+	for try := range maxConflicts {
+		var d *draft
+		if try == 0 { // a stale replica must not use up all tries
+			d = st.peekRecord(id, a)
 		}
-		if err := stage(d); err != nil && d.torn(ctx) {
+		if d == nil {
+			if d, err = st.readRecord(ctx, id, a); err != nil {
+				return false, err
+			}
+		}
+		refusal := stage(d)
+		switch {
+		case errors.Is(refusal, errOutdated):
 			continue
-		} else if err != nil || !d.Changed {
-			return false, cmp.Or(err, d.Err())
+		case refusal == errWait: // that is no answer, and the next try reads again
+			return false, refusal
+		}
+		commits := refusal == nil && d.Changed
+		switch err := d.confirm(ctx, commits); {
+		case errors.Is(err, errOutdated):
+			continue
+		case err != nil:
+			return false, err
+		case refusal != nil && !d.unconfirmed && d.torn(ctx):
+			continue
+		case !commits:
+			return false, cmp.Or(refusal, d.Err())
 		}
 		if err = st.commit(ctx, d); !errors.Is(err, stream.ErrMetadataConflict) {
 			return true, err

@@ -2,7 +2,7 @@
 // the secret of the tokens for callbacks and claims.
 //
 // They are in one record of the cluster, so that all nodes use the same, also after a restart. The
-// first use creates them by compare-and-set. Every use reads the record, so a change applies
+// first use creates them by compare-and-set. Every request reads the record, so a change applies
 // everywhere when its commit returns.
 //
 // The record has the keys of the built-in bucket. Those of other buckets are derived from them, and
@@ -132,6 +132,8 @@ type Metadata interface {
 type Ring struct {
 	metadata Metadata
 	label    string // derivation label of a bucket's keys; "" for the built-in bucket
+	record   []byte // the record as Read has found it
+	version  uint64 // its version; 0 if each use reads it
 }
 
 // NewRing returns a ring over metadata entries. It reads nothing yet.
@@ -141,31 +143,43 @@ func NewRing(metadata Metadata) *Ring { return &Ring{metadata: metadata} }
 // milliseconds. Its tokens and signatures are invalid in every other bucket, also in a later one of
 // the same name.
 func (r *Ring) Of(bucket string, created int64) *Ring {
-	if bucket == stream.DefaultBucket {
-		return NewRing(r.metadata)
+	of := *r
+	of.label = ""
+	if bucket != stream.DefaultBucket {
+		of.label = "bucket " + bucket + " " + strconv.FormatInt(created, 10)
 	}
-	return &Ring{r.metadata, "bucket " + bucket + " " + strconv.FormatInt(created, 10)}
+	return &of
+}
+
+// Read reads the keys ahead of their use, and creates them if there are none. The ring that it
+// returns does not read them again, so it is for one request.
+func (r *Ring) Read(ctx context.Context) (_ *Ring, err error) {
+	read := *r
+	for read.version == 0 {
+		if read.record, read.version, err = r.metadata.Get(ctx, Home, Key); err != nil {
+			return nil, fmt.Errorf("keys: read: %w", err)
+		}
+		if read.version == 0 {
+			err = r.commit(ctx, newSet(newSeed(), newSeed()), 0)
+		}
+		if err != nil && !errors.Is(err, stream.ErrMetadataConflict) {
+			return nil, err
+		}
+	}
+	return &read, nil
 }
 
 // load returns the keys. It creates them if there are none.
 func (r *Ring) load(ctx context.Context) (keySet, uint64, error) {
-	for {
-		record, version, err := r.metadata.Get(ctx, Home, Key)
-		if err != nil {
-			return keySet{}, 0, fmt.Errorf("keys: read: %w", err)
-		}
-		if version != 0 {
-			set, err := decode(record)
-			if r.label != "" {
-				set = set.derive(r.label)
-			}
-			return set, version, err
-		}
-		err = r.commit(ctx, newSet(newSeed(), newSeed()), 0)
-		if err != nil && !errors.Is(err, stream.ErrMetadataConflict) {
-			return keySet{}, 0, err
-		}
+	r, err := r.Read(ctx)
+	if err != nil {
+		return keySet{}, 0, err
 	}
+	set, err := decode(r.record)
+	if r.label != "" {
+		set = set.derive(r.label)
+	}
+	return set, r.version, err
 }
 
 func (r *Ring) commit(ctx context.Context, set keySet, version uint64) error {

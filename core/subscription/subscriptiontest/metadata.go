@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/state"
 )
 
 // Metadata holds versioned metadata entries in memory. They may be used concurrently.
@@ -26,6 +28,8 @@ type Metadata struct {
 	memory         int64
 	values         map[string]record
 	buckets        map[string]int64 // creation times
+
+	replica func() subscription.Entries // see SetReplica
 
 	delay   bool                   // see DelayCommit
 	delayed []stream.MetadataBatch // batches held back until Settle
@@ -103,6 +107,71 @@ func (r *Metadata) List(_ context.Context, _, prefix string, visit subscription.
 		}
 	}
 	return nil
+}
+
+// Peek implements subscription.Metadata. It sees the current entries, unless SetReplica says
+// otherwise.
+func (r *Metadata) Peek(home string, read func(subscription.Entries)) {
+	r.mu.Lock()
+	replica := r.replica
+	r.mu.Unlock()
+	switch {
+	case replica != nil:
+		read(replica())
+	case r.Term(home) != 0:
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		read(entries{r.values, &r.reads})
+	}
+}
+
+// SetReplica sets the function that returns the entries for each Peek, or removes it.
+func (r *Metadata) SetReplica(replica func() subscription.Entries) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.replica = replica
+}
+
+// LagAtRandom lets each Peek see the entries as they were at any of the last few, so the replica
+// also goes back in time.
+func (r *Metadata) LagAtRandom(seed uint64) {
+	var mu sync.Mutex
+	var past []subscription.Entries
+	random := rand.New(rand.NewPCG(seed, 0))
+	r.SetReplica(func() subscription.Entries {
+		mu.Lock()
+		defer mu.Unlock()
+		past = append(past[max(len(past)-7, 0):], r.Snapshot())
+		return past[random.IntN(len(past))]
+	})
+}
+
+// Snapshot returns a copy of the current entries.
+func (r *Metadata) Snapshot() subscription.Entries {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return entries{values: maps.Clone(r.values)}
+}
+
+// entries implements subscription.Entries.
+type entries struct {
+	values map[string]record
+	reads  *int // nil if they are not counted
+}
+
+func (e entries) Metadata(key string) ([]byte, uint64) {
+	if e.reads != nil && !strings.HasPrefix(key, state.HeadPrefix) { // each Peek reads a record
+		*e.reads++
+	}
+	return e.values[key].value, e.values[key].version
+}
+
+func (e entries) EachMetadata(prefix string, visit func(string, []byte, uint64) bool) {
+	for _, key := range slices.Sorted(maps.Keys(e.values)) {
+		if strings.HasPrefix(key, prefix) && !visit(key, e.values[key].value, e.values[key].version) {
+			break
+		}
+	}
 }
 
 // ListAll implements subscription.Metadata: this node leads every group, apart from those of the

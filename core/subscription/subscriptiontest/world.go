@@ -40,6 +40,7 @@ type World struct {
 // InWorld runs a test in virtual time.
 func InWorld(t *testing.T, test func(*World)) {
 	t.Helper()
+	t.Context().Done() // its channel is closed outside the bubble, so it must not be made inside
 	synctest.Test(t, func(t *testing.T) {
 		w := &World{
 			T:        t,
