@@ -27,6 +27,7 @@ type appender struct {
 	present  store.Reader
 	settings configured.Writes
 	bodies   *bodyPool
+	holds    *holds
 	locator  *locator
 	ids      identities
 	errs     errorWriter
@@ -56,11 +57,17 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 		}
 		return a.writer.Append(r.Context(), c)
 	}
-	var result stream.Result
-	if expected == nil {
-		result, err = write(&c)
-	} else {
-		result, err = compareAndAppend(&c, *expected, write)
+	attempt := func() (stream.Result, error) {
+		if expected == nil {
+			return write(&c)
+		}
+		return compareAndAppend(&c, *expected, write)
+	}
+	result, err := attempt()
+	if err == nil {
+		a.holds.applied(c.Name, result.Producer)
+	} else if held := a.holds.begin(r, &c, b, err); held != nil {
+		result, err = held.run(r.Context(), result, err, attempt)
 	}
 	b.release(err == nil)
 	if err == nil {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 	"sync"
 
 	"ursula/core/httpapi/access"
@@ -40,6 +41,7 @@ type asyncAppend struct {
 	completion async.Completion
 	grant      access.Grant
 	body       body
+	mayHold    bool // no later request of its connection can take effect before it
 	result     stream.Result
 	err        error
 }
@@ -101,14 +103,52 @@ func (p *asyncAppend) prepare(name stream.Name, data []byte) (prepared bool) {
 func (a *asyncAppender) Submit() {
 	a.completePosts()
 	if len(a.prepared) > 0 {
+		allowHolds(a.prepared)
 		a.to.BeginAppends(a.prepared)
 		clear(a.prepared)
 		a.prepared = a.prepared[:0]
 	}
 }
 
+// allowHolds sets mayHold. A pipeline is proposed as a whole, so an append may be held only if the
+// state machine refuses the rest of its pipeline too: if those are its producer's later appends.
+func allowHolds(appends []*store.Append) {
+	var next *asyncAppend // nil at the end of a pipeline
+	for _, each := range slices.Backward(appends) {
+		p, _ := each.Reply.(*asyncAppend)
+		p.mayHold = next == nil || next.mayHold && continues(&next.Command, p.Command.Producer)
+		if next = p; !p.Follows {
+			next = nil
+		}
+	}
+}
+
+// continues reports whether c can be accepted only after a producer's sequence number.
+func continues(c *stream.Command, p stream.Producer) bool {
+	return c.Producer.ID == p.ID && c.Producer.Epoch == p.Epoch && firstSeq(c) > p.Seq
+}
+
 // Appended implements store.AppendReply.
 func (p *asyncAppend) Appended(result stream.Result, err error) {
+	appends := &p.appender.appends
+	if err == nil {
+		appends.holds.applied(p.Command.Name, result.Producer)
+	} else if p.mayHold {
+		if held := appends.holds.begin(p.request, &p.Command, &p.body, err); held != nil {
+			go p.hold(held, result, err)
+			return
+		}
+	}
+	p.complete(result, err)
+}
+
+func (p *asyncAppend) hold(held *heldAppend, result stream.Result, err error) {
+	p.complete(held.run(p.Context, result, err, func() (stream.Result, error) {
+		return p.appender.appends.writer.Append(p.Context, &p.Command)
+	}))
+}
+
+func (p *asyncAppend) complete(result stream.Result, err error) {
 	p.result, p.err = result, err
 	if err != nil || !isLateDuplicate(&p.Command, &p.result) {
 		p.completion.Complete()

@@ -128,6 +128,7 @@ func New(opts Options) *Handler {
 		writer:     o.Writer,
 		present:    o.Present,
 		bodies:     bodies,
+		holds:      newHolds(&o),
 		locator:    locator,
 		ids:        ids,
 		errs:       errs,

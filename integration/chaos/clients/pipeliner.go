@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"sync"
 
 	"ursula/integration/wire"
 )
@@ -74,7 +75,11 @@ func (c *pipeliner) send(ctx context.Context, node *wire.Client) (wire.Reply, er
 			c.sent = append(c.sent, acknowledgement{})
 		}
 	}
-	replies, err := node.Pipeline(ctx, c.stream, posts)
+	pipeline := node.Pipeline
+	if c.producer && c.chance(4) {
+		pipeline = c.overtaking(node)
+	}
+	replies, err := pipeline(ctx, c.stream, posts)
 	c.record(first, replies)
 	for _, reply := range replies {
 		if !reply.OK() {
@@ -85,6 +90,30 @@ func (c *pipeliner) send(ctx context.Context, node *wire.Client) (wire.Reply, er
 		return wire.Reply{}, err
 	}
 	return replies[0], nil
+}
+
+// overtaking returns a Pipeline that sends the first append last, on a connection of its own, so
+// that the server holds the others. It may refuse them instead, so their replies end before a gap.
+func (c *pipeliner) overtaking(node *wire.Client) func(context.Context, string, []wire.Post) ([]wire.Reply, error) {
+	return func(ctx context.Context, stream string, posts []wire.Post) ([]wire.Reply, error) {
+		var early []wire.Reply
+		var sending sync.WaitGroup
+		// Appends without a reply are sent again.
+		sending.Go(func() { early, _ = node.Pipeline(ctx, stream, posts[1:]) })
+		c.pause(ctx, think)
+		replies, err := node.Pipeline(ctx, stream, posts[:1])
+		sending.Wait()
+		if err != nil {
+			return nil, err
+		}
+		for _, reply := range early {
+			if reply.Header.Get("Producer-Expected-Seq") != "" {
+				break
+			}
+			replies = append(replies, reply)
+		}
+		return replies, nil
+	}
 }
 
 // record notes the acknowledgements of a pipeline, and decides where the next one begins.

@@ -1,0 +1,300 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/feed"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/httpapitest"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// holding is a handler in virtual time, with the stream "s". Connections, clusters and event loops
+// are tested in integration/sim.
+type holding struct {
+	t        *testing.T
+	store    *httpapitest.Store
+	handler  *Handler
+	attempts atomic.Int32 // appends that the handler has proposed
+	failure  atomic.Pointer[error]
+	requests int // each has a connection of its own
+	store.Writer
+}
+
+// Append implements store.Writer.
+func (h *holding) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	h.attempts.Add(1)
+	if err := h.failure.Load(); err != nil {
+		time.Sleep(2 * holdTime)
+		return stream.Result{}, *err
+	}
+	return h.store.Append(ctx, c)
+}
+
+// Allow implements access.Policy. A header names the client.
+func (*holding) Allow(r *http.Request, _ access.Operation, _ string) (access.Grant, error) {
+	return access.Grant{Client: r.Header.Get("From")}, nil
+}
+
+func testHolding(t *testing.T, change func(*Options), test func(*holding)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &holding{t: t, store: httpapitest.New()}
+		h.Writer = h.store
+		h.handler = newHandler(h.store, func(o *Options) {
+			if o.Writer, o.Access = h, h; change != nil {
+				change(o)
+			}
+		})
+		h.expect(h.start(h.t.Context(), http.MethodPut, ""), http.StatusCreated, 0)
+		test(h)
+		time.Sleep(3 * holdTime)
+		holds, memory := h.handler.appends.holds, h.handler.appends.bodies.memory.all
+		if holds.charged.Load() != 0 || len(holds.producers)+len(holds.clients)+h.store.Hub.Watches() != 0 || memory.Free() != memory.Size() {
+			t.Error("a hold has not released everything")
+		}
+	})
+}
+
+type timedResponse struct {
+	*httptest.ResponseRecorder
+	took time.Duration
+}
+
+// start returns when a request has been answered, or waits.
+func (h *holding) start(ctx context.Context, method, body string, headers ...string) <-chan timedResponse {
+	r := httptest.NewRequestWithContext(ctx, method, Root+"s", strings.NewReader(body))
+	h.requests++
+	r.RemoteAddr = fmt.Sprint("192.0.2.1:", h.requests)
+	r.Header.Set("Content-Type", "text/plain")
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	answered, began := make(chan timedResponse, 1), time.Now()
+	go func() {
+		w := httptest.NewRecorder()
+		h.handler.ServeHTTP(w, r)
+		answered <- timedResponse{w, time.Since(began)}
+	}()
+	synctest.Wait()
+	return answered
+}
+
+// produce starts an append of the producer "p". seq is a number or a range.
+func (h *holding) produce(epoch int, seq any, headers ...string) <-chan timedResponse {
+	name := "Producer-Seq"
+	if _, isRange := seq.(string); isRange {
+		name = "Producer-Seq-Range"
+	}
+	own := []string{"Producer-Id", "p", "Producer-Epoch", fmt.Sprint(epoch), name, fmt.Sprint(seq)}
+	return h.start(h.t.Context(), http.MethodPost, "x", append(own, headers...)...)
+}
+
+func (h *holding) expect(answered <-chan timedResponse, status int, took time.Duration) timedResponse {
+	h.t.Helper()
+	got := <-answered
+	if got.Code != status || got.took != took {
+		h.t.Errorf("%d after %v, want %d after %v: %s", got.Code, got.took, status, took, got.Body)
+	}
+	return got
+}
+
+func (h *holding) expectAttempts(most int32) {
+	h.t.Helper()
+	if got := h.attempts.Load(); got > most {
+		h.t.Errorf("%d proposals, want at most %d", got, most)
+	}
+}
+
+const lateBy = 100 * time.Millisecond
+
+func TestAnEarlyAppendWaitsForItsPredecessor(t *testing.T) {
+	for name, c := range map[string]struct {
+		epoch       int
+		late, early any
+		headers     []string
+	}{
+		"next number":     {0, 1, 2, nil},
+		"new epoch":       {1, 0, 1, nil},
+		"ranges":          {0, "1-20", "21-40", nil},
+		"closing":         {0, 1, 2, []string{"Stream-Closed", "true"}},
+		"expected offset": {0, 1, 2, []string{"Stream-Expected-Offset", offset(2)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testHolding(t, nil, func(h *holding) {
+				h.expect(h.produce(0, 0), http.StatusOK, 0)
+				early := h.produce(c.epoch, c.early, c.headers...)
+				time.Sleep(lateBy)
+				h.expect(h.produce(c.epoch, c.late), http.StatusOK, 0)
+				h.expect(early, http.StatusOK, lateBy)
+				h.expectAttempts(4)
+			})
+		})
+	}
+}
+
+func TestHeldAppendsOfANewProducerAreProposedInTurn(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		var held []<-chan timedResponse
+		for seq := 1; seq <= maxHeld; seq++ {
+			held = append(held, h.produce(0, seq))
+		}
+		h.expect(h.produce(0, maxHeld+1), http.StatusConflict, 0)
+		h.expect(h.produce(0, 0), http.StatusOK, 0)
+		for _, each := range held {
+			h.expect(each, http.StatusOK, 0)
+		}
+		h.expectAttempts(2*maxHeld + 2)
+	})
+}
+
+func TestARealGapGetsTheSameRefusalWithoutPolling(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		h.expect(h.produce(0, 0), http.StatusOK, 0)
+		got := h.expect(h.produce(0, 1+maxEarly), http.StatusConflict, holdTime)
+		h.expect(h.produce(1, 1), http.StatusBadRequest, holdTime)
+		h.expectAttempts(3)
+
+		h.handler.appends.holds.limit = 0
+		want := h.expect(h.produce(0, 1+maxEarly), http.StatusConflict, 0)
+		if fmt.Sprint(got.Header(), got.Body) != fmt.Sprint(want.Header(), want.Body) || got.Header().Get(hProducerExpected) != "1" {
+			t.Errorf("got %v %s, want %v %s", got.Header(), got.Body, want.Header(), want.Body)
+		}
+	})
+}
+
+func TestWhatNoPredecessorCanHelpIsRefusedAtOnce(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		h.expect(h.produce(1, "0-3"), http.StatusOK, 0)
+		h.expect(h.produce(0, 5), http.StatusForbidden, 0)
+		h.expect(h.produce(1, "3-5"), http.StatusConflict, 0)
+		h.expect(h.produce(1, 5+maxEarly), http.StatusConflict, 0)
+	})
+}
+
+func TestAHoldEndsWithWhatRefusesItsAppend(t *testing.T) {
+	for status, change := range map[int]func(*holding){
+		http.StatusForbidden: func(h *holding) { h.produce(1, 0) },
+		http.StatusConflict:  func(h *holding) { push(h.t, h.store, "s", "", "", true) },
+		http.StatusNotFound:  func(h *holding) { h.start(h.t.Context(), http.MethodDelete, "") },
+	} {
+		testHolding(t, nil, func(h *holding) {
+			early := h.produce(0, 1)
+			time.Sleep(lateBy)
+			change(h)
+			h.expect(early, status, lateBy)
+		})
+	}
+}
+
+func TestAPredecessorBeforeTheWatchIsNoticed(t *testing.T) {
+	var before func()
+	watchLate := func(o *Options) { o.Tails = hookedTails{o.Tails, &before} }
+	testHolding(t, watchLate, func(h *holding) {
+		before = func() {
+			c := stream.Command{Op: stream.OpAppend, Name: nameOf("s"), Data: []byte("x"), ContentType: "text/plain"}
+			c.Producer.ID = "p"
+			_, _ = h.store.Append(h.t.Context(), &c) // the status below shows a failure
+		}
+		h.expect(h.produce(0, 1), http.StatusOK, 0)
+	})
+}
+
+type hookedTails struct {
+	Tails
+	before *func()
+}
+
+func (h hookedTails) Watch(name stream.Name) (*feed.Watch, error) {
+	(*h.before)()
+	return h.Tails.Watch(name)
+}
+
+func TestOtherWritersPromptFewAttemptsAndDelayNone(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		write := func(d time.Duration) {
+			for range d / time.Millisecond {
+				push(t, h.store, "s", "text/plain", "y", false)
+				time.Sleep(time.Millisecond)
+			}
+		}
+		early := h.produce(0, 1)
+		write(holdTime)
+		h.expect(early, http.StatusConflict, holdTime)
+		h.expectAttempts(2 + int32(holdTime/holdPause))
+
+		early = h.produce(0, 1)
+		write(lateBy)
+		h.expect(h.produce(0, 0), http.StatusOK, 0)
+		h.expect(early, http.StatusOK, lateBy)
+	})
+}
+
+func TestAnUnknownOutcomeOfAHeldAppendIsNotAGap(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		early := h.produce(0, 1)
+		err := store.Unavailable("the outcome is unknown")
+		h.failure.Store(&err)
+		push(t, h.store, "s", "text/plain", "y", false)
+		h.expect(early, http.StatusServiceUnavailable, 2*holdTime)
+	})
+}
+
+func TestAHoldEndsWhenItsClientLeaves(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		ctx, hangUp := context.WithCancel(h.t.Context())
+		early := h.start(ctx, http.MethodPost, "x", "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "1")
+		hangUp()
+		h.expect(early, http.StatusConflict, 0)
+		h.expectAttempts(1)
+	})
+}
+
+func TestADrainWaitsForAHeldAppend(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		early, began := h.produce(0, 1), time.Now()
+		if err := h.handler.Drain(h.t.Context()); err != nil || time.Since(began) != holdTime {
+			t.Errorf("drained after %v: %v", time.Since(began), err)
+		}
+		h.expect(early, http.StatusConflict, holdTime)
+	})
+}
+
+func TestOneClientCannotUseUpTheMemoryOrTheWatchesWithHolds(t *testing.T) {
+	const budget, watches = 4 << 20, 160
+	for _, size := range []int{1, 100 << 10} {
+		testHolding(t, func(o *Options) { o.InFlight, o.LiveReaders = budget, watches }, func(h *holding) {
+			memory := h.handler.appends.bodies.memory.all
+			flood := func(client string) (held int64) {
+				for i := range 40 {
+					headers := []string{"From", client, "Producer-Id", fmt.Sprint(client, i), "Producer-Epoch", "0", "Producer-Seq", "1"}
+					if len(h.start(h.t.Context(), http.MethodPost, strings.Repeat("x", size), headers...)) == 0 {
+						held++
+					}
+				}
+				return held
+			}
+			held := flood("greedy")
+			if used := budget - memory.Free(); held == 0 || used < held*int64(size+holdOverhead) || used > budget/holdShare/2 {
+				t.Errorf("%d held bodies of %d bytes take %d bytes", held, size, used)
+			}
+			if flood("other") == 0 {
+				t.Error("another client's appends are not held")
+			}
+			for i := range 20 {
+				flood(fmt.Sprint("client", i))
+			}
+			if used := budget - memory.Free(); used > budget/holdShare || h.store.Hub.Watches() > watches/holdShare {
+				t.Errorf("holds take %d bytes and %d watches", used, h.store.Hub.Watches())
+			}
+		})
+	}
+}

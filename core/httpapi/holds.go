@@ -1,0 +1,172 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/dirty"
+	"ursula/core/httpapi/conns"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+const (
+	// maxEarly is how many appends of its own length a held append may have overtaken. The official
+	// producer has five requests in flight.
+	maxEarly = 8
+	// maxHeld limits the held appends of one producer. It is the longest pipeline of an event loop.
+	maxHeld = 128
+	// holdOverhead is the memory of a held append besides its body: a goroutine and a watch.
+	holdOverhead = 8 << 10
+	// holdShare divides the memory for request bodies, and the watches, into the part for holds.
+	holdShare = 8
+)
+
+// holds decides which early appends are held (see heldAppend), and tells them when a predecessor
+// has succeeded on this server. Its methods do not block.
+type holds struct {
+	tails     Tails
+	present   store.Reader
+	limit     int64 // sum of all charges
+	minCharge int64 // makes limit bound the watches too
+
+	charged atomic.Int64 // changes under mu; saves appends the lock while nothing is held
+
+	mu        sync.Mutex
+	producers map[producerKey][]*heldAppend
+	clients   map[string]int64       // charges of each client
+	suspended map[connectionKey]bool // see suspend
+}
+
+type producerKey struct {
+	name stream.Name
+	id   string
+}
+
+// connectionKey identifies a client's connection. The address tells apart the clients behind a
+// trusted proxy, and the connections that are not TCP, for which conn is nil.
+type connectionKey struct {
+	conn    *conns.Conn
+	address string
+}
+
+func newHolds(o *Options) *holds {
+	return &holds{
+		tails:     o.Tails,
+		present:   o.Present,
+		limit:     o.InFlight / holdShare,
+		minCharge: o.InFlight / int64(o.LiveReaders),
+		producers: make(map[producerKey][]*heldAppend),
+		clients:   make(map[string]int64),
+		suspended: make(map[connectionKey]bool),
+	}
+}
+
+// begin holds an append whose first attempt has failed with err, and the caller must then call run.
+// It returns nil if err is the append's outcome.
+func (s *holds) begin(r *http.Request, c *stream.Command, b *body, err error) *heldAppend {
+	missing, isEarly := missingSeq(err)
+	if !isEarly {
+		return nil
+	}
+	size := max(b.mem.all, int64(len(b.data))) + holdOverhead
+	h := &heldAppend{
+		holds:    s,
+		command:  c,
+		client:   b.mem.client,
+		conn:     connectionKey{conns.From(r.Context()), r.RemoteAddr},
+		charge:   max(size, s.minCharge),
+		deadline: time.Now().Add(holdTime),
+		turn:     make(chan struct{}, 1),
+		done:     make(chan struct{}),
+	}
+	if !s.add(r, h, missing) {
+		return nil
+	}
+	// Waiting for memory would evict the uploads of others.
+	b.mem.noWait = true
+	if b.mem.growTo(r.Context(), size) != nil {
+		s.end(h)
+		return nil
+	}
+	return h
+}
+
+// add registers h, unless it is too early or exceeds a limit.
+func (s *holds) add(r *http.Request, h *heldAppend, missing uint64) bool {
+	c := h.command
+	key := producerKey{c.Name, c.Producer.ID}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	held, own := s.producers[key], s.clients[h.client]
+	// A client gets half of what the others leave, so there is room for the next one.
+	if own+h.charge > (s.limit-s.charged.Load()+own)/2 || len(held) >= maxHeld ||
+		r.ProtoMajor == 1 && s.suspended[h.conn] {
+		return false
+	}
+	for _, other := range held {
+		// The numbers of held appends are not missing, or a long pipeline would be cut off.
+		if p := other.command.Producer; p.Epoch == c.Producer.Epoch && missing <= p.Seq && p.Seq < firstSeq(c) {
+			missing, h.before = p.Seq+1, other.done
+		}
+	}
+	if firstSeq(c)-missing > maxEarly*(c.SeqSpan+1) {
+		return false
+	}
+	s.producers[key], s.clients[h.client] = append(held, h), own+h.charge
+	s.charged.Add(h.charge)
+	return true
+}
+
+// end removes h. Its memory stays reserved until its body is released.
+func (s *holds) end(h *heldAppend) {
+	if h.watch != nil {
+		h.watch.Close()
+	}
+	key := producerKey{h.command.Name, h.command.Producer.ID}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.producers[key] = slices.DeleteFunc(s.producers[key], func(other *heldAppend) bool { return other == h })
+	if len(s.producers[key]) == 0 {
+		delete(s.producers, key)
+	}
+	if s.clients[h.client] -= h.charge; s.clients[h.client] == 0 {
+		delete(s.clients, h.client)
+	}
+	s.charged.Add(-h.charge)
+	close(h.done)
+}
+
+// applied reports that a stream has accepted a producer's appends up to last.
+func (s *holds) applied(name stream.Name, last stream.Producer) {
+	if last.ID == "" || s.charged.Load() == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, h := range s.producers[producerKey{name, last.ID}] {
+		if epoch := h.command.Producer.Epoch; epoch < last.Epoch || epoch == last.Epoch && firstSeq(h.command) <= last.Seq+1 {
+			dirty.Wake(h.turn)
+		}
+	}
+}
+
+// suspend stops holding for holdTime on the HTTP/1 connection of a request that was held in vain.
+// The requests that are pipelined behind it would otherwise each wait in turn. Refusals do not
+// extend that time, or a producer whose requests are all early would never recover.
+func (s *holds) suspend(conn connectionKey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.suspended[conn] {
+		return
+	}
+	s.suspended[conn] = true
+	time.AfterFunc(holdTime, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.suspended, conn)
+	})
+}

@@ -1,0 +1,260 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ursula/cmd/ursula/config"
+	"ursula/integration/wire"
+)
+
+// holdTime is how long a server holds an append that has overtaken its predecessor.
+const holdTime = 500 * time.Millisecond
+
+func playOnBothFronts(t *testing.T, scenario func(*floor)) {
+	t.Parallel()
+	for _, front := range []config.HTTPFront{config.HTTPFast, config.HTTPStandard} {
+		t.Run(string(front), func(t *testing.T) {
+			p := floorPlan(time.Millisecond)
+			p.Config.HTTPFront = front
+			playFloor(t, p, time.Millisecond, scenario)
+		})
+	}
+}
+
+// numbered returns a producer's appends, each of which stores its number and a space.
+func numbered(producer string, seqs ...int) (posts []wire.Post) {
+	for _, seq := range seqs {
+		posts = append(posts, wire.Post{Body: fmt.Appendf(nil, "%d ", seq), Fields: wire.Producer(producer, 0, seq)})
+	}
+	return posts
+}
+
+// startPipeline sends appends on a new connection. The result waits for their statuses, which end
+// at a broken connection.
+func (f *floor) startPipeline(to *Server, name string, posts []wire.Post) func() (statuses []int) {
+	var replies []wire.Reply
+	var sending sync.WaitGroup
+	sending.Go(func() { replies, _ = f.scene.client(to).Pipeline(context.Background(), name, posts) })
+	return func() (statuses []int) {
+		sending.Wait()
+		for _, reply := range replies {
+			statuses = append(statuses, reply.Status)
+		}
+		return statuses
+	}
+}
+
+func (f *floor) createForHolds(name string) (leader, follower *Server) {
+	leader, follower = f.serversOf(name)
+	f.succeed(f.scene.client(leader).Create(context.Background(), name, nil))
+	return leader, follower
+}
+
+func (f *floor) requireStatuses(got []int, want ...int) {
+	if !slices.Equal(got, want) {
+		f.must(fmt.Errorf("the statuses are %v, want %v", got, want))
+	}
+}
+
+func (f *floor) requireStored(at *Server, name, want string) {
+	if got := f.succeed(f.scene.client(at).ReadAll(context.Background(), name)).Body; string(got) != want {
+		f.must(fmt.Errorf("%s has %q, want %q", name, got, want))
+	}
+}
+
+// TestFloorOfADistantProducer has a producer that works like the official one: it has five requests
+// in flight, and after a gap it resends an append once the previous one is acknowledged.
+func TestFloorOfADistantProducer(t *testing.T) {
+	const trip, every, tokens, overtaken = 80 * time.Millisecond, 25 * time.Millisecond, 120, 10
+	playFloor(t, floorPlan(time.Millisecond), time.Millisecond, func(f *floor) {
+		f.createForHolds("s")
+		for role, servers := range map[string][]*Server{"an edge": f.Edges(), "all servers in turn": f.Servers()} {
+			delays, inFlight := make([]time.Duration, tokens), make(chan struct{}, 5)
+			began, previous := time.Now(), make(chan struct{})
+			close(previous)
+			var sending sync.WaitGroup
+			for seq := range tokens {
+				written := began.Add(time.Duration(seq) * every)
+				time.Sleep(time.Until(written))
+				inFlight <- struct{}{}
+				before, acknowledged := previous, make(chan struct{})
+				previous = acknowledged
+				send := func() bool {
+					time.Sleep(trip / 2)
+					defer time.Sleep(trip / 2)
+					post := numbered(role, seq)[0]
+					reply, err := f.scene.client(servers[seq%len(servers)]).Append(context.Background(), "s", post.Body, post.Fields...)
+					delays[seq] = time.Since(written)
+					return err == nil && reply.Status == http.StatusOK
+				}
+				sending.Go(func() {
+					defer func() { <-inFlight }()
+					defer close(acknowledged)
+					if seq == overtaken {
+						time.Sleep(trip) // for a new connection
+					}
+					if send() {
+						return
+					}
+					if <-before; !send() {
+						f.Fail(fmt.Errorf("append %d fails in its turn", seq))
+					}
+				})
+			}
+			sending.Wait()
+			last := delays[tokens-1]
+			slices.Sort(delays)
+			median := delays[tokens/2]
+			f.Report("a distant producer's median delay at %s: %.2f of its round trips", role, float64(median)/float64(trip))
+			if max(median, last) > trip*3/4 {
+				f.Fail(fmt.Errorf("at %s, the median delay is %v and the last one %v", role, median, last))
+			}
+		}
+	})
+}
+
+func TestFloorOfAHoldAtEachServer(t *testing.T) {
+	playOnBothFronts(t, func(f *floor) {
+		for _, holder := range f.Servers() {
+			for _, other := range f.Servers() {
+				name := fmt.Sprint("held-at-", holder, "-for-", other)
+				f.createForHolds(name)
+				early := f.startPipeline(holder, name, numbered("p", 1, 2))
+				time.Sleep(holdTime / 5)
+				took := timed(func() {
+					f.requireStatuses(f.startPipeline(other, name, numbered("p", 0))(), 200)
+					f.requireStatuses(early(), 200, 200)
+				})
+				if took > 30*time.Millisecond {
+					f.must(fmt.Errorf("%s ended %v after its predecessor was sent", name, took))
+				}
+				f.requireStored(holder, name, "0 1 2 ")
+			}
+		}
+	})
+}
+
+func TestFloorNoRequestOvertakesAHeldAppend(t *testing.T) {
+	playOnBothFronts(t, func(f *floor) {
+		plain, others := []wire.Post{{Body: []byte("x ")}}, []wire.Post{{Body: []byte("x "), Fields: wire.Producer("q", 0, 0)}}
+		conditional := []wire.Post{{Body: []byte("x "), Fields: []wire.Field{{Name: "Stream-Expected-Offset", Value: "-1"}}}}
+		for i, later := range [][]wire.Post{plain, others, conditional} {
+			name := fmt.Sprint("s", i)
+			leader, _ := f.createForHolds(name)
+			early := f.startPipeline(leader, name, append(numbered("p", 1, 2), later...))
+			time.Sleep(holdTime / 5)
+			f.requireStatuses(f.startPipeline(leader, name, numbered("p", 0))(), 200)
+			switch statuses := early(); {
+			case i == 2: // an event loop leaves this one for later, when the stream is not empty
+				f.requireStatuses(statuses[:2], 200, 200)
+				f.requireStored(leader, name, "0 1 2 ")
+			case statuses[0] == http.StatusOK:
+				f.requireStored(leader, name, "0 1 2 x ")
+			default: // all three were proposed together, so none was held
+				f.requireStored(leader, name, "x 0 ")
+			}
+		}
+	})
+}
+
+func TestFloorOfAPipelineAfterAGap(t *testing.T) {
+	playOnBothFronts(t, func(f *floor) {
+		leader, _ := f.createForHolds("s")
+		seqs, want := make([]int, 20), "0 "
+		for i := range seqs {
+			seqs[i], want = i+1, want+fmt.Sprint(i+1, " ")
+		}
+		// An event loop takes the appends with a condition one at a time.
+		serial := slices.Concat(numbered("p", 1, 2, 3), numbered("q", 1, 2, 3))
+		for i := range serial {
+			serial[i].Fields = append(serial[i].Fields, wire.Field{Name: "Stream-Expected-Offset", Value: "-1"})
+		}
+		for _, posts := range [][]wire.Post{numbered("p", seqs...), serial} {
+			took := timed(func() {
+				f.requireStatuses(f.startPipeline(leader, "s", posts)(), slices.Repeat([]int{409}, len(posts))...)
+			})
+			if took < holdTime || took > holdTime*5/4 {
+				f.must(fmt.Errorf("%d refusals took %v", len(posts), took))
+			}
+		}
+		early := f.startPipeline(leader, "s", numbered("p", seqs...))
+		time.Sleep(holdTime / 5)
+		f.requireStatuses(f.startPipeline(leader, "s", numbered("p", 0))(), 200)
+		f.requireStatuses(early(), slices.Repeat([]int{200}, len(seqs))...)
+		f.requireStored(leader, "s", want)
+	})
+}
+
+// holdUntil has a producer append to streams of every group at an edge, always the second of two
+// appends first, until a change is over. Each answer must match what the stream then has.
+func (f *floor) holdUntil(change func()) {
+	ctx, edge := context.Background(), f.Edges()[0]
+	changed, stop := context.WithCancel(ctx)
+	var writers sync.WaitGroup
+	for i := range 8 {
+		name := fmt.Sprint("s", i)
+		f.succeed(f.scene.client(edge).Create(ctx, name, nil))
+		writers.Go(func() {
+			insist := func(seq int) (status int) {
+				for range 100 {
+					if got := f.startPipeline(edge, name, numbered("p", seq))(); len(got) == 1 && got[0] < 300 {
+						return got[0]
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				return 0
+			}
+			var want strings.Builder
+			for seq := 0; changed.Err() == nil; seq += 2 {
+				early := f.startPipeline(edge, name, numbered("p", seq+1))
+				time.Sleep(holdTime / 3)
+				insist(seq)
+				statuses := early()
+				again := insist(seq + 1)
+				if len(statuses) != 1 || statuses[0] == 409 && again != 200 || statuses[0] == 200 && again != 204 {
+					f.Fail(fmt.Errorf("%s: append %d got %v, and then %d", name, seq+1, statuses, again))
+				}
+				fmt.Fprint(&want, seq, " ", seq+1, " ")
+			}
+			if reply, err := f.scene.client(edge).ReadAll(ctx, name); err != nil || string(reply.Body) != want.String() {
+				f.Fail(fmt.Errorf("%s has %v (%v), want %q", name, reply, err, want.String()))
+			}
+		})
+	}
+	defer writers.Wait()
+	defer stop()
+	time.Sleep(holdTime / 2)
+	change()
+	time.Sleep(2 * time.Second)
+}
+
+func TestFloorHoldsOutlastALeader(t *testing.T) {
+	playFloor(t, floorPlan(time.Millisecond), time.Millisecond, func(f *floor) {
+		f.holdUntil(func() {
+			f.Nodes()[1].Kill()
+			time.Sleep(5 * time.Second)
+		})
+	})
+}
+
+func TestFloorHoldsOutlastASplit(t *testing.T) {
+	p := floorPlan(time.Millisecond)
+	p.Nodes, p.PerNode, p.Config.Groups, p.Config.Cold.Store.URL = 4, 1, 2, StoreURL
+	playFloor(t, p, time.Millisecond, func(f *floor) {
+		f.holdUntil(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+			defer cancel()
+			if !f.Split(ctx) {
+				f.must(errors.New("no group has split"))
+			}
+		})
+	})
+}
