@@ -177,6 +177,7 @@ func TestWhatNoPredecessorCanHelpIsRefusedAtOnce(t *testing.T) {
 		h.expect(h.produce(0, 5), http.StatusForbidden, 0)
 		h.expect(h.produce(1, "3-5"), http.StatusConflict, 0)
 		h.expect(h.produce(1, 5+maxEarly), http.StatusConflict, 0)
+		h.expect(h.produce(0, 1, "Producer-Id", "ursula-stream-copy:1f"), http.StatusConflict, 0)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"ursula/core/base/dirty"
 	"ursula/core/httpapi/conns"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -69,7 +70,8 @@ func newHolds(o *Options) *holds {
 // It returns nil if err is the append's outcome.
 func (s *holds) begin(r *http.Request, c *stream.Command, b *body, err error) *heldAppend {
 	missing, isEarly := missingSeq(err)
-	if !isEarly {
+	// A copy reads its checkpoints with gaps, several for each stream, and never overtakes itself.
+	if !isEarly || configured.IsFromCopy(c) {
 		return nil
 	}
 	size := max(b.mem.all, int64(len(b.data))) + holdOverhead

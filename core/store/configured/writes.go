@@ -144,5 +144,10 @@ func isUnframed(data []byte) bool {
 func mayBeUnframed(c *stream.Command, data []byte) bool {
 	name := string(c.Name)
 	return strings.Contains(name, "/.snapshots/") || strings.Contains(name, "/.awareness/") ||
-		string(data) == "0" && strings.HasPrefix(c.Producer.ID, "ursula-stream-copy")
+		string(data) == "0" && IsFromCopy(c)
+}
+
+// IsFromCopy reports whether a write is from `ursula stream copy`.
+func IsFromCopy(c *stream.Command) bool {
+	return strings.HasPrefix(c.Producer.ID, "ursula-stream-copy")
 }
