@@ -11,7 +11,7 @@ import (
 const (
 	floorWriters = 100 // so many that none is still waiting when its next append is due
 	floorPayload = 256
-	floorProbes  = 12 // about as many appends show whether a node leads
+	floorProbes  = 7 // about as many appends show whether a node leads
 )
 
 // Floor measures appends at the leader of a cluster that has one replicated log, and whose links

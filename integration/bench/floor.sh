@@ -32,16 +32,16 @@ etcd() {
         launch "$id" bin/kubernetes/bin/etcd --name "$id" --data-dir "$work/$id" --initial-cluster "${members%,}" \
             --listen-client-urls "http://$(address "$id")" --advertise-client-urls "http://$(address "$id")" \
             --listen-peer-urls "http://$(address "$id" 2)" --initial-advertise-peer-urls "http://$(cluster_address "$id")" \
-            --heartbeat-interval 500 --election-timeout 5000 --backend-batch-interval 4s
+            --heartbeat-interval 500 --election-timeout 5000 --backend-batch-interval 10s
     done
     for id; do await "$id" curl -sf "http://$(address "$id")/health"; done
     peers+=("--target=etcd=$urls$(joined process "$@")")
 }
 
-# The delays are 40 times those of R = S = 1 ms, and the rate is a fortieth of 2,000 a second, so CPU time hardly counts.
+# The delays are 100 times those of R = S = 1 ms, and the rate is a hundredth of 2,000 a second, so CPU time hardly counts.
 # That also lets the clusters run at the same time. Their files are in memory, so that the real disk adds nothing.
 floor_peers() {
-    local trip=${BENCH_TRIP:-40ms} sync=${BENCH_SYNC:-40ms} rate=${BENCH_RATE:-50} cluster_port=3 id spec name flags
+    local trip=${BENCH_TRIP:-100ms} sync=${BENCH_SYNC:-100ms} rate=${BENCH_RATE:-20} cluster_port=3 id spec name flags
     echo "appends at the leader with R = $trip and S = $sync, idle and at $rate a second, in multiples of R + S:"
     for id in {1..12}; do
         mkdir "$tmpfs/$id"
@@ -59,7 +59,7 @@ floor_peers() {
         case $name in etcd) flags+=(-etcd) ;; *-unsynced) flags+=(-unsynced) ;; esac
         reports+=("$results/$name.txt")
         {
-            bin/floor "$spec" "${flags[@]}" -warmup "${BENCH_WARMUP:-2s}" -duration "${BENCH_DURATION:-45s}" -json "$results/$name.json" ||
+            bin/floor "$spec" "${flags[@]}" -warmup "${BENCH_WARMUP:-2s}" -duration "${BENCH_DURATION:-60s}" -json "$results/$name.json" ||
                 echo "$name failed" | tee "$work/.failed"
         } >"$results/$name.txt" 2>&1 &
     done
