@@ -117,8 +117,18 @@ const leaderTimeout, leaderPause = 10 * time.Second, 25 * time.Millisecond
 // Complete drives a fork until it needs no more copying, for at most CopyTimeout and one turn. The
 // fork's group may change its leader or split meanwhile.
 func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
-	for began := time.Now(); time.Since(began) < CopyTimeout; {
-		result, err := d.Drive(ctx, name, f)
+	return d.complete(ctx, name, f, false)
+}
+
+// CompleteCreated is Complete for the caller whose command has just created the fork. On the
+// group's leader, that commit takes the place of the first confirmation.
+func (d *Driver) CompleteCreated(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	return d.complete(ctx, name, f, true)
+}
+
+func (d *Driver) complete(ctx context.Context, name stream.Name, f *stream.Fork, justCreated bool) (stream.Result, error) {
+	for began := time.Now(); time.Since(began) < CopyTimeout; justCreated = false {
+		result, err := d.route(ctx, name, f, justCreated)
 		electing := group.MissedLeader(err) && time.Since(began) < leaderTimeout && backoff.Sleep(ctx, leaderPause) == nil
 		if !electing && !errors.Is(err, stream.ErrPending) {
 			return result, err
@@ -135,7 +145,13 @@ func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork)
 // clients may have seen it. After any other refusal, a pending fork never becomes visible.
 // stream.ErrTrimmed means that the source no longer has the bytes to inherit.
 func (d *Driver) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	return d.route(ctx, name, f, false)
+}
+
+// route drives a fork here, or asks the leader of its group to do so.
+func (d *Driver) route(ctx context.Context, name stream.Name, f *stream.Fork, justCreated bool) (stream.Result, error) {
 	return replica.Find(ctx, d.o.Groups, d.o.Groups.CurrentGroup(name), func(g *replica.Group) (stream.Result, error) {
+		defer func() { justCreated = false }() // Find may wait before it tries again
 		if g.Remote != nil {
 			return replica.Answer(g.Remote.Drive(ctx, name, f))
 		}
@@ -146,7 +162,7 @@ func (d *Driver) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 			return stream.Result{}, replica.Unavailable(fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err))
 		}
 		defer d.driving.Unlock(name)
-		result, err := d.drive(ctx, g, name, f)
+		result, err := d.drive(ctx, g, name, f, justCreated)
 		if errors.Is(err, stream.ErrPending) {
 			d.Wake(g.ID)
 		} else if err != nil {
@@ -159,8 +175,8 @@ func (d *Driver) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	})
 }
 
-func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
-	granted, err := d.retain(ctx, g, name, f)
+func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork, justCreated bool) (stream.Result, error) {
+	granted, err := d.retain(ctx, g, name, f, justCreated)
 	if err != nil {
 		return granted, replica.Unavailable(err)
 	}
@@ -208,26 +224,36 @@ func (d *Driver) abandon(ctx context.Context, g *replica.Group, name stream.Name
 
 // retain asks the source for a reference. A fork that is no longer pending has its reference, or
 // has released it.
-func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
+func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork, justCreated bool) (stream.Result, error) {
 	if err := d.retaining.Lock(ctx, f.Ref); err != nil {
 		return stream.Result{}, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 	}
 	defer d.retaining.Unlock(f.Ref)
-	if err := g.Confirm(ctx); err != nil { // a replica that lags does not know the fork
-		return stream.Result{}, err
+	first, pending, moved := findPending(g, name, f)
+	// A replica that lags does not know the fork, or does not know that it is gone. The commit of
+	// the creation is as recent as a confirmation, but counts only if this leader has applied it.
+	if !justCreated || !pending || !g.Engine.Leads() {
+		if err := g.Confirm(ctx); err != nil {
+			return stream.Result{}, err
+		}
+		first, pending, moved = findPending(g, name, f)
 	}
-	var pending *stream.Fork
-	var moved error
-	var first stream.Mark
-	g.View(func(m *stream.Machine) {
-		pending, first, moved = m.PendingForks()[name], m.First(name), m.CheckName(name)
-	})
-	if moved != nil || pending == nil || pending.Ref != f.Ref {
+	if !pending {
 		return stream.Result{}, moved
 	}
 	return d.o.Proposer.Propose(ctx, d.o.Groups.GroupOf(f.Source), &stream.Command{
 		Op: stream.OpRetain, Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref, First: first,
 	})
+}
+
+// findPending reports whether a replica has a fork as pending, and where the fork's data begins.
+func findPending(g *replica.Group, name stream.Name, f *stream.Fork) (first stream.Mark, pending bool, moved error) {
+	g.View(func(m *stream.Machine) {
+		found := m.PendingForks()[name]
+		first, moved = m.First(name), m.CheckName(name)
+		pending = moved == nil && found != nil && found.Ref == f.Ref
+	})
+	return first, pending, moved
 }
 
 // detach ends a copy. It releases the old source itself, so that the owner is free when the fork's

@@ -43,6 +43,8 @@ func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int6
 	// had the same reference, a late driver of the first would activate the second without asking
 	// the source.
 	c.Fork.Ref = rand.Text()
+	early, stop := r.beginHead(ctx, c.Fork.Source)
+	defer stop() // a name that is taken must not wait for the source's group
 	switch _, err := r.Streams.Head(ctx, c.Name); {
 	case err == nil, errors.Is(err, stream.ErrGone), errors.Is(err, stream.ErrIncompleteFork):
 		return 0, nil
@@ -50,7 +52,7 @@ func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int6
 		return 0, err
 	}
 	c.InheritFold(nil, nil) // clear the fold of an earlier attempt
-	source, err := r.followSource(ctx, c)
+	source, err := r.followEarly(ctx, c, <-early)
 	if err != nil {
 		return 0, err
 	}
@@ -65,10 +67,40 @@ func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int6
 	return reserved + fold, nil
 }
 
+// head is the result of Streams.Head.
+type head struct {
+	info stream.Info
+	err  error
+}
+
+// beginHead reads a stream's state in the background, until stop is called.
+func (r Resolver) beginHead(ctx context.Context, name stream.Name) (result <-chan head, stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	done := make(chan head, 1)
+	go func() {
+		info, err := r.Streams.Head(ctx, name)
+		done <- head{info, err}
+	}()
+	return done, stop
+}
+
+// followEarly is followSource for a source that was read together with the fork's name. A refusal
+// needs a second read, because the name may still have been taken at the time of the first.
+func (r Resolver) followEarly(ctx context.Context, c *stream.Command, source head) (stream.Info, error) {
+	requested := *c
+	info, err := r.followSource(ctx, c, source)
+	if err == nil || errors.Is(err, store.ErrUnavailable) {
+		return info, err
+	}
+	*c = requested
+	source.info, source.err = r.Streams.Head(ctx, c.Fork.Source)
+	return r.followSource(ctx, c, source)
+}
+
 // followSource fills in the content type, the expiry and the fork's position from the source, and
 // returns the source.
-func (r Resolver) followSource(ctx context.Context, c *stream.Command) (source stream.Info, err error) {
-	source, err = r.Streams.Head(ctx, c.Fork.Source)
+func (r Resolver) followSource(ctx context.Context, c *stream.Command, read head) (source stream.Info, err error) {
+	source, err = read.info, read.err
 	switch {
 	case errors.Is(err, stream.ErrGone):
 		return source, stream.ErrForkConflict
