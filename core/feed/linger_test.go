@@ -90,3 +90,30 @@ func TestLingeringStreamsAreBounded(t *testing.T) {
 		told(true, false)
 	})
 }
+
+// The first of several long-polls to return after a change is not the stream's only reader.
+func TestAStreamStaysSharedUntilItsNextChange(t *testing.T) {
+	lingering(t, func(h *feed.Hub, _ func(...bool)) {
+		change := func(to uint64) {
+			h.Publish([]stream.Event{{Name: name, ID: 1, From: to - 1, To: to, Data: []byte("x")}})
+		}
+		expect := func(w *feed.Watch, want bool) {
+			t.Helper()
+			if shared, _ := w.Shared(); shared != want {
+				t.Errorf("shared: %v, want %v", shared, want)
+			}
+		}
+		first := watch(t, h)
+		expect(first, false)
+		second := watch(t, h)
+		expect(first, true)
+		change(1)
+		first.Close()
+		second.Close()
+		returned := watch(t, h)
+		defer returned.Close()
+		expect(returned, true)
+		change(2)
+		expect(returned, false)
+	})
+}

@@ -19,6 +19,7 @@ type topic struct {
 	mu        sync.Mutex
 	version   uint64    // counts changes
 	at        time.Time // time of the newest change
+	shared    bool      // the newest change found several watches
 	resynced  uint64    // version of the last resync, before which events may be missing
 	last      last
 	window    []*Entry // adjacent, oldest first
@@ -63,7 +64,7 @@ func (t *topic) invalidate() {
 
 func (t *topic) change() {
 	t.version++
-	t.at = time.Now()
+	t.at, t.shared = time.Now(), t.watches.Load() > 1
 }
 
 // keep adds the event to the window, which it clears first unless the event is contiguous with it.

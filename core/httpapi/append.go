@@ -32,7 +32,8 @@ type appender struct {
 	ids      identities
 	errs     errorWriter
 
-	lookupWait time.Duration // timeout of the optional lookups in precheck and alignDuplicate
+	leadsOpen  func(stream.Name) bool // Options.LeadsOpen
+	lookupWait time.Duration          // timeout of the optional lookups in precheck and alignDuplicate
 }
 
 // append serves a POST to a stream, which appends data, closes the stream, or does both. The caller
@@ -126,7 +127,12 @@ func setProducer(head http.Header, p stream.Producer) {
 // append that is already stored, and such a retry succeeds even on a closed stream. One whose
 // Stream-Identity-Match does not match is left to fail later. precheck also returns no error if the
 // lookup fails or takes too long.
+//
+// Only a refusal needs a confirmed lookup, because the state machine decides all other appends.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
+	if a.leadsOpen(c.Name) {
+		return tail, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
 	info, err := a.present.Head(ctx, c.Name)

@@ -132,6 +132,7 @@ func New(opts Options) *Handler {
 		locator:    locator,
 		ids:        ids,
 		errs:       errs,
+		leadsOpen:  o.LeadsOpen,
 		lookupWait: o.BodyWait,
 		settings:   settings,
 	}

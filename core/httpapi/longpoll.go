@@ -20,6 +20,10 @@ const maxPoll = 1 << 20
 // allocating.
 const usualBatch = 8
 
+// gatherPolls is how long after a stream's change its long-polls read together. By then, most
+// clients have received that change and sent their next request.
+const gatherPolls = 200 * time.Millisecond
+
 type longPoller struct {
 	reader   store.Reader
 	tails    Tails
@@ -76,15 +80,13 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 // poll returns the page at the client's offset, as soon as the stream has data there or is closed.
 // It returns an empty page at the timeout, and when the client is dismissed.
 //
-// Normally poll reads the stream first, and waits only if the page is empty. If the client's offset
-// is probably the tail, that read would find nothing, so poll waits first and reads afterwards. The
-// long-polls that one change wakes then read at the same time, and h.reader can answer them with
-// one read.
+// poll reads the stream first, and waits only if the page is empty. The next change then needs no
+// read. If the client's offset is probably the tail, that first read may wait for other long-polls.
 //
 // poll always reads at least once, even after a timeout, so the page never shows a state from
 // before the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, name stream.Name, read store.ReadRequest) (*store.Page, error) {
-	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, end)
+	last := !read.Now && h.isTail(name, read.From) && !h.awaitOthers(ctx, watch, end)
 	for {
 		read.Since = watch.Mark()
 		page, err := h.reader.Read(ctx, name, read)
@@ -103,11 +105,23 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, n
 	}
 }
 
-// awaitEvent waits for the stream to change. It returns false if the long-poll must not wait any
-// longer, because the timeout has fired or the client is dismissed. It returns true after a change.
-// It also returns true if ctx ends, and leaves it to the caller's next step to notice that.
-func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, end pollEnd) bool {
+// awaitOthers delays the first read of a long-poll until others of its stream read too, so that
+// h.reader can answer them with one read. That is gatherPolls after the stream's last change, or
+// else at its next change. A stream's only reader does not wait.
+//
+// It returns false if the long-poll must not wait after its read, because the timeout has fired or
+// the client is dismissed. If ctx ends, it leaves it to the caller's next step to notice that.
+func (h *longPoller) awaitOthers(ctx context.Context, watch *feed.Watch, end pollEnd) bool {
+	shared, changed := watch.Shared()
+	if !shared {
+		return true
+	}
+	var gathered <-chan time.Time
+	if wait := time.Until(changed.Add(gatherPolls)); wait > 0 {
+		gathered = time.After(wait)
+	}
 	select {
+	case <-gathered:
 	case <-watch.Changed():
 	case <-ctx.Done():
 	case <-end.timeout:

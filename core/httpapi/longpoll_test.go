@@ -120,6 +120,7 @@ func TestLongPollAtAKnownTail(t *testing.T) {
 				}
 			})
 			s.create("s", "text/plain", "old")
+			s.watchToo("s")
 			s.store.Before = func(op string, _ stream.Name) error {
 				if op == "read" {
 					reads++
@@ -131,6 +132,37 @@ func TestLongPollAtAKnownTail(t *testing.T) {
 				t.Errorf("%d reads, asked %d times", reads, asked)
 			}
 		})
+	}
+}
+
+// watchToo adds another reader to a stream, until the test ends.
+func (s *server) watchToo(path string) {
+	s.t.Helper()
+	watch, err := s.store.Hub.Watch(nameOf(path))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(watch.Close)
+}
+
+// An event that was on its way when a long-poll began may be older than an acknowledged append. So
+// the response needs a read, even if the feed has shown the client's offset as the tail.
+func TestLongPollTrustsNoKnownTail(t *testing.T) {
+	for _, shared := range []bool{false, true} {
+		var s *server
+		s = serve(t, func(o *Options) {
+			o.IsTail = func(name stream.Name, _ stream.Offset) bool {
+				s.store.Hub.Publish([]stream.Event{{Name: name, ID: place(1, 3).Incarnation, From: 3, To: 6, Data: []byte("new")}})
+				return true
+			}
+		})
+		s.create("s", "text/plain", "old")
+		s.push("s", "text/plain", "new", false)
+		s.push("s", "text/plain", "end", true)
+		if shared {
+			s.watchToo("s")
+		}
+		s.expect(s.do("GET", "s?live=long-poll&offset="+offset(3), ""), 200, hStreamNextOffset, offset(9), hStreamClosed, "true")
 	}
 }
 

@@ -47,10 +47,14 @@ type Options struct {
 
 	Settings configured.Settings // bucket settings; default: none
 
-	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally
-	// reads the stream, and waits if there is no data. If IsTail returns true, it waits first and
-	// reads afterwards. All long-polls that one change wakes then call Reader at the same time, so
-	// Reader can answer them with one read.
+	// LeadsOpen lets a large append skip the lookup that refuses it before its body is read. It
+	// reports whether this node leads the stream's group, and has the stream as open. It asks no
+	// other node. Default: always false.
+	LeadsOpen func(name stream.Name) bool
+
+	// IsTail lets a long-poll delay a read that would probably find nothing. A long-poll normally
+	// reads the stream at once, and waits if there is no data. If IsTail returns true, the
+	// long-polls of a stream call Reader at the same time, so Reader can answer them with one read.
 	//
 	// IsTail returns true if both of these hold:
 	//   - The given offset is probably the tail of an open stream.
@@ -182,6 +186,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Short == nil {
 		o.Short = func() bool { return false }
+	}
+	if o.LeadsOpen == nil {
+		o.LeadsOpen = func(stream.Name) bool { return false }
 	}
 	if o.IsTail == nil {
 		o.IsTail = func(stream.Name, stream.Offset) bool { return false }

@@ -54,6 +54,21 @@ func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (
 	return info, replica.Unavailable(err)
 }
 
+// LeadsOpen reports whether this node leads a stream's group, and has the stream as open. It does
+// not confirm the leadership, so the answer is only a hint.
+func (n *Node) LeadsOpen(name stream.Name) bool {
+	g := n.groups.Get(n.groups.GroupOf(name))
+	if g == nil || !g.Engine.Leads() || !g.Serves() {
+		return false
+	}
+	var info stream.Info
+	_, err := viewOnce(g, name, func(m *stream.Machine, now int64) (err error) {
+		info, err = m.Stat(name, now)
+		return err
+	})
+	return err == nil && !info.Closed
+}
+
 // viewSettled repeats view until the stream needs no OpExpire. An expiry goes through the log
 // before a client learns of it, because an earlier command still in flight would find the stream
 // alive. A stream that expired by a wrong clock is restored in the same way.
