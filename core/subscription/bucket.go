@@ -48,6 +48,20 @@ func (b *buckets) isOrphan(ctx context.Context, head wake.Subscription) (bool, e
 	return err == nil && created != head.BucketCreated, err
 }
 
+// probe returns an allowance's probe for a subscription's bucket, or nil for the built-in one.
+func (b *buckets) probe(id string) func(context.Context) error {
+	bucket, _ := stream.CutSubscriptionID(id)
+	if bucket == stream.DefaultBucket {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		if _, err := b.bucketCreated(ctx, bucket); !errors.Is(err, stream.ErrNoBucket) {
+			return err
+		}
+		return nil // the operation finds its orphan later
+	}
+}
+
 // confirmBucket returns ErrNotFound for an orphan. It must come between reading streams and showing
 // them, because they may be those of a later bucket. store.update has such a check of its own.
 func (b *buckets) confirmBucket(ctx context.Context, head wake.Subscription) error {

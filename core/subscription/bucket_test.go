@@ -274,3 +274,74 @@ func TestASlowDeliveryWritesNothingToALaterBucket(t *testing.T) {
 		}
 	})
 }
+
+// With many links a claim needs the overdraft, and with few the claims together fill the memory.
+func TestWaitingForABucketDelaysNoOtherRequest(t *testing.T) {
+	for _, links := range []int{10, 60, 200} {
+		subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+			w.Limits.Work = 2 << 20
+			w.Restart(0)
+			w.Metadata.SetBucket("acme", 1)
+			paths := make([]string, links)
+			for i := range paths {
+				paths[i] = fmt.Sprint("jobs/", i)
+			}
+			id := stream.SubscriptionID("acme", "s")
+			w.Pull(id, "", paths...)
+			w.Pool("s", "", paths...)
+			w.Streams.Write("jobs/0", "1")
+			w.Streams.Write("/acme/jobs/0", "1")
+			synctest.Wait()
+
+			const timeout = 5 * time.Second
+			errNoLeader := errors.New("no leader")
+			w.Metadata.Fail(func(operation, _ string) error {
+				if operation != "bucket" {
+					return nil
+				}
+				time.Sleep(timeout)
+				return errNoLeader
+			})
+			began := time.Now()
+			var waiting sync.WaitGroup
+			for range 20 {
+				waiting.Go(func() {
+					_, err := w.Claim(w.T.Context(), id, "worker", subscription.Terms{})
+					if took := time.Since(began); !errors.Is(err, errNoLeader) || took > timeout {
+						t.Errorf("%d links: a claim in the created bucket ends after %v: %v", links, took, err)
+					}
+				})
+			}
+			synctest.Wait()
+			_, err := w.Claim(w.T.Context(), "s", "worker", subscription.Terms{})
+			if took := time.Since(began); err != nil || took > 0 {
+				t.Errorf("%d links: a claim in the built-in bucket ends after %v: %v", links, took, err)
+			}
+			waiting.Wait()
+			w.Metadata.Fail(nil)
+			time.Sleep(timeout)
+			w.MustClaim(id, "worker")
+		})
+	}
+}
+
+func TestWaitingForABucketShortensNoLease(t *testing.T) {
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		id := stream.SubscriptionID("acme", "s")
+		w.Metadata.SetBucket("acme", 1)
+		w.Streams.Create("/acme/wake/pool")
+		w.Pull(id, "jobs/*")
+		w.Streams.Write("/acme/jobs/a", "1")
+		synctest.Wait()
+		elected := time.Now().Add(4 * time.Second)
+		w.Metadata.Fail(func(operation, _ string) error {
+			if operation == "bucket" {
+				time.Sleep(time.Until(elected))
+			}
+			return nil
+		})
+		c := w.MustClaim(id, "worker")
+		time.Sleep(time.Duration(c.LeaseTTL)*time.Millisecond - time.Second)
+		w.Finish(id, c)
+	})
+}

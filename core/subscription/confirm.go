@@ -3,6 +3,7 @@ package subscription
 import (
 	"context"
 	"errors"
+	"time"
 
 	"ursula/core/stream"
 	"ursula/core/subscription/state"
@@ -14,6 +15,10 @@ import (
 
 // errOutdated says that a draft's record has been replaced, so the operation begins again.
 var errOutdated = errors.New("the subscription has changed")
+
+// slowConfirmation is the time for a confirmation beyond which a first try is repeated. It has
+// probably waited for an election, and a lease that it has staged would be that much shorter.
+const slowConfirmation = 500 * time.Millisecond
 
 // peekRecord returns an unconfirmed draft, or nil if this node has no usable record.
 func (st *store) peekRecord(id string, a *allowance) *draft {

@@ -21,12 +21,19 @@ type memory struct {
 	workLimit int64
 	work      *semaphore.Weighted // memory for what operations read and build
 	overdraft chan struct{}       // has an element while one operation may exceed the free memory
+	advance   *semaphore.Weighted // the part of work that operations may hold before their probe
 
 	awaitWork, awaitOverdraft atomic.Int32 // operations that wait for each
 }
 
 func newMemory(l Limits) *memory {
-	return &memory{limit: l.Memory, workLimit: l.Work, work: semaphore.NewWeighted(l.Work / 2), overdraft: make(chan struct{}, 1)}
+	return &memory{
+		limit:     l.Memory,
+		workLimit: l.Work,
+		work:      semaphore.NewWeighted(l.Work / 2),
+		overdraft: make(chan struct{}, 1),
+		advance:   semaphore.NewWeighted(l.Work / 8),
+	}
 }
 
 // RequestShare returns how much of Limits.Memory requests may fill. The rest is for the streams
@@ -60,6 +67,12 @@ type allowance struct {
 	granted, used int64
 	overdrawn     bool
 	reserved      int64
+
+	// probe, unless nil, waits for something that the operation needs at its end. Until it has
+	// succeeded, the operation gets only an advance, so that an outage leaves memory to others.
+	probe    func(context.Context) error
+	probeErr error
+	advanced int64 // the part of granted that is an advance
 }
 
 // use waits until the operation may hold n more bytes, and counts them.
@@ -76,6 +89,15 @@ func (a *allowance) expect(ctx context.Context, n int64) (err error) {
 		return nil
 	}
 	want = max(want, minGrant)
+	if a.probe != nil {
+		if a.tryAdvance(want - a.granted) {
+			return nil
+		}
+		a.probeErr, a.probe = a.probe(ctx), nil
+	}
+	if a.probeErr != nil {
+		return a.probeErr
+	}
 	ordinary := want <= m.workLimit/4 // a larger one would keep the small ones waiting
 	if ordinary && m.work.TryAcquire(want-a.granted) {
 		a.granted = want
@@ -102,6 +124,19 @@ func (a *allowance) expect(ctx context.Context, n int64) (err error) {
 	}
 }
 
+// tryAdvance adds n bytes to the grant if they are free, also in memory.advance.
+func (a *allowance) tryAdvance(n int64) bool {
+	if !a.memory.advance.TryAcquire(n) {
+		return false
+	}
+	if !a.memory.work.TryAcquire(n) {
+		a.memory.advance.Release(n)
+		return false
+	}
+	a.granted, a.advanced = a.granted+n, a.advanced+n
+	return true
+}
+
 // blocksOthers reports whether another operation waits for memory that this one holds.
 func (a *allowance) blocksOthers() bool {
 	m := a.memory
@@ -119,6 +154,7 @@ func (a *allowance) release() {
 	a.reset()
 	if a.granted > 0 {
 		a.memory.work.Release(a.granted)
+		a.memory.advance.Release(a.advanced)
 	}
 	if a.overdrawn {
 		<-a.memory.overdraft

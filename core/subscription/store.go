@@ -91,7 +91,7 @@ func (st *store) change(ctx context.Context, id string, stage func(*draft) error
 // unknown. stage may get a stale draft, so what it has found counts only if update returns nil or
 // stage's own error.
 func (st *store) update(ctx context.Context, id string, stage func(*draft) error) (committed bool, err error) {
-	a := &allowance{memory: st.memory}
+	a := &allowance{memory: st.memory, probe: st.buckets.probe(id)}
 	defer a.release()
 	for try := range maxConflicts {
 		var d *draft
@@ -105,17 +105,21 @@ func (st *store) update(ctx context.Context, id string, stage func(*draft) error
 		}
 		refusal := stage(d)
 		switch {
+		case a.probeErr != nil: // confirm would wait for the bucket once more
+			return false, a.probeErr
 		case errors.Is(refusal, errOutdated):
 			continue
 		case refusal == errWait: // that is no answer, and the next try reads again
 			return false, refusal
 		}
-		commits := refusal == nil && d.Changed
+		commits, staged := refusal == nil && d.Changed, time.Now()
 		switch err := d.confirm(ctx, commits); {
 		case errors.Is(err, errOutdated):
 			continue
 		case err != nil:
 			return false, err
+		case try == 0 && refusal == nil && time.Since(staged) > slowConfirmation:
+			continue
 		case refusal != nil && !d.unconfirmed && d.torn(ctx):
 			continue
 		case !commits:
