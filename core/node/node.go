@@ -370,7 +370,7 @@ func (n *Node) wireHost(id datadir.NodeIdentity, slots *routing.Table) {
 	n.host.splitter = n.splitter
 	n.standby = &Standby{groups: n.groups, underPressure: n.journal.mayRefuse, rerouted: events.rerouted.Mark}
 	if c := o.Cluster; c != nil {
-		n.host.ticker = group.NewTicker(o.SleepUntil)
+		n.host.ticker = group.NewTicker(o.SleepUntil, o.ShortOfCPU)
 		n.host.readIndex, events.notices = forward.NewReadIndex(n.responder, c.Calls), forward.NewNotices(n.responder, c.Calls, n.groups.Others)
 	}
 }

@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// Fifty writers send 40 tokens a second each, which would make a member of a cluster tick.
+// Fifty writers send 40 tokens a second each, which would make a member of a cluster tick that is
+// short of CPU.
 func TestAStandaloneNodeWaitsForNoTick(t *testing.T) {
 	const writers, gap = 50, 25 * time.Millisecond
 	tune := func(o *Options) {
+		o.ShortOfCPU = func() bool { return true }
 		o.SleepUntil = func(time.Time) { t.Error("an append waits for a tick") }
 	}
 	onEachEngineWith(t, tune, func(t *testing.T, n *Node) {

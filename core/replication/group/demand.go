@@ -16,9 +16,13 @@ const (
 )
 
 // demand decides whether appends wait for ticks. They do while they arrive at busyRate or faster,
-// unless ticks lower the rate by a third. Such a drop indicates closed-loop writers that rotate
-// over many streams, and disables ticks with exponential backoff.
+// and the traffic is heavy or the node is short of CPU, unless ticks lower the rate by a third.
+// Such a drop indicates closed-loop writers that rotate over many streams, and disables ticks with
+// exponential backoff.
 type demand struct {
+	traffic  traffic
+	shortage shortage
+
 	count    int           // appends in the current sample
 	began    time.Time     // start of the current sample
 	samples  int           // consecutive samples that completed in time
@@ -33,6 +37,7 @@ type demand struct {
 func (d *demand) add(appends int, now time.Time) bool {
 	took := now.Sub(d.began)
 	d.count += appends
+	d.traffic.add(appends, now)
 	switch {
 	case d.allowed > 0 && took > d.allowed:
 		d.pause = min(max(2*d.pause, firstPause), longestPause)
@@ -51,6 +56,8 @@ func (d *demand) endSample(took time.Duration, now time.Time) {
 	d.count, d.began, d.previous = 0, now, took
 	d.samples++
 	switch {
+	case !d.shortage.lasts(now) && !d.traffic.heavy:
+		d.allowed = 0
 	case d.allowed > 0:
 		d.pause = 0
 		if d.samples%trustedSamples == 0 {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,11 +20,13 @@ const (
 	memberTick = 5 * time.Millisecond
 )
 
-// ticked is the batcher of a member's group, in virtual time.
+// ticked is the batcher of a member's group, in virtual time. The member is short of CPU at first.
 type ticked struct {
 	*group.Batcher
 	t   *testing.T
 	log entryLog
+
+	ample atomic.Bool // the node has CPU time to spare
 }
 
 func withTicks(t *testing.T, test func(*testing.T, *ticked)) {
@@ -33,7 +36,7 @@ func withTicks(t *testing.T, test func(*testing.T, *ticked)) {
 			time.Sleep(commitTime)
 			return b.log.submit(entry)
 		})
-		b.Tick(group.NewTicker(func(until time.Time) { time.Sleep(time.Until(until)) }))
+		b.Tick(group.NewTicker(func(until time.Time) { time.Sleep(time.Until(until)) }, func() bool { return !b.ample.Load() }))
 		defer time.Sleep(2 * time.Second) // for the last tick and the check for a stall
 		defer b.Close()
 		test(t, b)
@@ -112,6 +115,21 @@ func TestAQuietNodeWaitsForNothing(t *testing.T) {
 	})
 }
 
+func TestANodeWithSpareCPUWaitsOnlyInHeavyTraffic(t *testing.T) {
+	withTicks(t, func(t *testing.T, b *ticked) {
+		b.ample.Store(true)
+		for _, step := range []struct {
+			rate  int
+			waits bool
+		}{{680, false}, {1320, true}, {680, false}} {
+			b.tokens(step.rate/40, 2*time.Second)
+			if slowest := slices.Max(b.tokens(step.rate/40, time.Second)); slowest > 2*commitTime != step.waits {
+				t.Errorf("at %d appends a second, the slowest took %v", step.rate, slowest)
+			}
+		}
+	})
+}
+
 func TestWhatWaitsForATick(t *testing.T) {
 	for name, c := range map[string]struct {
 		command *stream.Command
@@ -133,8 +151,13 @@ func TestWhatWaitsForATick(t *testing.T) {
 
 func TestClosedLoopsOverManyStreamsKeepTheirRate(t *testing.T) {
 	const length, roundTrip = 40 * time.Second, 2 * time.Millisecond
-	for _, writers := range []int{1, 3} {
+	for _, c := range []struct {
+		writers int
+		ample   bool
+	}{{1, false}, {3, false}, {3, true}} {
 		withTicks(t, func(t *testing.T, b *ticked) {
+			writers := c.writers
+			b.ample.Store(c.ample)
 			var all sync.WaitGroup
 			for w := range writers {
 				all.Go(func() {
