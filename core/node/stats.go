@@ -83,6 +83,12 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
+// FurtherFiles returns how many file descriptors the node needs beyond OpenFiles: for its index,
+// and for more journal shards than the default.
+func (n *Node) FurtherFiles() int {
+	return n.IndexTables() + segmentsOpen*max(n.Shards()-DefaultShards(), 0)
+}
+
 // IndexTables returns the number of tables in the stream index that hold a file descriptor. Unlike
 // Stats, it is cheap.
 func (n *Node) IndexTables() int {

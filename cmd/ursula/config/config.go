@@ -115,12 +115,13 @@ type Config struct {
 	Compress    Compress
 	CompressSSE bool
 
-	Data         string // directory of journal, snapshots and cold objects
-	Engine       setup.Engine
-	Groups       int        // 0: one for each core; fixed once Data has been created
-	SegmentBytes int64      // size of one journal segment
-	Room         setup.Room // free disk space that a member needs to lead; zero: the node's default
-	Drill        bool       // run without deliveries, expiry, retention and compaction by key
+	Data          string // directory of journal, snapshots and cold objects
+	Engine        setup.Engine
+	Groups        int        // 0: one for each core; fixed once Data has been created
+	SegmentBytes  int64      // size of one journal segment
+	JournalShards int        // most journal shards; 0: by the number of cores
+	Room          setup.Room // free disk space that a member needs to lead; zero: the default
+	Drill         bool       // run without deliveries, expiry, retention and compaction by key
 
 	LongPollTimeout time.Duration
 	SSERotate       time.Duration // age at which a live connection is ended cleanly

@@ -167,6 +167,8 @@ func groups() []group {
 				func(c *Config) value { return intOf(&c.Limits.CacheStreams) }},
 			{"segment-bytes", "size of one journal segment; lower by default with little memory",
 				func(c *Config) value { return sizeOf(&c.SegmentBytes) }},
+			{"journal-shards", "most journals that a node writes and syncs at the same time; 0: one for every four cores. A node with little memory or a small volume uses fewer",
+				func(c *Config) value { return intOf(&c.JournalShards) }},
 			{"unfit-below", "free disk space below which a member is under disk pressure and stops leading groups; 0: 4 * segment-bytes + flush-at * hot-bytes",
 				func(c *Config) value { return sizeOf(&c.Room.Low) }},
 			{"fit-above", "free disk space above which disk pressure ends and the member may lead again; 0: 2 * unfit-below",

@@ -175,6 +175,10 @@ func TestRefusals(t *testing.T) {
 			args: []string{"--unfit-below=300MiB", "--fit-above=256MiB"},
 			want: []string{"want 0 < unfit-below < fit-above, got 300MiB, 256MiB"},
 		},
+		"too many journal shards": {
+			args: []string{"--journal-shards=65"},
+			want: []string{"journal-shards: 65 is not between 0 and 64"},
+		},
 		"a store of cold objects that is none": {
 			args: []string{"--cold=/var/cold", "--cold-interval=0s", "--s3-endpoint=minio:9000"},
 			want: []string{`cold: "/var/cold" is not a store such as s3://my-bucket/ursula or dir:`, `s3-endpoint: "minio:9000" is not a URL`, "cold-interval: must be greater"},

@@ -159,6 +159,9 @@ func (c Config) validateStorage() error {
 	if c.Groups < 0 || c.Groups > stream.MaxGroups {
 		problems = append(problems, fmt.Errorf("groups: %d is not between 0 and %d", c.Groups, stream.MaxGroups))
 	}
+	if c.JournalShards < 0 || c.JournalShards > maxJournalShards {
+		problems = append(problems, fmt.Errorf("journal-shards: %d is not between 0 and %d", c.JournalShards, maxJournalShards))
+	}
 	if c.SegmentBytes < mib {
 		problems = append(problems, fmt.Errorf("segment-bytes: %s is below 1MiB", quantity.FormatSize(c.SegmentBytes)))
 	}
@@ -353,3 +356,7 @@ func (c Config) validateCluster() error {
 	}
 	return errors.Join(problems...)
 }
+
+// maxJournalShards is far more than the syncs that a volume overlaps. Each shard takes file
+// descriptors and disk space.
+const maxJournalShards = 64

@@ -35,7 +35,7 @@ type Environment struct {
 	SleepUntil func(time.Time)
 	// OpenFiles is the limit on file descriptors.
 	OpenFiles int
-	// Shards is the highest number of shards of a new journal.
+	// Shards is the highest number of shards of a new journal, unless the settings have one.
 	Shards int
 	// BatchBytes is node.Options.BatchBytes.
 	BatchBytes int

@@ -47,7 +47,7 @@ func (s *Server) maxConnections() int {
 	if s.short() {
 		return max(s.connections/16, 1)
 	}
-	return min(s.connections, connectionsWithin(s.env.OpenFiles, s.node.IndexTables()))
+	return min(s.connections, connectionsWithin(s.env.OpenFiles, s.node.FurtherFiles()))
 }
 
 // waiters limits live readers, which hold a connection indefinitely, so that some are left for
@@ -55,10 +55,10 @@ func (s *Server) maxConnections() int {
 func waiters(configured, connections int) int { return min(configured, max(connections*7/10, 1)) }
 
 // connectionsWithin returns how many file descriptors are left for clients while the given number
-// of index tables is open. Clients always get at least a quarter.
-func connectionsWithin(descriptors, tables int) int {
+// of further files is open (see node.Node.FurtherFiles). Clients always get at least a quarter.
+func connectionsWithin(descriptors, files int) int {
 	webhooks := 2*webhooksWithin(descriptors) + webhook.MaxIdle
-	return max(descriptors-node.OpenFiles()-tables-otherDescriptors-webhooks, descriptors/4, 1)
+	return max(descriptors-node.OpenFiles()-files-otherDescriptors-webhooks, descriptors/4, 1)
 }
 
 // maxReplicatedBody limits request bodies in a cluster. JSON can grow by 50% when it is stored, and

@@ -189,9 +189,13 @@ func (s *storage) fitVolume() (shards int, err error) {
 		c.Limits.Streams = cmp.Or(c.Limits.Streams, min(health.DefaultMaxStreams(0), int(b.Streams)))
 		return 0, nil
 	}
-	fitted, err := health.FitVolume(env.FS, c.Data, health.Sizes{SegmentBytes: c.SegmentBytes, HotBytes: c.Hot.Bytes, Shards: min(env.Shards, int(b.Shards))})
+	shards = min(cmp.Or(c.JournalShards, env.Shards), int(b.Shards))
+	fitted, err := health.FitVolume(env.FS, c.Data, health.Sizes{SegmentBytes: c.SegmentBytes, HotBytes: c.Hot.Bytes, Shards: shards})
 	if err != nil {
 		return 0, err
+	}
+	if fitted.Shards < c.JournalShards {
+		s.log.Warn("journal-shards is lower than configured, because the memory or the volume is small", "journal_shards", fitted.Shards)
 	}
 	if fitted.SegmentBytes != c.SegmentBytes || fitted.HotBytes != c.Hot.Bytes {
 		s.log.Info("segment-bytes and hot-bytes are smaller than configured, because the volume is small",

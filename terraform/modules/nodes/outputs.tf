@@ -23,7 +23,7 @@ output "settings" {
   value = { for key, value in local.serve : key => value if !contains([
     "otlp-endpoint", "data", "engine", "groups", "node-id", "cluster-listen", "peers", "replicas", "zone", "replace-after", "hot-bytes",
     "flush-at", "evict-at", "reject-at", "cold-interval", "cold-grace", "erase-within", "cold-compress", "s3-kms-key", "segment-bytes", "unfit-below", "fit-above",
-    "expiry-grace", "max-streams", "cache-streams", "allow-loopback-webhooks", "drill",
+    "journal-shards", "expiry-grace", "max-streams", "cache-streams", "allow-loopback-webhooks", "drill",
   ], key) }
 
   depends_on = [aws_s3_object.file]

@@ -45,7 +45,7 @@ resources:
 stale-reads
 {{- else -}}
 engine replicas replace-after hot-bytes flush-at evict-at reject-at cold-interval cold-grace erase-within cold-compress s3-kms-key
-segment-bytes unfit-below fit-above expiry-grace max-streams cache-streams allow-loopback-webhooks drill
+segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cache-streams allow-loopback-webhooks drill
 {{- end -}}
 {{- end -}}
 
