@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ursula/core/node/fork"
 	"ursula/core/replication/group"
@@ -16,8 +17,11 @@ import (
 // confirming calls a hook in each confirmation, which fails with the hook's error.
 type confirming struct {
 	group.Engine
-	hook *atomic.Pointer[func() error]
+	hook    *atomic.Pointer[func() error]
+	deposed *atomic.Bool
 }
+
+func (e confirming) Leads() bool { return !e.deposed.Load() && e.Engine.Leads() }
 
 func (e confirming) Confirm(ctx context.Context) error {
 	if hook := e.hook.Load(); hook != nil {
@@ -33,7 +37,7 @@ func withResolvedFork(t *testing.T, test func(t *testing.T, n *Node, c *stream.C
 	synctest.Test(t, func(t *testing.T) {
 		var hook atomic.Pointer[func() error]
 		o := small(t, faultfs.New(), RaftWAL)
-		o.wrapEngine = func(e group.Engine) group.Engine { return confirming{e, &hook} }
+		o.wrapEngine = func(e group.Engine) group.Engine { return confirming{e, &hook, new(atomic.Bool)} }
 		n := open(t, o)
 		source := inGroup(n, 0, "source")
 		mustCreate(t, n, creation(source, octets))
@@ -87,6 +91,27 @@ func TestOnlyItsCreatorDrivesAForkUnconfirmed(t *testing.T) {
 	})
 }
 
+// The new leader may have removed the fork, and then nobody would release the reference.
+func TestADeposedCreatorTakesNoReference(t *testing.T) {
+	withResolvedFork(t, func(t *testing.T, n *Node, c *stream.Command, onConfirm func(func() error)) {
+		id := n.groups.GroupOf(c.Name)
+		if err := n.proposer.Do(t.Context(), id, c); err != nil {
+			t.Fatal(err)
+		}
+		deposed := errors.New("deposed")
+		onConfirm(func() error { return deposed })
+		n.groups.Get(id).Engine.(confirming).deposed.Store(true)
+		if _, err := n.forks.CompleteCreated(t.Context(), c.Name, c.Fork); !errors.Is(err, deposed) {
+			t.Errorf("the creator: %v", err)
+		}
+		onConfirm(func() error { return nil })
+		mustDelete(t, n, c.Fork.Source)
+		if _, err := n.Head(t.Context(), c.Fork.Source); !errors.Is(err, stream.ErrNotFound) {
+			t.Errorf("the deleted source: %v", err)
+		}
+	})
+}
+
 // hookedHeads calls a hook after each Head.
 type hookedHeads struct {
 	fork.Streams
@@ -123,8 +148,10 @@ func TestATakenNameDoesNotWaitForTheSource(t *testing.T) {
 				<-ctx.Done()
 			}
 		}}
-		if _, err := r.Resolve(t.Context(), c); err != nil {
-			t.Error(err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := r.Resolve(ctx, c); err != nil || ctx.Err() != nil {
+			t.Error(err, ctx.Err())
 		}
 	})
 }
