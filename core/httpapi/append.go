@@ -65,11 +65,7 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 		return compareAndAppend(&c, *expected, write)
 	}
 	result, err := attempt()
-	if err == nil {
-		a.holds.applied(c.Name, result.Producer)
-	} else if held := a.holds.begin(r, &c, b, err); held != nil {
-		result, err = held.run(r.Context(), result, err, attempt)
-	}
+	result, err = a.holds.settle(r, &c, b, result, err, attempt)
 	b.release(err == nil)
 	if err == nil {
 		a.alignDuplicate(r.Context(), &c, &result)

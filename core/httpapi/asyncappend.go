@@ -41,7 +41,9 @@ type asyncAppend struct {
 	completion async.Completion
 	grant      access.Grant
 	body       body
-	mayHold    bool // no later request of its connection can take effect before it
+	mayHold    bool         // no later request of its connection can take effect before it
+	next       *asyncAppend // nil at the end of a pipeline
+	earlier    <-chan error // gets the outcome of the pipeline's previous early append, or nil
 	result     stream.Result
 	err        error
 }
@@ -110,12 +112,14 @@ func (a *asyncAppender) Submit() {
 	}
 }
 
-// allowHolds sets mayHold. A pipeline is proposed as a whole, so an append may be held only if the
-// state machine refuses the rest of its pipeline too: if those are its producer's later appends.
+// allowHolds sets next and mayHold. A pipeline is proposed as a whole, so an append may be held
+// only if the state machine refuses the rest of its pipeline too: if those are its producer's later
+// appends.
 func allowHolds(appends []*store.Append) {
 	var next *asyncAppend // nil at the end of a pipeline
 	for _, each := range slices.Backward(appends) {
 		p, _ := each.Reply.(*asyncAppend)
+		p.next = next
 		p.mayHold = next == nil || next.mayHold && continues(&next.Command, p.Command.Producer)
 		if next = p; !p.Follows {
 			next = nil
@@ -130,22 +134,43 @@ func continues(c *stream.Command, p stream.Producer) bool {
 
 // Appended implements store.AppendReply.
 func (p *asyncAppend) Appended(result stream.Result, err error) {
-	appends := &p.appender.appends
+	_, isEarly := missingSeq(err)
+	if isEarly && p.mayHold {
+		done := make(chan error, 1)
+		p.delayNext(done)
+		go p.hold(result, err, done)
+		return
+	}
 	if err == nil {
-		appends.holds.applied(p.Command.Name, result.Producer)
-	} else if p.mayHold {
-		if held := appends.holds.begin(p.request, &p.Command, &p.body, err); held != nil {
-			go p.hold(held, result, err)
-			return
-		}
+		p.appender.appends.holds.applied(p.Command.Name, result.Producer)
+	}
+	if p.earlier != nil {
+		p.delayNext(p.earlier)
 	}
 	p.complete(result, err)
 }
 
-func (p *asyncAppend) hold(held *heldAppend, result stream.Result, err error) {
-	p.complete(held.run(p.Context, result, err, func() (stream.Result, error) {
-		return p.appender.appends.writer.Append(p.Context, &p.Command)
-	}))
+// delayNext is safe because the next append gets its outcome after this one.
+func (p *asyncAppend) delayNext(until <-chan error) {
+	if p.next != nil {
+		p.next.earlier = until
+	}
+}
+
+// hold completes an append that was refused as early. Behind another such append it starts anew in
+// its turn, unless that one still has the same gap, because its refusal is then out of date.
+func (p *asyncAppend) hold(result stream.Result, err error, done chan<- error) {
+	appends := &p.appender.appends
+	attempt := func() (stream.Result, error) { return appends.writer.Append(p.Context, &p.Command) }
+	if p.earlier != nil {
+		own, _ := missingSeq(err)
+		if missing, isEarly := missingSeq(<-p.earlier); !isEarly || missing != own {
+			result, err = attempt()
+		}
+	}
+	result, err = appends.holds.settle(p.request, &p.Command, &p.body, result, err, attempt)
+	done <- err
+	p.complete(result, err)
 }
 
 func (p *asyncAppend) complete(result stream.Result, err error) {

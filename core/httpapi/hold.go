@@ -19,6 +19,10 @@ const (
 	// holdPause is the pause after an attempt that other writers of the stream have prompted, for
 	// each smallBody of data. Refused attempts are written to the log too.
 	holdPause = 16 * time.Millisecond
+
+	// maxPrompted limits the attempts that changes of the stream prompt, because rate limits count
+	// a request only once.
+	maxPrompted = 12
 )
 
 // heldAppend is an append that was refused because it has overtaken an earlier one of its producer.
@@ -59,7 +63,8 @@ func (h *heldAppend) run(ctx context.Context, result stream.Result, err error, a
 	waiting, cancel := context.WithDeadline(ctx, h.deadline)
 	defer cancel()
 	missing, _ := missingSeq(err)
-	for pause := time.Duration(0); ctx.Err() == nil && h.await(waiting, result.Next, pause); {
+	var pause time.Duration
+	for attempts := 1; ctx.Err() == nil && h.await(waiting, result.Next, pause); attempts++ {
 		buggify.Delay("httpapi: before a held append is proposed again")
 		result, err = attempt()
 		next, isEarly := missingSeq(err)
@@ -72,8 +77,14 @@ func (h *heldAppend) run(ctx context.Context, result stream.Result, err error, a
 		if waiting.Err() != nil {
 			break
 		}
-		if pause = 0; next == missing {
-			pause = holdPause * time.Duration(1+len(h.command.Data)/smallBody)
+		switch {
+		case attempts >= maxPrompted:
+			pause = holdTime
+		case next == missing:
+			waited := holdTime - time.Until(h.deadline)
+			pause = max(holdPause*time.Duration(1+len(h.command.Data)/smallBody), waited/2)
+		default:
+			pause = 0
 		}
 		missing = next
 	}

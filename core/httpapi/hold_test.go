@@ -178,6 +178,7 @@ func TestWhatNoPredecessorCanHelpIsRefusedAtOnce(t *testing.T) {
 		h.expect(h.produce(1, "3-5"), http.StatusConflict, 0)
 		h.expect(h.produce(1, 5+maxEarly), http.StatusConflict, 0)
 		h.expect(h.produce(0, 1, "Producer-Id", "ursula-stream-copy:1f"), http.StatusConflict, 0)
+		h.expect(h.produce(0, 1, "Producer-Id", "__ds-tmp-forgotten"), http.StatusConflict, 0)
 	})
 }
 
@@ -230,12 +231,26 @@ func TestOtherWritersPromptFewAttemptsAndDelayNone(t *testing.T) {
 		early := h.produce(0, 1)
 		write(holdTime)
 		h.expect(early, http.StatusConflict, holdTime)
-		h.expectAttempts(2 + int32(holdTime/holdPause))
+		h.expectAttempts(11)
 
 		early = h.produce(0, 1)
 		write(lateBy)
 		h.expect(h.produce(0, 0), http.StatusOK, 0)
 		h.expect(early, http.StatusOK, lateBy)
+	})
+}
+
+// Rate limits count a request once, however often its body is written to the log.
+func TestAProducerCannotPromptAttemptsWithoutEnd(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		const small = 100
+		early := h.produce(0, "1000-1999")
+		for seq := range small {
+			h.expect(h.produce(0, seq), http.StatusOK, 0)
+		}
+		h.expectAttempts(small + 13)
+		h.expect(h.produce(0, "100-999"), http.StatusOK, 0)
+		h.expect(early, http.StatusOK, 0)
 	})
 }
 

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +19,7 @@ const (
 	// maxEarly is how many appends of its own length a held append may have overtaken. The official
 	// producer has five requests in flight.
 	maxEarly = 8
-	// maxHeld limits the held appends of one producer. It is the longest pipeline of an event loop.
+	// maxHeld limits the held appends of one producer.
 	maxHeld = 128
 	// holdOverhead is the memory of a held append besides its body: a goroutine and a watch.
 	holdOverhead = 8 << 10
@@ -27,7 +28,7 @@ const (
 )
 
 // holds decides which early appends are held (see heldAppend), and tells them when a predecessor
-// has succeeded on this server. Its methods do not block.
+// has succeeded on this server. Only settle blocks.
 type holds struct {
 	tails     Tails
 	present   store.Reader
@@ -66,12 +67,27 @@ func newHolds(o *Options) *holds {
 	}
 }
 
+// settle returns an append's outcome, given that of its first attempt, and holds it if it is early.
+func (s *holds) settle(r *http.Request, c *stream.Command, b *body, result stream.Result, err error, attempt func() (stream.Result, error)) (stream.Result, error) {
+	if err == nil {
+		s.applied(c.Name, result.Producer)
+	} else if held := s.begin(r, c, b, err); held != nil {
+		return held.run(r.Context(), result, err, attempt)
+	}
+	return result, err
+}
+
 // begin holds an append whose first attempt has failed with err, and the caller must then call run.
 // It returns nil if err is the append's outcome.
 func (s *holds) begin(r *http.Request, c *stream.Command, b *body, err error) *heldAppend {
 	missing, isEarly := missingSeq(err)
 	// A copy reads its checkpoints with gaps, several for each stream, and never overtakes itself.
 	if !isEarly || configured.IsFromCopy(c) {
+		return nil
+	}
+	// The SDKs send a temporary producer's appends one at a time, and learn from this refusal that
+	// the stream has forgotten it, or was created again.
+	if missing == 0 && strings.HasPrefix(c.Producer.ID, stream.TemporaryPrefix) {
 		return nil
 	}
 	size := max(b.mem.all, int64(len(b.data))) + holdOverhead

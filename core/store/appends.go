@@ -18,7 +18,8 @@ type Append struct {
 	Context context.Context
 	Command stream.Command
 	// Follows means that the append is for the same stream as the one before it in the slice, and
-	// must take effect after that one. If the earlier one fails, it is still attempted.
+	// must take effect after that one. If the earlier one fails, it is still attempted. Its Reply
+	// is called after the earlier one's has returned.
 	Follows bool
 	Reply   AppendReply
 }

@@ -165,6 +165,25 @@ func TestFloorNoRequestOvertakesAHeldAppend(t *testing.T) {
 	})
 }
 
+// A refusal from before the held append would say that the stream has forgotten the producer.
+func TestFloorNoRefusalOvertakesAHeldAppend(t *testing.T) {
+	playOnBothFronts(t, func(f *floor) {
+		leader, _ := f.createForHolds("s")
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() {
+			time.Sleep(holdTime / 5)
+			f.startPipeline(leader, "s", numbered("p", 0))()
+		})
+		replies, err := f.scene.client(leader).Pipeline(context.Background(), "s", numbered("p", 1, 50))
+		f.must(err)
+		f.requireStatuses([]int{replies[0].Status, replies[1].Status}, 200, 409)
+		if got := replies[1].Header.Get("Producer-Expected-Seq"); got != "2" {
+			f.must(fmt.Errorf("the number %s is expected after 1 was acknowledged", got))
+		}
+	})
+}
+
 func TestFloorOfAPipelineAfterAGap(t *testing.T) {
 	playOnBothFronts(t, func(f *floor) {
 		leader, _ := f.createForHolds("s")
