@@ -4,17 +4,19 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
 
-// medianUnderLoad makes appends of 100 bytes at random times and to random streams, each at its
-// leader, and returns their median latency. The first half second does not count, so that ticks
-// would have begun.
-func (f *floor) medianUnderLoad(rate int) time.Duration {
+// underLoad makes appends of 100 bytes at random times and to random streams, each at its leader.
+// It returns their median latency, and the TCP segments between nodes for each. The first second
+// does not count, so that ticks have begun if they will.
+func (f *floor) underLoad(rate int) (median time.Duration, segments float64) {
 	const streams, measured = 300, 1200
 	var all sync.WaitGroup
 	leaders := make([]*Server, streams)
@@ -24,8 +26,18 @@ func (f *floor) medianUnderLoad(rate int) time.Duration {
 		f.do(leaders[i], http.MethodPut, path(i), "")
 	}
 	random, body := rand.New(rand.NewPCG(1, 2)), `"`+strings.Repeat("x", 98)+`"`
-	times := make([]time.Duration, rate/2+measured)
+	times := make([]time.Duration, rate+measured)
+	var sent atomic.Int64
 	for n := range times {
+		if n == rate {
+			// The network consults a rule for each segment only if the rule has a lag.
+			f.network.add(rule{lag: time.Nanosecond, match: func(from, to netip.Addr) bool {
+				if from != to && from != f.clients.ip && to != f.clients.ip {
+					sent.Add(1)
+				}
+				return false
+			}})
+		}
 		time.Sleep(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(rate)))
 		i := random.IntN(streams)
 		all.Go(func() {
@@ -37,7 +49,7 @@ func (f *floor) medianUnderLoad(rate int) time.Duration {
 		})
 	}
 	all.Wait()
-	return slices.Sorted(slices.Values(times[rate/2:]))[measured/2]
+	return slices.Sorted(slices.Values(times[rate:]))[measured/2], float64(sent.Load()) / measured
 }
 
 func TestFloorUnderLoad(t *testing.T) {
@@ -59,7 +71,7 @@ func TestFloorUnderLoad(t *testing.T) {
 			p := floorPlan(c.sync)
 			p.Edges, p.Config.JournalShards = 0, c.shards
 			playFloor(t, p, trip, func(f *floor) {
-				median := f.medianUnderLoad(rate)
+				median, _ := f.underLoad(rate)
 				f.Report("median append at the leader, %d a second, R = %v, S = %v, --journal-shards %d: %v",
 					rate, trip, c.sync, c.shards, median.Round(10*time.Microsecond))
 				if median > c.limit {
@@ -68,4 +80,20 @@ func TestFloorUnderLoad(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The prices of large clusters rest on the traffic between nodes at this rate. Simulated nodes are
+// never short of CPU, so the rate alone must bring the ticks.
+func TestFloorYieldsToThePriceOfHeavyTraffic(t *testing.T) {
+	const rate, limit = 4000, 1.6
+	p := floorPlan(100 * time.Microsecond)
+	p.Edges = 0
+	playFloor(t, p, time.Millisecond, func(f *floor) {
+		median, segments := f.underLoad(rate)
+		f.Report("median append at the leader, %d a second, R = 1ms, S = 100µs, with ticks: %v, and %.2f segments between nodes for each",
+			rate, median.Round(10*time.Microsecond), segments)
+		if segments > limit {
+			f.Fail(fmt.Errorf("an append takes %.2f segments between nodes, want at most %g", segments, limit))
+		}
+	})
 }

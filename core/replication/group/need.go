@@ -5,7 +5,7 @@ import "time"
 const (
 	// Traffic is heavy from heavyRate appends per second, to the groups that a node leads, until it
 	// falls below lightRate. Decision 0042 explains the numbers.
-	heavyRate, lightRate = 1000, 800
+	heavyRate, lightRate = 900, 750
 	// surplus is the number of appends by which the traffic must exceed heavyRate, or fall short of
 	// lightRate, before that counts. Random arrivals at a rate between the two hardly ever do
 	// either.

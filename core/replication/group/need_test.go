@@ -54,8 +54,8 @@ func TestTicksFollowTheRateWithHysteresis(t *testing.T) {
 	for _, step := range []struct {
 		rate  float64
 		waits bool
-	}{{667, false}, {900, false}, {1333, true}, {900, true}, {667, false}} {
-		a.run(step.rate, 2*time.Second)
+	}{{667, false}, {825, false}, {1333, true}, {825, true}, {667, false}} {
+		a.run(step.rate, 4*time.Second)
 		if share, _ := a.run(step.rate, time.Minute); step.waits && share < 0.95 || !step.waits && share > 0 {
 			t.Errorf("at %g a second, %.2f of the appends waited", step.rate, share)
 		}

@@ -122,7 +122,7 @@ func TestANodeWithSpareCPUWaitsOnlyInHeavyTraffic(t *testing.T) {
 			rate  int
 			waits bool
 		}{{680, false}, {1320, true}, {680, false}} {
-			b.tokens(step.rate/40, 2*time.Second)
+			b.tokens(step.rate/40, 3*time.Second)
 			if slowest := slices.Max(b.tokens(step.rate/40, time.Second)); slowest > 2*commitTime != step.waits {
 				t.Errorf("at %d appends a second, the slowest took %v", step.rate, slowest)
 			}
