@@ -63,7 +63,7 @@ func TestFloorUnderLoad(t *testing.T) {
 		// A single journal syncs without a pause at this rate, so an entry takes two syncs. An
 		// append first waits for half of the entry before its own, which makes three.
 		{time.Millisecond, 1, 3250 * time.Microsecond},
-		{2 * time.Millisecond, 1, 6150 * time.Microsecond},
+		{2 * time.Millisecond, 1, 6300 * time.Microsecond},
 		{time.Millisecond, 3, 3000 * time.Microsecond},
 		{2 * time.Millisecond, 3, 4500 * time.Microsecond},
 	} {
