@@ -81,8 +81,11 @@ func BudgetsFor(memory int64) Budgets {
 		Fold:         size(4, 8, 16, 16),
 	}
 	b.Subscriptions, b.SubscriptionWork = b.Heap/4, b.Heap/12
-	if isAmple(memory) {
+	if memory == 0 {
 		b.Shards = math.MaxInt32
+	} else if isAmple(memory) {
+		// Each shard lets the logs grow by 16 segments, and each of their entries takes memory.
+		b.Shards = b.Shards * memory / AmpleMemory
 	}
 	return b
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/config"
+	"ursula/core/storage/raftlog"
 )
 
 func fitted(t *testing.T, memory int64, args ...string) config.Loaded {
@@ -79,6 +80,18 @@ func TestLimitsOfClientsFollowTheSystemsMemory(t *testing.T) {
 		}
 		if half.Limits.Body != whole.Limits.Body || half.Limits.Waiters != whole.Limits.Waiters {
 			t.Errorf("%d MiB: the limits are %+v with half of it, and %+v with all", system>>20, half.Limits, whole.Limits)
+		}
+	}
+}
+
+// Only the journal's limit, 16 segments for each shard, bounds the number of entries in the Raft
+// logs. A node whose entries exceed its memory is killed, and then refuses to start.
+func TestTheLogsOfTheMostShardsFitIntoMemory(t *testing.T) {
+	const smallEntry = 128 // bytes in the journal
+	for memory := int64(config.MinMemory); memory <= 128<<30; memory += 256 << 20 {
+		b := config.BudgetsFor(memory)
+		if need := min(b.Shards, 64) * 16 * b.Segment / smallEntry * raftlog.EntryMemory; need > b.Heap*2/3 {
+			t.Fatalf("in %d MiB, the logs of %d shards may take %d MiB", memory>>20, min(b.Shards, 64), need>>20)
 		}
 	}
 }
