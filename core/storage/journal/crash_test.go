@@ -124,15 +124,15 @@ func openAndCollect(t *testing.T, fsys *faultfs.FS, shards int) (*journal.Journa
 }
 
 // workload appends batches over several groups and releases on the way, so
-// that segments roll and go.
-func workload(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand, rounds int) {
+// that segments roll and go. The number of shards must divide 6.
+func workload(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand, shards, rounds int) {
 	t.Helper()
-	j, _ := openAndCollect(t, fsys, 2)
+	j, _ := openAndCollect(t, fsys, shards)
 	for range rounds {
-		shard := rng.IntN(2)
+		shard := rng.IntN(shards)
 		var records []journal.Record
 		for range 1 + rng.IntN(4) {
-			group := uint32(shard + 2*rng.IntN(3))
+			group := uint32(shard + shards*rng.IntN(6/shards))
 			payload := fmt.Sprintf("%d/%x/%0*d", group, rng.Uint64(), rng.IntN(900), 0)
 			records = append(records, journal.Record{Group: group, Kind: 1, Payload: []byte(payload)})
 		}
@@ -148,14 +148,16 @@ func TestCrashAfterEveryOperation(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
-			crashes := crashEverywhere(t, faultfs.New(), newHistory(), rng, 60, 1)
+			crashes := crashEverywhere(t, faultfs.New(), newHistory(), rng, 2, 60, 1)
 			if len(crashes) < 150 {
 				t.Fatalf("only %d crashes: the workload touches too little", len(crashes))
 			}
 			for n, c := range crashes {
+				// The check recovers its disk, so the second run gets a copy as the crash left it.
+				crashed := c.fsys.KillClone()
 				found := c.check(t)
 				if n%5 == 0 {
-					goOnAndCrashAgain(t, c.fsys, found, rng)
+					goOnAndCrashAgain(t, crashed, found, rng)
 				}
 			}
 		})
@@ -163,7 +165,7 @@ func TestCrashAfterEveryOperation(t *testing.T) {
 }
 
 // crashEverywhere runs a workload and crashes after every nth operation.
-func crashEverywhere(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand, rounds, nth int) []crash {
+func crashEverywhere(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand, shards, rounds, nth int) []crash {
 	t.Helper()
 	var mu sync.Mutex
 	operations, dice := 0, rand.New(rand.NewPCG(rng.Uint64(), 2))
@@ -175,13 +177,13 @@ func crashEverywhere(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand,
 			h.crashHere(fsys, dice, fmt.Sprintf("operation %d, %s %s", operations, op, name))
 		}
 	})
-	workload(t, fsys, h, rng, rounds)
+	workload(t, fsys, h, rng, shards, rounds)
 	fsys.Observe(nil)
 	return h.crashes
 }
 
 // goOnAndCrashAgain writes on a disk that has crashed once: recovery itself
-// runs into the second crash as well.
+// runs into the second crash as well, and so does a change of the number of shards.
 func goOnAndCrashAgain(t *testing.T, fsys *faultfs.FS, found map[uint32][]string, rng *rand.Rand) {
 	t.Helper()
 	h := newHistory()
@@ -190,7 +192,7 @@ func goOnAndCrashAgain(t *testing.T, fsys *faultfs.FS, found map[uint32][]string
 		// These records are from an earlier run, and are never released here.
 		h.places[g] = make([]journal.Position, len(all))
 	}
-	for _, c := range crashEverywhere(t, fsys, h, rng, 4, 3) {
+	for _, c := range crashEverywhere(t, fsys, h, rng, 1+rng.IntN(3), 4, 3) {
 		c.check(t)
 	}
 }
@@ -297,7 +299,7 @@ func TestPowerLossDuringRecoveryFromAKill(t *testing.T) {
 			kills = append(kills, fsys.KillClone())
 		}
 	})
-	workload(t, fsys, before, rng, 30)
+	workload(t, fsys, before, rng, 2, 30)
 	for _, killed := range kills {
 		h := newHistory()
 		killed.Observe(func(op faultfs.Op, _ string) {
