@@ -230,6 +230,7 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 	r.raft = raftgroup.Options{
 		Logs:         g.Log,
 		Stable:       g.Log,
+		Pace:         g.Log.AwaitSync,
 		Ticker:       h.ticker,
 		Reserve:      func(int) error { return h.journal.reserve(g) },
 		Snapshots:    raftgroup.NewSnapshots(g.Snapshots),
@@ -237,10 +238,6 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 		Cache:        h.indexer.cache,
 		Memory:       h.memory,
 		Repair:       h.repairSources(id),
-	}
-	// A member's entry does not wait for a busy journal, since it can travel to the followers.
-	if h.o.Cluster == nil {
-		r.raft.Pace = g.Log.AwaitSync
 	}
 	return r, nil
 }

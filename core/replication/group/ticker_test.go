@@ -234,3 +234,22 @@ func TestCommandsThatWaitForATickAreNeverLeftOrOvertaken(t *testing.T) {
 		})
 	}
 }
+
+func TestAMemberWaitsForTheJournalOnlyWhileItIsShortOfCPU(t *testing.T) {
+	for name, c := range map[string]struct {
+		ticker *group.Ticker
+		want   bool
+	}{
+		"standalone":   {nil, true},
+		"spare CPU":    {group.NewTicker(nil, func() bool { return false }), false},
+		"short of CPU": {group.NewTicker(nil, func() bool { return true }), true},
+	} {
+		var waited atomic.Bool
+		b := group.NewBatcher(func([]byte) ([]stream.Result, error) { return make([]stream.Result, 1), nil })
+		b.Tick(c.ticker)
+		b.Pace(func() { waited.Store(true) })
+		if _, err := b.Propose(t.Context(), &stream.Command{Op: stream.OpCreate, Name: "v1/s"}); err != nil || waited.Load() != c.want {
+			t.Errorf("%s: waited for the journal: %v, error %v, want %v", name, waited.Load(), err, c.want)
+		}
+	}
+}
