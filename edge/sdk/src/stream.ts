@@ -98,8 +98,10 @@ export class Stream<T = unknown> {
    * - Requests are retried without a time limit. After the first failure, later writes are not sent, `write`, `close` and `pipeTo`
    *   reject with the cause, and the stream stays open. Without `onError`, the failure also logs a warning.
    * - Pending writes keep Node running, but `process.exit` drops them, with a warning.
-   * - **Do not reuse a `producerId`.** The server drops the new writer's first requests as duplicates, which causes only a warning.
-   *   By default, each writer has a new ID.
+   * - **Do not reuse a `producerId`.** The server drops each request whose number the other writer has used, which causes only a
+   *   warning, and `close` still succeeds. By default, each writer has a new ID.
+   * - A newer epoch of the same `producerId` does not reliably fence the writer. With one request in flight, the writer takes the
+   *   next epoch and continues. With several, it fails with status 403.
    */
   handle(options: HandleOptions = {}): DurableStream {
     return new Handle(this.url, this.client, options);
@@ -152,7 +154,7 @@ export class Stream<T = unknown> {
 
   /**
    * Yields the stream's data in batches, up to the tail. With `live`, it then keeps following the stream until the stream is closed.
-   * Each batch is requested when your loop asks for it.
+   * Up to the tail, each batch is requested when your loop asks for it.
    *
    * A read yields at least one batch. The batch that reaches the tail has `upToDate`, and may be empty. After a lost connection, the
    * read resumes without a gap or a repeat. It fails with status 410 if retention has deleted its next message.

@@ -77,14 +77,16 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
         }
         const expected = Number(headers.get("Producer-Expected-Seq") ?? -1);
         if (status === 409 && before < expected && expected < seq) await turn(() => acknowledged.epoch > epoch || lastSeq() >= seq - 1);
-        // The producer takes every 403 for a stale epoch, and would claim new ones without end.
-        else if (status === 409 || (status === 403 && !headers.has("Producer-Epoch"))) throw await FetchError.fromResponse(response, handle.url);
+        else if (status === 409 || (status === 403 && !mayClaim(epoch, headers))) throw await FetchError.fromResponse(response, handle.url);
         else return response;
       }
     } finally {
       unwatchIfIdle(producer);
     }
   };
+  // After any 403, the producer sends that request again as the first of a new epoch. If several requests did so, the server would drop
+  // all but one as duplicates, or store them in another order. And without a stale epoch, the producer would claim new ones without end.
+  const mayClaim = (epoch: number, refusal: Headers): boolean => refusal.has("Producer-Epoch") && producer.inFlightCount <= 1 && epoch === producer.epoch;
   const turn = async (hasCome: () => boolean): Promise<void> => {
     while (!failure && !hasCome()) await changed.wait();
   };

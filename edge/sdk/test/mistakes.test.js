@@ -121,6 +121,24 @@ test("a writable repeats a request that has overtaken another, also in a later e
   assert.deepEqual((await stream.bootstrap()).messages, [1, 2, 3, 4, 5, 6]);
 });
 
+test("a writable that is fenced with several requests in flight fails, and stores none of them", async () => {
+  const name = fresh();
+  const stream = await create(name, json);
+  let [answers, sent] = [0, 0];
+  const send = async (url, init) => {
+    if (++sent > 1) await until(() => sent >= 4);
+    const response = await fetch(url, init);
+    answers += response.ok;
+    return response;
+  };
+  const writer = new Bucket(server, { token, fetch: send }).stream(name).handle({ contentType: json }).writable({ producerId: "p", maxBatchBytes: 1, onError() {} }).getWriter();
+  await writer.write("1").then(() => until(() => answers === 1));
+  await stream.append("2", { contentType: json, producer: { id: "p", epoch: 1, seq: 0 } });
+  await Promise.all(["3", "4", "5"].map((message) => writer.write(message)));
+  await assert.rejects(writer.close(), { status: 403 });
+  assert.deepEqual((await stream.bootstrap()).messages, [1, 2]);
+});
+
 test("a writable with a backlog fails if a request is refused while later ones wait for their turn", async () => {
   const [name, gaps] = [fresh(), new Set()];
   await create(name, text);
