@@ -32,8 +32,9 @@ type appender struct {
 	ids      identities
 	errs     errorWriter
 
-	leadsOpen  func(stream.Name) bool // Options.LeadsOpen
-	lookupWait time.Duration          // timeout of the optional lookups in precheck and alignDuplicate
+	leadsOpen func(stream.Name) bool // Options.LeadsOpen
+	// lookupWait is the timeout of the optional lookups in precheck and alignDuplicate.
+	lookupWait time.Duration
 }
 
 // append serves a POST to a stream, which appends data, closes the stream, or does both. The caller
