@@ -225,18 +225,22 @@ test("in a page, long-polls and the live reads of handles leave connections for 
   t.after(() => (stop.abort(), delete globalThis.document));
   const [name, seen] = [fresh(), Array(9).fill("")];
   const writer = await create(name, text, "a");
-  let polls = 0;
-  const send = (url, init) => ((polls += String(url).includes("long-poll")), fetch(url, init));
+  let [open, mostOpen] = [0, 0]; // a long-poll that times out is followed by another, so their total depends on time
+  const send = (url, init) => {
+    if (!String(url).includes("long-poll")) return fetch(url, init);
+    mostOpen = Math.max(mostOpen, ++open);
+    return fetch(url, init).finally(() => open--);
+  };
   const stream = new Bucket(server, { token, fetch: send }).stream(name);
   const opened = async (i) => { for await (const { bytes } of stream.open(stop)) seen[i] += Buffer.from(bytes); };
   const handled = async (i, live) => (await stream.handle({ warnOnHttp: false }).stream({ live, signal: stop.signal })).subscribeText((chunk) => void (seen[i] += chunk.text));
   for (let i = 0; i < 6; i++) void (i % 2 ? opened(i) : handled(i, "long-poll"));
-  await until(() => polls >= 4 && seen.slice(0, 6).every(Boolean));
+  await until(() => mostOpen >= 4 && seen.slice(0, 6).every(Boolean));
   for (let i = 6; i < 9; i++) await handled(i, "sse");
-  assert.equal(polls, 4);
   for (const letter of "bc") {
     await writer.append(letter, { contentType: text });
     await until(() => seen.every((all) => all.endsWith(letter)));
   }
   assert.deepEqual(seen, Array(9).fill("abc"));
+  assert.equal(mostOpen, 4);
 });
