@@ -22,8 +22,8 @@ S3_SERVER := bin/versitygw
 export URSULA_TEST_S3_SERVER := $(abspath $(S3_SERVER))
 export URSULA_TEST_MINIO := $(abspath bin/minio/bin/minio)
 SDK := edge/sdk
-NODE_DIRS := integration/conformance integration/client integration/peer integration/relays integration/sessions integration/manual/api $(SDK) docs/examples
-PEER_DIR := integration/peer
+NODE_DIRS := integration/conformance integration/client integration/bench/servers integration/relays integration/sessions integration/manual/api $(SDK) docs/examples
+PEER_DIR := integration/bench/servers
 RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
 TONBO_VERSION := 0.11.5
@@ -92,7 +92,7 @@ UNIT := $(GO) test -vet=off -tags invariants -timeout 30m
 PROVE := URSULA_TEST_BINARY=$(call absolute,$(BINARY)) go test -vet=off -count=1
 
 # This ends a command line of go test. It lists skipped tests, and with CI=true fails if it does not expect one of them.
-REPORT := -json | go run ./integration/report
+REPORT := -json | go run ./integration/tools/report
 
 .PHONY: help
 help: ## print the targets
@@ -116,7 +116,7 @@ run: build ## build, then serve on 127.0.0.1:4437 with the data in ./data
 
 .PHONY: cluster
 cluster: build ## build, then run a cluster of three nodes, or of NODES, and print what to try
-	exec integration/playground.sh $(call absolute,$(BINARY)) $(NODES)
+	exec integration/tools/playground.sh $(call absolute,$(BINARY)) $(NODES)
 
 EXAMPLES := $(addprefix example-,agent chat inbox job text)
 
@@ -155,7 +155,7 @@ $(DIST_PROGRAMS): bin/linux-%:
 
 .PHONY: check
 check: ## lint, and run the unit tests with fewer random seeds: before each commit
-	@MAKE=$(MAKE) integration/stages.sh lint test-short
+	@MAKE=$(MAKE) integration/tools/stages.sh lint test-short
 
 define LEFT_OUT
 Left out: slow unit tests and those of the commands, S3, browsers, proxies, Terraform, Helm, packages, earlier releases,
@@ -166,20 +166,20 @@ endef
 .PHONY: test
 test: export EPILOGUE := $(LEFT_OUT)
 test: ## run the basic tests, which need only Go and Node: quick units, conformance, the SDK, and faults on three nodes
-	@MAKE=$(MAKE) integration/stages.sh build basic-modules -- test-unit-quick -- test-e2e-basic
+	@MAKE=$(MAKE) integration/tools/stages.sh build basic-modules -- test-unit-quick -- test-e2e-basic
 
 # Tests on real processes have deadlines, and leave a third of the CPU time idle. Stages without deadlines use that time
 # at the lowest priority. They may get none for minutes, so nothing in them may have a limit in real time: no -timeout, no
 # download, and no tflint, which limits the start of its plugin.
 .PHONY: test-rest
 test-rest: ## install further tools, and run all tests that `make test` leaves out
-	@MAKE=$(MAKE) integration/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules python-newest' -- \
+	@MAKE=$(MAKE) integration/tools/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules python-newest' -- \
 	    'test-unit-slow test-race' test-modules test-production 'test-monitoring test-recovery test-dist lint-others' -- \
 	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'
 
 .PHONY: test-long
 test-long: ## all repetitions, deployments and architectures, the simulation's coverage, large tests under the race detector, and fuzzing: before a release
-	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz site'
+	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/tools/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz site'
 
 .PHONY: test-unit test-unit-quick test-unit-slow
 test-unit: test-unit-quick test-unit-slow ## test every package that needs no ursula process
@@ -246,7 +246,7 @@ e2e-tools: build s3-server helm-tools node-modules python-modules python-newest 
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too
-	@integration/s3server/install-minio.sh bin/minio
+	@integration/lib/s3server/install-minio.sh bin/minio
 
 .PHONY: test-monitoring
 test-monitoring: ## check dashboards and alert rules against the exported metrics
@@ -286,7 +286,7 @@ kubernetes-tools: helm-tools
 
 .PHONY: lint-others
 lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are not in Go
-	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/lint-others.sh
+	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/tools/lint-others.sh
 	cd $(SDK) && npm run --silent lint
 	cd integration/contract/drivers && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd integration/sessions/typescript && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
@@ -304,7 +304,7 @@ STRESS_SECONDS ?= 600
 .PHONY: stress
 stress: build s3-server ## repeat the tests that are new or changed since STRESS_BASE under CPU load (CONTRIBUTING.md)
 	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(call absolute,$(BINARY)) E2E='$(E2E)' \
-	    STRESS_COUNT=$(STRESS_COUNT) STRESS_SECONDS=$(STRESS_SECONDS) integration/stress.sh
+	    STRESS_COUNT=$(STRESS_COUNT) STRESS_SECONDS=$(STRESS_SECONDS) integration/tools/stress.sh
 
 CHAOS_TIME ?= 20s
 CHAOS_SEEDS ?= 40
@@ -367,14 +367,14 @@ GO_FILES := git ls-files -co --exclude-standard '*.go'
 .PHONY: format
 format: ## run gofmt, and rewrap the Go comments to 100 columns
 	$(GO_FILES) | xargs gofmt -w
-	$(GO_FILES) | xargs go run ./integration/rewrap -w
+	$(GO_FILES) | xargs go run ./integration/tools/rewrap -w
 
 .PHONY: lint
 lint: export GOGC := 400
 lint: ## check formatting, the width of comments, go vet and staticcheck
 	@unformatted=$$($(GO_FILES) | xargs gofmt -l); \
 	    if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
-	$(GO_FILES) | xargs go run ./integration/rewrap
+	$(GO_FILES) | xargs go run ./integration/tools/rewrap
 	go vet -tags invariants ./...
 	go vet ./core/base/buggify ./core/base/invariants
 	go -C infra/release vet ./...
@@ -392,7 +392,7 @@ FUZZ ?= 1000x
 
 .PHONY: fuzz
 fuzz: ## run each fuzz target for FUZZ: a number of inputs (1000x) or a time (1m)
-	@integration/fuzz.sh $(FUZZ)
+	@integration/tools/fuzz.sh $(FUZZ)
 
 BENCH := integration/bench/run.sh
 ELECTRIC := $(if $(shell command -v cargo),$(RUST_PEER))
@@ -438,7 +438,7 @@ UNUSED_CLIENTS := github.com/aws/aws-sdk-go-v2/service/iam github.com/Azure gith
 
 .PHONY: s3-server
 s3-server: ## build the pinned S3 server of the tests
-	@$(GO) -C integration/s3server/versitygw build -buildvcs=false -ldflags -w $(UNUSED_CLIENTS:%='-gcflags=%/...=-N -l -dwarf=false') \
+	@$(GO) -C integration/lib/s3server/versitygw build -buildvcs=false -ldflags -w $(UNUSED_CLIENTS:%='-gcflags=%/...=-N -l -dwarf=false') \
 	    -o $(call absolute,$(S3_SERVER)) github.com/versity/versitygw/cmd/versitygw
 
 .PHONY: basic-modules
@@ -492,7 +492,7 @@ $(PYTHON_DIR)/.installed: integration/client/requirements.txt
 	    --require-hashes --only-binary :all: --target $(PYTHON_DIR) -r $<
 	@touch $@
 
-$(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt
+$(PYTHON_LINT_DIR)/.installed: integration/tools/lint-requirements.txt
 $(PYTHON_RELAY_DIR)/.installed: integration/relays/requirements.txt
 $(PYTHON_BUILD_DIR)/.installed: infra/release/requirements.txt
 $(PYTHON_SITE_DIR)/.installed: infra/site/requirements.txt
@@ -520,7 +520,7 @@ $(CLAUDE_CLI_DIR)/.installed: integration/sessions/requirements.txt
 
 .PHONY: system-packages
 system-packages: ## install three browsers, nginx, HAProxy and others where they are missing
-	@integration/packages.sh
+	@integration/tools/packages.sh
 
 .PHONY: clean
 clean: ## remove what was built and installed

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected text of scenarios; read the diff before you keep it")

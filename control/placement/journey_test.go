@@ -8,7 +8,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Both planners keep a cluster together: nodes join, leave, fail and come back while groups are

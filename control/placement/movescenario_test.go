@@ -8,7 +8,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // TestMoveScenarios plays testdata/moves/*.txt: blocks of lines "verb arguments",

@@ -9,7 +9,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // TestScenarios plays testdata/scenarios/*.txt: blocks of lines "verb arguments",

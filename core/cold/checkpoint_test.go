@@ -24,7 +24,7 @@ import (
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 const (

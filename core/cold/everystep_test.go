@@ -13,7 +13,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/objstore"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 var errEnded = errors.New("the process has ended")

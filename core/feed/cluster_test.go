@@ -17,7 +17,7 @@ import (
 	"ursula/core/feed"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // world is a model of three nodes with real feeds, and an edge that follows them. Each entry of a

@@ -8,7 +8,7 @@ import (
 
 	"ursula/core/feed"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // source is a stream whose changes can be read before they are published.

@@ -16,7 +16,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // shared is an object store that outlasts its nodes, as S3 does.

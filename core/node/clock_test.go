@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // logRecorder keeps what a node logs about clocks.

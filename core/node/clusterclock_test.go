@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Expiry goes by the clock of the leader of the moment. All nodes decide alike,

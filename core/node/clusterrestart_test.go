@@ -14,7 +14,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // One node after the other is stopped or loses power while a producer writes.

@@ -12,8 +12,8 @@ import (
 
 	"ursula/core/stream"
 	"ursula/integration/chaos/clients"
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // clusterWorkload runs the shared workload on a cluster whose nodes are all up. Each request goes

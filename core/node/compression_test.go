@@ -13,7 +13,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // compresses writes a stream that is flushed, and reports whether the store has compressed objects

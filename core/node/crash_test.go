@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // life is one process's time on a disk, from Open to a power cut.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // terms are those in which the groups are led, as a member knows them.

@@ -9,7 +9,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // TestReadsFromTheEarliestMessage reads on nodes with and without a replica. A second trim passes

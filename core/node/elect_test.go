@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Nodes that start together elect at once, and each leads its share of the groups

@@ -13,7 +13,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // What expired is gone for clients at once, and its memory soon after, without

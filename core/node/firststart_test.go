@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // cut is the end of a start after one of its operations on the disk: the process is killed,

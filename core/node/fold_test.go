@@ -16,7 +16,7 @@ import (
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/core/stream/fold"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 const table stream.Name = "docs/table"

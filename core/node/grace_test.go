@@ -10,7 +10,7 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // wrongClock is a node's that can be set.

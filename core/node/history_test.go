@@ -12,7 +12,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/stream"
 	"ursula/integration/chaos/clients"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // history connects the clients of all fault tests to the nodes of a cluster, and checks what they

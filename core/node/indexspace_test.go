@@ -12,7 +12,7 @@ import (
 	"ursula/core/replication/group"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // largeEntry returns the creation of a stream with attributes that do not compress.

@@ -12,7 +12,7 @@ import (
 	"ursula/core/replication/forward/forwardtest"
 	"ursula/core/replication/raftgroup/rafttest"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // A node that needs snapshots loses power after each operation on its disk, from the

@@ -9,7 +9,7 @@ import (
 	"ursula/core/node/buckets"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 const listedPage = 1000

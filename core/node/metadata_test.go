@@ -9,7 +9,7 @@ import (
 
 	"ursula/core/node/replica"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Subscriptions ask for the streams below a prefix, of all groups, and get each once. More streams

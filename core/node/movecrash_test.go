@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // powerCut takes the power from a node after some operation on its disk.

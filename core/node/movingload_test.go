@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/linear"
-	"ursula/integration/scenario"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/wire"
 )
 
 // anyNode returns one that runs at the moment.

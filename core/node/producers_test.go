@@ -10,7 +10,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // A page that is loaded gets a producer id of its own, and writes a little. No number of

@@ -9,7 +9,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Node.Read against the plain model: streams grow, are flushed, evicted and forked,

@@ -12,7 +12,7 @@ import (
 
 	"ursula/core/routing"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // A group splits while clients write to the parent and the child, and the power of one node goes

@@ -18,7 +18,7 @@ import (
 	"ursula/core/node/datadir"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // storeLink is one node's way to a shared store, which a test can break.

@@ -13,7 +13,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // smallVolume is less than the journal may take by its own limit.

@@ -11,7 +11,7 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // sender is a producer that appends numbered records to a stream of its own.

@@ -17,7 +17,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 func backUp(t *testing.T, n *node.Node, name string) {

@@ -26,7 +26,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // wreck is the disk of a standalone node that was killed, with its cold objects in "cold", and what

@@ -16,7 +16,7 @@ import (
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {

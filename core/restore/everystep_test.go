@@ -14,7 +14,7 @@ import (
 	"ursula/core/objstore/dirstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // disks are those of the store, of another store, and of the node that a restore makes.

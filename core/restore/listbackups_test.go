@@ -16,7 +16,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // The store alone tells which backups it has, and which of them lack parts or objects.

@@ -23,7 +23,7 @@ import (
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
 	"ursula/core/subscription"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // safeAfter is the age from which on everything that was acknowledged survives the loss of all

@@ -18,7 +18,7 @@ import (
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // restoreStore restores from the store of a disk alone, in place or to another store.

@@ -16,7 +16,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // errDropped is a dropped connection as the network reports it, without the help of

@@ -16,7 +16,7 @@ import (
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // scratch makes a verification keep nearly all entries in files.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // The golden files pin what is on disks: a log entry with every operation and

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // lossyTables is a Salvager whose damaged tables have lost some adjacent rows.

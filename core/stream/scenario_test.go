@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected text of scenarios; read the diff before you keep it")

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ursula/core/base/feature"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 const minute = 60 * 1000

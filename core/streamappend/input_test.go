@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 func TestARewoundRequestNeverEndsAndLosesNoInput(t *testing.T) {

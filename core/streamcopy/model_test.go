@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // modelMaxBody is the destination's limit, which some appends exceed.

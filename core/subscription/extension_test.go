@@ -17,7 +17,7 @@ import (
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 func TestOnlyAClaimLetsALeaseOutlastItsToken(t *testing.T) {

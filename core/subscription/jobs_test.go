@@ -8,7 +8,7 @@ import (
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Jobs arrive faster than they are done while reads and commits fail, reports are lost and the

@@ -22,7 +22,7 @@ import (
 	"ursula/core/stream"
 	"ursula/edge/archive"
 	"ursula/edge/reads"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // rounds is one name whose stream is deleted and made again, over and over, and an edge that is cut

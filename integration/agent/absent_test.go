@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAMachineNeverLaunches boots two of three machines. Status and alarm say so, and a restart

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestEdgesGetTheirCertificateFromTheAgents asks for one while the cluster runs. No node restarts.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // deployment is a site as the Terraform modules set it up: cluster.json and the cold objects are

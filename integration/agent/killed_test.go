@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAgentsMayBeKilledInAnyStep kills agents all the time while a cluster begins, and again while

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"ursula/integration/wire"
-	"ursula/integration/writers"
+	"ursula/integration/lib/wire"
+	"ursula/integration/lib/writers"
 )
 
 // load is clients that write and read all the time.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // address is where a node is, whichever machine it runs on.

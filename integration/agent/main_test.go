@@ -10,7 +10,7 @@ import (
 	"os"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // serviceCommand makes the test's binary the command that an agent controls its service with.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // start boots a machine for each node and returns them when they are one cluster.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestTheNodeWithStreamsBeginsTheNextCluster brings back the data directory of a standalone

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 	"ursula/integration/manual"
-	"ursula/integration/wire"
 )
 
 // runbook returns the shell blocks of a section of docs/operate/aws-runbooks.md.

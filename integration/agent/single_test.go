@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestASingleNodeRestarts changes the settings of a node that has nobody to hand its groups to.

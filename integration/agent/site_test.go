@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // site is a bucket and the machines that are told of in it.

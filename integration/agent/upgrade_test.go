@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // build is a program with other bytes that does the same.

@@ -123,7 +123,7 @@ certificate() {
 # electric N starts Electric's Rust server, and adds it to $peers.
 peers=()
 electric() {
-    local programs=(integration/peer/durable-streams-*/bin/durable-streams-server)
+    local programs=(integration/bench/servers/durable-streams-*/bin/durable-streams-server)
     if ((${#programs[@]} == 0)); then echo "Electric's server is left out: it needs cargo" && return; fi
     launch "$1" "${programs[-1]}" --port "$(port "$1")" --data-dir "$work/$1"
     await "$1" curl -s "$(url "$1")"

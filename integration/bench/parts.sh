@@ -163,8 +163,8 @@ part_reference() {
     standalone 1
     peers=("$(target ursula 1)")
     electric 2
-    launch memory node integration/peer/server.js
-    launch file node integration/peer/server.js "$work/file"
+    launch memory node integration/bench/servers/server.js
+    launch file node integration/bench/servers/server.js "$work/file"
     for kind in memory file; do
         await "$kind" grep -s '^listening' "$work/$kind.log"
         peers+=("--target=reference-$kind=$(sed -n 's/^listening //p' "$work/$kind.log")/v1/stream,$(process "$kind")")

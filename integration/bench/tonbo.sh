@@ -42,8 +42,8 @@ tonbo_balanced() {
 
 # tonbo_cluster VARIANT starts nodes that inherit no proxy, telemetry endpoint or AWS profile.
 tonbo_cluster() {
-    local id programs=(integration/peer/ursula-*/bin/ursula)
-    ((${#programs[@]} == 1)) || die "integration/peer needs exactly one ursula-VERSION: make bench PARTS=tonbo builds it"
+    local id programs=(integration/bench/servers/ursula-*/bin/ursula)
+    ((${#programs[@]} == 1)) || die "integration/bench/servers needs exactly one ursula-VERSION: make bench PARTS=tonbo builds it"
     for id in 1 2 3; do
         require_free "$id"
         tonbo_config "$id" "$1" >"$work/$id.toml"

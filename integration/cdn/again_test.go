@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestBalancing puts each proxy in front of fake nodes, which fail at moments that real ones cannot

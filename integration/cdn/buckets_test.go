@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	guarded "ursula/integration/credentials"
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	guarded "ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // bucketReads reads a closed stream in a bucket several times. Only the first read reaches the

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

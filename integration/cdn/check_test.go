@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestCheck runs `ursula check` through each published proxy. The command would not trust their

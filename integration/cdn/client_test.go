@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // client is one reader with connections of its own. Like a browser, it keeps answers with

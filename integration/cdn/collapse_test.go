@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

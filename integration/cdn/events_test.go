@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestProxiesPassCompressedEventsAtOnce appends each message only after the reader has the one

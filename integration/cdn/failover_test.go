@@ -14,8 +14,8 @@ import (
 
 	"ursula/integration/cluster"
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestFailover puts every proxy of the manual in front of one cluster, whose nodes hang, become

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	guarded "ursula/integration/credentials"
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	guarded "ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestForwarding checks each proxy of the manual against the table "What a proxy must do" of

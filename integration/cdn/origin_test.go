@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // origin is what a cache takes for the server. It counts the requests, and passes each on to

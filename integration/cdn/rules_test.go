@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // tailTogether has clients read up to an open tail at once. None may wait for another's answer,

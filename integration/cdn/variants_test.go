@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestEachOriginGetsItsOwnVariant reads a cacheable page that varies by several headers. nginx 1.22

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // example is a proxy as the manual configures it.

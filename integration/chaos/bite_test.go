@@ -9,9 +9,9 @@ import (
 	"ursula/integration/chaos/clients"
 	"ursula/integration/chaos/nemesis"
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // TestDigestsBite lets one node remember another byte than the others. Its disk says

@@ -9,7 +9,7 @@ import (
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/cluster"
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // census is what must have happened in all histories of a run together: in a single

@@ -22,8 +22,8 @@ import (
 	"ursula/integration/chaos/clients"
 	"ursula/integration/chaos/nemesis"
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 const (

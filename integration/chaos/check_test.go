@@ -8,10 +8,10 @@ import (
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/linear"
-	"ursula/integration/rebuild"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/rebuild"
+	"ursula/integration/lib/wire"
 )
 
 // finish has the workload end its work. The time that it has does not depend on how long the faults

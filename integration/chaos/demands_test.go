@@ -6,7 +6,7 @@ import (
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/chaos/nemesis"
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // TestFaultsWithoutEffectAreFound has a node answer what it cannot have answered, and

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"ursula/integration/chaos/nemesis"
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // suffered is a fault between two moments of a history.

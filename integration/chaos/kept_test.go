@@ -13,7 +13,7 @@ import (
 	"ursula/integration/chaos/clients"
 	"ursula/integration/chaos/nemesis"
 	"ursula/integration/cluster"
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // tally counts operations by their outcome.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // works are what every history has, because clients do not end before (see clients.Workload).

@@ -3,8 +3,8 @@ package client
 import (
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 // TestAgentExample takes the backend of docs/examples/agent through deploys, crashes, stops and

@@ -5,9 +5,9 @@ import (
 	"os"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 // TestChatExample runs docs/examples/chat in Chromium, and kills its server and its backend.

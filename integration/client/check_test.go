@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // runCheck runs `ursula check`. The tests of core/client/check have the faulty fronts and the

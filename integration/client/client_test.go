@@ -17,12 +17,12 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/deployment"
-	"ursula/integration/flaky"
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/flaky"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 const (

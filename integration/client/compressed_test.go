@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/deployment"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestProgramsGetCompressedEventsAtOnce appends each message only after the program has printed the

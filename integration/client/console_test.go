@@ -3,9 +3,9 @@ package client
 import (
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 // TestConsole uses the console of both ports in Chromium, as somebody with a token.

@@ -20,9 +20,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/integration/flaky"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/flaky"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // reference starts the protocol's reference server, and returns its URL.

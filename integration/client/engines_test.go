@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/deployment"
 	"ursula/integration/front"
-	"ursula/integration/harness"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/harness"
 )
 
 // TestEngines runs the SDK's suites for browsers, and the main cases of the editor and the console,

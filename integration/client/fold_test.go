@@ -3,9 +3,9 @@ package client
 import (
 	"testing"
 
-	"ursula/integration/deployment"
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 // TestFolds runs the official State clients against compacted streams.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestMessageOffsetsMatchTheReferenceServer runs the same steps on the reference server and on a

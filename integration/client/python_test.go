@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/integration/deployment"
-	"ursula/integration/harness"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 	"ursula/integration/manual"
-	"ursula/integration/wire"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestEarlyRefusalsBehindNginx sends bodies that the server refuses before it has read

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/credentials"
-	"ursula/integration/deployment"
-	"ursula/integration/flaky"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/flaky"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestSDKBasics runs the main suites of edge/sdk, in a project outside the checkout, against

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
 )
 
 // subscriberPolicy also grants the subscriptions of buckets, which the shared credentials lack.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // shell runs commands as a user with a home directory of their own.

@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 // TestTextExample runs the editor of docs/examples/text in Chromium.

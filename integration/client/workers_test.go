@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // workerStep is a step of a case in testdata/workers.json, which describes them.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // requireGuardedAdminPort tries what a web page, a rebound name and a shell without

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAlertsNameTheSickNode gives each node another fault in turn. infra/monitoring checks how long

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // unhurried is how often an author writes.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // The load of BenchmarkCursorMoves. Each document has a writer at one node and an SSE reader at the

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestABucketIsFullWhileLeadersDie fills a bucket up to its limit while the node that leads most

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // slowest is the longest pause before a request is repeated.

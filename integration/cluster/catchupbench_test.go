@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // BenchmarkCatchUp pauses a follower until its connections end, and lets it miss one writer's

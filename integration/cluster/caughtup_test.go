@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // awaitCaughtUp returns when the cluster says that the node votes in all groups and is

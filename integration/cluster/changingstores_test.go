@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // TestMembersChangeStoresUnderLoad kills one node after the other and starts it with S3 for its

@@ -10,7 +10,7 @@
 // Invariants: nodes and clients keep their addresses across restarts; every process, mount and
 // connection ends with its test; a fault lasts until it is removed.
 //
-// The workload is in integration/chaos, and the checker in integration/linear. The package imports
+// The workload is in integration/chaos, and the checker in integration/lib/linear. The package imports
 // no product code.
 package cluster
 
@@ -23,9 +23,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 // Config describes a cluster. The zero value is three nodes with default settings.

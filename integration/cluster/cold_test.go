@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestANewMemberCountsWhenItHasTheColdObjects puts an empty disk in the place of one,

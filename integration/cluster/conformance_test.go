@@ -13,12 +13,12 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/certificate"
 	"ursula/integration/conformance"
-	"ursula/integration/credentials"
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // TestConformanceThroughEdges runs the whole official suite through the most complete deployment:

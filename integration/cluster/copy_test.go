@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // rowsOf returns the values of the rows that a new reader of a State stream gets.

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestNoServerDropsTheProducerOfAPut upgrades a cluster of release 0.8, behind an edge of each

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAForgetfulDiskIsRefused deletes the journal of a node, or gives it an empty directory as

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestAnUpgradeIsRolledBackAndResumed upgrades two members, rolls them back, and upgrades the

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"testing"
 
-	"ursula/integration/archive"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/archive"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // earlier holds the directories of three nodes as the build feaef66 left them, which knew no

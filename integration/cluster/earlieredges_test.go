@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // TestEarlierEdgesServeStoredIdentities puts an edge of each release in front of a cluster whose

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // edgeUnit makes a certificate that of an edge.

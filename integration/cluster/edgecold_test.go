@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // TestAnEdgeReadsColdObjects reads a stream that has left the nodes' memory: through an edge that

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/rebuild"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // askedOften bounds how often an edge that answers is asked.

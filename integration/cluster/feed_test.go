@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // TestChangesCrossBetweenTwoBuilds has each group on three of five nodes, and nodes and edges of

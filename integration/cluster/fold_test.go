@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/rebuild"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // updates returns the whole updates [from, to) of some rows, as the elements of an array.

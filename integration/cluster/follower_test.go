@@ -7,7 +7,7 @@ import (
 	"io"
 	"net/http"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // follower reads a stream live, by server-sent events or long-polls, from its begin to

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 var errPlaced = errors.New("the groups are not where they are to be")

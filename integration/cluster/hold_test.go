@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestAnEarlyAppendIsHeldForALeaderOfRelease8 sends an append to an edge of this build, and then

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAHungDiskStopsNoGroup hangs the syncs of a node that leads a group, under load through the

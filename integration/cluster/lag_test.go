@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestANodeComesBackAfterTheLogIsGone keeps a node down until the others have thrown

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestTheLeaderDiesUnderLoad kills the node that leads most groups while every stream

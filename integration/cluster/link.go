@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Conditions describes the faults of one direction of a link.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Status is the part of the response to GET /v1/cluster that tests use.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestAClusterOfTheFirstReleaseIsMigrated kills a cluster of 0.1 whose members have snapshots at

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // outside is the endpoint number shared by all edges. A node that is isolated from the other nodes

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestANewDiskIsFilledUnderWrites damages a snapshot of a node, and puts an empty disk

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Node is one process of a cluster. It adds disk, clock and network faults to harness.Server.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestTheOldDiskDoesNotComeInPlaceOfTheNewOne replaces the disk of a node that runs,

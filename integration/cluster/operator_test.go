@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // operator is somebody with a shell, who restarts a cluster by `ursula ctl rollout`.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

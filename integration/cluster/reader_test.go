@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // readPause is the time between two reads. Readers start at different nodes, so every node is asked

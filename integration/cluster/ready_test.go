@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAStartSaysWhatItWaitsFor starts one node of three again, which gets nowhere alone.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // patient is a cluster whose objects a test damages. It has no cache, so reads show what S3 has.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // The stream is trimmed, so no digest proves its bytes.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestARolloutTouchesNobodyWhileANodeIsAway begins a rollout, and goes on with one that

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const acmeRoot = "/v1/buckets/acme/stream/"

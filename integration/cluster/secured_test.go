@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // secured is a cluster whose nodes have certificates.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestADiskThatWasSetBackIsRefused puts an earlier copy in the place of a node's directory,

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // TestNodesDieWhileTheirGroupsSplit kills nodes as soon as they say that a step of a split is done.

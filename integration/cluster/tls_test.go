@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestCertificatesAreReplacedUnderLoad moves three nodes from one authority to another,

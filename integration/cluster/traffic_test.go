@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // written is a stream and who writes to it.

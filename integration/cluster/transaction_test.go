@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // booked are the streams to which a bookkeeper writes.

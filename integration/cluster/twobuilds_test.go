@@ -5,9 +5,9 @@ import (
 	"os"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // TestMembersOfTwoBuilds upgrades a cluster one node after the other and stays with each mixture

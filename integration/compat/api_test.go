@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // language compares the APIs in two checkouts. It returns one line for each incompatible change.

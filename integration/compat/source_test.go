@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Directories in a checkout.
@@ -21,11 +21,15 @@ const (
 // checkout.
 func checkOut(t *testing.T, release harness.Released) string {
 	root := harness.Source(t, release.Commit)
+	const servers = "integration/bench/servers/node_modules"
 	for _, dir := range []string{
-		clientDir + "/node_modules", clientDir + "/python_modules", examplesDir + "/node_modules", sdkDir + "/node_modules", "integration/peer/node_modules",
+		clientDir + "/node_modules", clientDir + "/python_modules", examplesDir + "/node_modules", sdkDir + "/node_modules", servers,
 		"bin/python-relays",
 	} {
 		installed := harness.Path(t, dir)
+		if _, err := os.Stat(filepath.Join(root, filepath.Dir(dir))); err != nil && dir == servers {
+			dir = "integration/peer/node_modules" // its path up to release 0.8
+		}
 		entries, err := os.ReadDir(installed)
 		if err != nil {
 			t.Fatalf("%v: run `make node-modules python-modules`", err)

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 const defaultTimeout = 15 * time.Minute

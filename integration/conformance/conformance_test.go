@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/certificate"
-	"ursula/integration/credentials"
 	"ursula/integration/front"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

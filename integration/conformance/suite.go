@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/vitest"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/vitest"
 )
 
 // suiteSize is how many tests version 0.3.6 of the suite has with subscriptions.

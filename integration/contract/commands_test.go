@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // commands is the driver of `ursula stream`.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/certificate"
-	"ursula/integration/harness"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/harness"
 )
 
 func TestMain(m *testing.M) {

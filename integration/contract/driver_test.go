@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // token is every client's credential. No error or warning may show it.

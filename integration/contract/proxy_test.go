@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/flaky"
+	"ursula/integration/lib/flaky"
 )
 
 // proxy injects the faults of one scenario, and records the requests of one call.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/flaky"
+	"ursula/integration/lib/flaky"
 )
 
 // table is scenarios.json.

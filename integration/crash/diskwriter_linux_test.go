@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // again is the pause before something that was refused is tried again.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestIdleStreamsSurviveKillsAndDamage has far more streams than the cache holds. It kills the

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const (

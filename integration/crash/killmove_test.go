@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // TestKillWhileObjectsMove starts each life of a server with another store for cold objects,

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/rebuild"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 const (

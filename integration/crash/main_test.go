@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // seedVar names the environment variable that fixes the seed.

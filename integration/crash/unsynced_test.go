@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/harness"
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // unsyncedKills is how often the server dies at the moment in which a live

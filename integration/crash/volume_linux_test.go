@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/linear"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/linear"
 )
 
 // TestAVolumeThatWasFull fills small volumes under a server with default settings, several

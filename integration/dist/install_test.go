@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestInstallFromGit installs the server, the Go client and the SDK from a repository with the

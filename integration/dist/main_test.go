@@ -3,7 +3,7 @@ package dist_test
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

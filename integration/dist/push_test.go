@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // goesIntoARegistry runs terraform/push-image.sh with a registry on this machine in the place of

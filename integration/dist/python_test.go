@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // pythonBuildTools is where make has installed the build backend of the Python package.

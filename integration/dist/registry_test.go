@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // sdkModules is a path among the packages that make has installed for the SDK.

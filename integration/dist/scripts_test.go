@@ -6,18 +6,18 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestLocalServersIgnoreTheUsersSettings runs the scripts of make cluster and make example-NAME
 // below a path with a space, for a user who operates a real cluster from behind a proxy.
 func TestLocalServersIgnoreTheUsersSettings(t *testing.T) {
 	for command, want := range map[string]string{
-		"docs/examples/run.sh job":                      "URSULA_LISTEN=chosen",
-		`integration/playground.sh "$PWD/bin/ursula" 2`: `My\ Projects/bin/ursula ctl cluster status`,
+		"docs/examples/run.sh job":                            "URSULA_LISTEN=chosen",
+		`integration/tools/playground.sh "$PWD/bin/ursula" 2`: `My\ Projects/bin/ursula ctl cluster status`,
 	} {
 		tree := filepath.Join(t.TempDir(), "My Projects")
-		shell(t, harness.Path(t), `mkdir -p "$1/bin"; cp --parents docs/examples/run.sh integration/playground.sh "$1"`, tree)
+		shell(t, harness.Path(t), `mkdir -p "$1/bin"; cp --parents docs/examples/run.sh integration/tools/playground.sh "$1"`, tree)
 		for name, text := range map[string]string{
 			"ursula": `env >"$TREE/$$"; mv "$TREE/$$" "$TREE/settings"; until [[ -e $TREE/asked ]]; do sleep 0.01; done`,
 			"curl": `[[ $1 == -q && ($no_proxy == '*' || $* == *'--noproxy *'*) ]] || echo "curl takes the real settings" >&2

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // answer is what a server says to a read.

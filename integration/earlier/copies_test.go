@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // copied is a stream of which `ursula stream copy` has made a copy. The copy's producers hold the

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/archive"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/archive"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

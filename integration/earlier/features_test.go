@@ -8,7 +8,7 @@ import (
 	"path"
 	"strings"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // This file has what archives contain from release 0.4 on.

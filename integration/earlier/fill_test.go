@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // forever is how long streams live that expire.

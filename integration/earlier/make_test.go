@@ -16,12 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/archive"
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/archive"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/rebuild"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 var made = flag.String("make", "", "`name` of an archive to make with the program in "+harness.BinaryVar)

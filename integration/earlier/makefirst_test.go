@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/archive"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/archive"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 var makeFirst = flag.Bool("make-first", false, "write "+firstRelease+" with a build of that release")

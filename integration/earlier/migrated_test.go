@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/archive"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/archive"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 func legacy(position int) string { return fmt.Sprintf("%016d_%016d", 0, position) }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // The manual, the archives and the tests know the same releases.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestJobsAreWorkedThroughARollingUpgrade finishes one of the jobs that release 0.5 has queued

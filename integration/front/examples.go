@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Server is what a proxy of the manual forwards to.

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/certificate"
-	"ursula/integration/harness"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/harness"
 )
 
 // Nginx starts nginx in front of the server at the URL target, with the settings that long

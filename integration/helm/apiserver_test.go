@@ -18,7 +18,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // apiServer is a Kubernetes API server with its etcd and the controllers of workloads. There is no

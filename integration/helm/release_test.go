@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const (

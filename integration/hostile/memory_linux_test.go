@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // peakMemory is the most memory that the server's process has had, in bytes.

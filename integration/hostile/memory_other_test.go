@@ -5,7 +5,7 @@ package hostile
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // peakMemory is known on Linux only.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestPipelinesThatAreNeverRead sends appends and reads no response. The server must stop reading

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestReadersThatDoNotRead asks a hundred times for a message of 30 MiB that lies on the

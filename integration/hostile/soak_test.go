@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 var soakFor = flag.Duration("soak", harness.Scale(15*time.Second, 30*time.Second), "how long the soak lasts")

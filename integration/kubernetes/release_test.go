@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // version is an image, and the commit of its chart. The working tree has none.

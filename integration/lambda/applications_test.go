@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // appliesBucketSettings reads streams of buckets with message_offsets, yjs and compact_state. A

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 // published are files in a bucket.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // TestFolds reads a compacted and trimmed stream with message offsets from the store alone, and

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
 	"ursula/integration/lambda"
+	"ursula/integration/lib/harness"
 )
 
 // build returns the program as make dist builds it.

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 // binary is the type of a stream of bytes.

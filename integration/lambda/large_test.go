@@ -15,9 +15,9 @@ import (
 	"time"
 
 	streams "ursula/core/client"
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // route returns the URL of a load balancer with the rules of terraform/modules/lambda.

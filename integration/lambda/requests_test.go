@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 // requests are those for objects, but for the heartbeat and the files of the access policy, which

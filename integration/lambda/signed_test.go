@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
 )
 
 // trimmed is a closed stream in a bucket, whose first message was replaced by a snapshot.

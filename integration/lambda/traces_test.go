@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // span is what OTLP's JSON and X-Ray both say of one.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAnInheritedPortQueuesClients sends a request to a server that cannot have opened a port yet,

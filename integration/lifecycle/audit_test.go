@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // audited is a stream whose digest a client compares with the bytes that it reads, as

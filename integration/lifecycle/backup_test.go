@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // TestABackupComesBackWithoutItsServer deletes and changes what a backup has, loses the server, and

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestAStartWithTheClockAhead starts a server 72 hours too early, by its clock. Clients are

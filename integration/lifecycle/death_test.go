@@ -6,8 +6,8 @@ import (
 	"errors"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestDeathEndsEvents kills a server while one reader waits at a tail and another one

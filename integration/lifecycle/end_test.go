@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // TestTheAdminPortIsTheLastToGo ends a server and looks at its directory the moment

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // pipe returns a pipe whose ends block like those that a shell creates.

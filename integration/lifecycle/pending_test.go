@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // pending is an append whose headers the server has taken and whose body it

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // segmentMagic opens every journal segment; see docs/internals/formats/journal.md.

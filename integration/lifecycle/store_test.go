@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // flushing has nearly all bytes leave memory for the store.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // freshVolume returns a directory with a lost+found that a store would refuse or fail on if it

@@ -4,7 +4,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAPIReferencesAreCurrent compares the references of the TypeScript and Python packages with

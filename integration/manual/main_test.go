@@ -3,7 +3,7 @@ package manual
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

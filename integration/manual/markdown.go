@@ -30,7 +30,7 @@ import (
 	"testing"
 	"unicode"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Page is a parsed Markdown file.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestEveryAlertIsASymptom checks that the index for incidents has a row for each alert, with the

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

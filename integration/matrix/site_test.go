@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ursula/integration/cluster"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 const (

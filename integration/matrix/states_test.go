@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // keepBytes is the bucket setting that trims streams of large messages to their last one, and

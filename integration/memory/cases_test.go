@@ -11,8 +11,8 @@ import (
 	"net/http/httptest"
 	"strings"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // cases returns the cases of each operation. A case prepares a site, and returns the requests to

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // load is what clients do to some servers. Each of its phases fails the test if one of them dies.

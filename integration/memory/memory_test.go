@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // size is a memory limit with the longest body that it allows.

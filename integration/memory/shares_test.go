@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // GOMEMLIMIT is the remedy for a limit that the server cannot see, so the servers must stay within

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // audit compares a server that has no writers with the model.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/lib/wire"
 	"ursula/integration/sim"
-	"ursula/integration/wire"
 )
 
 // shape is the kind of cluster of a history.

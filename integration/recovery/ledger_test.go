@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // reporter is the part of testing.T that also works in a simulation.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // state is a stream after a write of the shared workload.

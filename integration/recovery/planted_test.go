@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // written returns a model of one stream after its creation and three acknowledged appends.

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/rebuild"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

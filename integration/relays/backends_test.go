@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"ursula/integration/front"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // backend is a way to run one of the manual's relays.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"ursula/core/client"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // run runs a program in the SDK's directory, with the relay's URL as its last argument.

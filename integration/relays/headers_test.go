@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // headerStream is the stream whose GET gets the headers of addHeaders.

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/credentials"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/credentials"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

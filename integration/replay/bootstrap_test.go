@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // BenchmarkBootstrap compares the CPU time of a hot bootstrap, of a snapshot of 64 KiB and 100

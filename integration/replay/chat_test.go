@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // The numbers of flushes during which chats are written. Compaction would begin at 12 objects.

@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"sync"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // reader reads from the server at url, and fails unless it gets exactly what was written.

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
 	"ursula/integration/lambda"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 // rig is a node, with any edges and functions, whose reads of the object store pass one distance.

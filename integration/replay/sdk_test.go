@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // BenchmarkSDK has the SDK's open() and the official client read two million short tokens.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // writer writes streams of reproducible content, and remembers it.

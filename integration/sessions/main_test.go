@@ -4,7 +4,7 @@ package sessions
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/integration/deployment"
-	"ursula/integration/flaky"
-	"ursula/integration/harness"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/flaky"
+	"ursula/integration/lib/harness"
 	"ursula/integration/manual"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/deployment"
-	"ursula/integration/harness"
+	"ursula/integration/lib/deployment"
+	"ursula/integration/lib/harness"
 	"ursula/integration/manual"
 )
 

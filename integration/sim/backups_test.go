@@ -12,7 +12,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/cold/manifest"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // The kinds of backups. The operator keeps the newest of each, and restores them all in the end.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"ursula/integration/chaos/clients"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // lie changes the answers to some requests, and names the violation that the clients must report.

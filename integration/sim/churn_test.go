@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/control/admin"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // sceneLease is what a worker gets for a claim, and sends back to release it.

@@ -19,7 +19,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // The tests of this file check that a server which cannot serve sends its clients away, and that no

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // edgeScenePlan has an edge that reads from S3.

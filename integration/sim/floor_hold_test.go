@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // holdTime is how long a server holds an append that has overtaken its predecessor.

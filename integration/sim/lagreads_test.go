@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // TestALaggingFollowerPassesReadsOn slows a follower's disk, but not so much that the node is

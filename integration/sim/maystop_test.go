@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/control/admin"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // The tests of this file are about the answers that allow an operator to stop a node.

@@ -12,7 +12,7 @@ import (
 
 	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // largePlan is a standalone node that flushes nothing for lack of memory, and takes no snapshot,

@@ -13,7 +13,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/core/storage/vfs"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // operatorTimeout is how long a change of the cluster may take. Faults may delay it.

@@ -10,7 +10,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/base/feature"
 	"ursula/core/stream/slot"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Plan is the cluster that a seed stands for. A test may change it before it calls Run.

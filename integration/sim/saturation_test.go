@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -22,7 +22,7 @@ import (
 	"ursula/control/admin"
 	"ursula/core/cold/manifest"
 	"ursula/core/restore"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // The tests of this file are fixed scenarios that mostly wait for the cluster's timers.

@@ -16,7 +16,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/placement"
 	"ursula/core/node/datadir"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // The tests of this file are scenarios with a node that hangs or is slow. Their limits are in

@@ -13,7 +13,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/base/ask"
 	"ursula/core/node/datadir"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // The tests of this file hang one source of a read. Another one must answer within resumeLimit.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ursula/core/base/feature"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // tenant uses all features of a bucket together, in every seed: settings that it draws and changes,

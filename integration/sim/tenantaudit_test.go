@@ -13,7 +13,7 @@ import (
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // tenantPatience is how long a healthy cluster may take for background work: several passes of

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // decode fills a struct with the attributes of a resource.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/certificate"
+	"ursula/integration/lib/certificate"
 )
 
 // cloud runs what an applied state of the example production describes, and moto only records: the

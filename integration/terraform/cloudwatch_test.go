@@ -16,7 +16,7 @@ import (
 	"strings"
 	"sync"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // xray keeps traces as they arrive: in OTLP at a collector, or as segments from the function.

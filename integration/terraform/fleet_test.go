@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // instance is the machine of a node.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // host has its own network, processes and system directories (testdata/host.sh), so programs run

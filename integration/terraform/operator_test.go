@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/wire"
-	"ursula/integration/writers"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
+	"ursula/integration/lib/writers"
 )
 
 // rehearsal is a running deployment with its operator and its clients.

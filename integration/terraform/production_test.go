@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // machines are the resources that start, end or readdress a machine when they change.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestNoVersionRangeNarrows compares the ranges of Terraform and of the providers with those of the

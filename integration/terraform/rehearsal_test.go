@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 	"ursula/integration/manual"
-	"ursula/integration/wire"
 )
 
 // testRehearsal runs a new deployment with an edge and the function, checks it, and crashes a node.

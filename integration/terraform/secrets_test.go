@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // pruneVersions hides the versions of a secret that have no label. AWS deletes them after 100 newer

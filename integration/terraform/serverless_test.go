@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
 	"ursula/integration/lambda"
+	"ursula/integration/lib/harness"
 )
 
 // deployEdge starts a task with a program in the place of its image. Like ECS, it stops the

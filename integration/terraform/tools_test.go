@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // source returns the path of a file of the repository.

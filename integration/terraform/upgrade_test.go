@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestUpgradeFromRelease deploys the modules of release 0.2, and goes on with today's. The

@@ -10,7 +10,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // questions is a policy that refuses what it is asked.

@@ -13,7 +13,7 @@ import (
 	"ursula/core/node"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // A backup that one member is asked for has the parts of all groups, of every leader, without

@@ -10,7 +10,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // Readers are woken by events here or not at all within a test: the timeouts are far

@@ -6,7 +6,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/infra/otel"
-	"ursula/integration/certificate"
+	"ursula/integration/lib/certificate"
 )
 
 // TestCertificateExpiryIsReported uses a certificate that is valid for one more day of two.

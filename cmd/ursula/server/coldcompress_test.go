@@ -9,7 +9,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/cold/coldobject/coldobjecttest"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // A new cluster compresses by default. Its members verify, copy and read each other's compressed

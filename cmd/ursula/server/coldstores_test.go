@@ -18,10 +18,10 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/harness"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // written is what a test has appended, by stream.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 func TestTheConsoleShowsAStandaloneNode(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/tokenfile"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // severable dials connections that can be cut for good.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestRequestsAreServedDuringTheDrainDelay stops a node and an edge with a delay that does

@@ -15,7 +15,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/streamcmd"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 func TestADrillOfARestoredCopy(t *testing.T) {

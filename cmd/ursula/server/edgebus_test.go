@@ -15,8 +15,8 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 // edged is a cluster of three whose stream is followed at an edge alone.

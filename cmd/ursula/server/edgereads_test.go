@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // edgeReader reads a stream through an edge.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 var rewriteScenarios = flag.Bool("rewrite", false, "rewrite the expected text of scenarios; read the diff before you keep it")

@@ -11,7 +11,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/signedurl"
 	"ursula/core/httpapi/access/tokenfile"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 func bearer(token string) wire.Field {

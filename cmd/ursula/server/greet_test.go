@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAMemberThatNeverServedDoesNotSaySo stops a member while it waits for the peers of its

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/certificate"
-	"ursula/integration/harness"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/harness"
 )
 
 // halfCloser is a TCP or TLS connection.

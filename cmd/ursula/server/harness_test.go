@@ -19,9 +19,9 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 // TestMain lets more tests run at a time than there are cores, because they mostly wait. Parallel

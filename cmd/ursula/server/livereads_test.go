@@ -16,8 +16,8 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/tokenfile"
 	edgeserver "ursula/edge/server"
-	"ursula/integration/harness"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/scenario"
 )
 
 // nodeAndEdge runs a node and an edge whose live reads do not end by themselves.

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/integration/certificate"
-	"ursula/integration/harness"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/harness"
 )
 
 // speaking returns a client of one version of HTTP, on connections that end with the test.

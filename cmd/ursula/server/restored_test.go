@@ -13,7 +13,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/storecmd"
 	"ursula/control/membership"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // The nodes keep their settings and directories throughout, as the pods of a StatefulSet do.

@@ -13,8 +13,8 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/signedurl"
 	"ursula/core/httpapi/access/tokenfile"
-	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/wire"
 )
 
 const policyFile = `

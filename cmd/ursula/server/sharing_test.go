@@ -18,7 +18,7 @@ import (
 	"ursula/control/stores"
 	"ursula/core/restore"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestClusterMovesToS3AndComesBack restarts the nodes of a cluster one after the other, first

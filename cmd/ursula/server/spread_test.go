@@ -13,9 +13,9 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
 	"ursula/control/membership"
-	"ursula/integration/harness"
-	"ursula/integration/scenario"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/wire"
 )
 
 // awaitGoal waits until the status of a node shows it.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // TestAFailedStartStopsEveryPartInOrder fails the last step of each role's start. The second

@@ -12,7 +12,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/stream"
 	"ursula/core/subscription"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // hook is the endpoint of a webhook that has done its work at once. Wakes are delivered at least

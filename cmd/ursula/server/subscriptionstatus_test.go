@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // TestAWakeStreamIsReplacedOnAnotherNode checks the status, the metric and the wake event through a

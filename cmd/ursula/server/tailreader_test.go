@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // tailReader follows the stream and says when it has got something.

@@ -13,7 +13,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/node"
 	"ursula/infra/otel/oteltest"
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // traced is a configuration of a server that tells a collector of what is asked

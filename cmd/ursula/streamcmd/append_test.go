@@ -19,7 +19,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/streamappend"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 const (

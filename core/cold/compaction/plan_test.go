@@ -9,7 +9,7 @@ import (
 
 	"ursula/core/cold/compaction"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // group is the flushed part of a group, with objects that have no bytes.

@@ -10,7 +10,7 @@ import (
 
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // TestLeadersThatAllBelieve lets leaders of several terms and epochs replace one root over

@@ -14,7 +14,7 @@ import (
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // lastReport accepts every report that is not empty, and keeps the last one.

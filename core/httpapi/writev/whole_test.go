@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/httpapi/writev"
-	"ursula/integration/certificate"
+	"ursula/integration/lib/certificate"
 )
 
 // waiting tells when a write waits for the client.

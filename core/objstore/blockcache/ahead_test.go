@@ -9,7 +9,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 const (

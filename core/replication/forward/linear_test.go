@@ -14,7 +14,7 @@ import (
 
 	"ursula/core/replication/group"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // history is one producer's appends of a byte each, and what readers see of them.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/core/replication/raftgroup/enginetest"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Nodes lose power one after the other while writes go on, logs are shortened and

@@ -16,7 +16,7 @@ import (
 	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // Nodes lose power while a group splits, one after the other or all together, and logs are

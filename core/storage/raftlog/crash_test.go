@@ -13,7 +13,7 @@ import (
 
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // groupModel is what one group's log and stable store should hold.

@@ -21,7 +21,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // stored serves objects from memory. Their parts may share bytes, so large streams are cheap.

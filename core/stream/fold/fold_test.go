@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/scenario"
+	"ursula/integration/lib/scenario"
 )
 
 // client models MaterializedState, which replaces rows, or StreamDB, which merges them.

@@ -16,7 +16,7 @@ import (
 	"ursula/infra/aws/s3/s3test"
 	"ursula/infra/aws/secrets"
 	"ursula/infra/aws/secrets/secretstest"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 func expect(t *testing.T, path, want string) {

@@ -8,7 +8,7 @@ import (
 	"ursula/core/objstore/blockcache"
 	"ursula/core/storage/vfs"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 // BenchmarkCatchUp reads an object of 64 MiB: in ranges of 8 MiB, and as a page does, in

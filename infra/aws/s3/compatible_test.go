@@ -18,8 +18,8 @@ import (
 	"ursula/core/objstore/objstoretest"
 	"ursula/infra/aws/s3"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 func TestCheckOfStoresWithQuirks(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"ursula/core/objstore"
 	"ursula/infra/aws/s3"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 // behind opens a new bucket behind a proxy.

@@ -7,7 +7,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/manifest/manifesttest"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 // TestManifest goes the way of the manifest's conditional writes on a real server, which

@@ -10,7 +10,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/infra/aws/s3"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 // oldContents returns the contents of each view of the old versions, except those of c.x.

@@ -13,7 +13,7 @@ import (
 	"ursula/core/objstore/objstoretest"
 	"ursula/infra/aws/s3"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 func TestSuites(t *testing.T) {

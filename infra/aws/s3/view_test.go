@@ -12,7 +12,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/infra/aws/s3"
 	"ursula/infra/aws/s3/s3test"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 func noRetry(_ context.Context, request func() error) error { return request() }

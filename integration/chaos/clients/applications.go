@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 const (

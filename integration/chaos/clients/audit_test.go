@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"testing"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // TestWrongDigestsAreFound has a node name the digest of other bytes, and of the same from

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // call sends a request with a timeout. A cluster that has been healthy for some time must answer

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // refuser answers each request with 503 and its text.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // awarenessClient posts awareness messages at any servers while it follows their channel at

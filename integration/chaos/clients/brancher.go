@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // brancher forks the streams of all other clients at their last writes, while those go on to write,

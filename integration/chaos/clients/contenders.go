@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // arena is one or two streams on which all contenders work at once, so that other operations fall

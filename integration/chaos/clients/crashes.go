@@ -3,7 +3,7 @@ package clients
 import (
 	"context"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // Crashed records that all servers have crashed and restarted since Run returned, and reads every

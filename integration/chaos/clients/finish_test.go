@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // TestALateWriteIsNoDivergence has a write arrive when one of two nodes has been asked about the

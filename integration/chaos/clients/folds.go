@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // foldClient writes the rows of a State stream in a bucket that compacts and trims it. A new reader

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // historyLog records the operations and violations of all clients. It is safe for concurrent use.

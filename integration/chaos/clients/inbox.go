@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // inbox follows its own streams with two requests at a time, a list and a prefix, and writes to

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // ledger holds what is known about each append to a stream, by its number. Append n is a line with

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // answered reports whether an operation needs no retry.

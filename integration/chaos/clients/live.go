@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // tailer follows one stream live, and reconnects to a random node at its last offset. Its tail

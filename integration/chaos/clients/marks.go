@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // mark is the end of an acknowledged append.

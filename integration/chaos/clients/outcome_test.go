@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 const tail42 = "0000000000000042_0000000000000010"

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // Owned is a stream that has one writer at a time.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // pageReader reads a few pages from the middle of a stream, each from a random node by catch-up

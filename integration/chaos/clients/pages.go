@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // toTail returns a read from an offset to the tail, which is one request unless the servers have

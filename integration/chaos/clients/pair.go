@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // A pair is two streams that only transactions write, always with the same append to both. The

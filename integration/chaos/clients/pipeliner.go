@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"sync"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // pipeliner sends several appends on a connection without waiting for their responses. Append n is

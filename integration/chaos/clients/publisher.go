@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // publisher competes with other publishers to replace the snapshots of documents. Each snapshot is

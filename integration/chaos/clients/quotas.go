@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // quotaClient fills a bucket up to its quotas, compares the bucket's usage with its own count, and

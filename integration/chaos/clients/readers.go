@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"strings"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // reader observes a stream's tail with a HEAD, a read at offset "now", a full read or a listing.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // recordClient keeps a JSON stream in which record n is label n, and a snapshot at record n is

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"sync"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // rivals are instances of one producer that fence each other. Instance n has epoch n, and sends one

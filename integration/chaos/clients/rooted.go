@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // newBucketSubscriber returns a pull-wake subscriber at the root of its own bucket, whose streams

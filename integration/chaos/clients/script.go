@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"slices"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // script is a client that is the only writer of its resources. It repeats each request until the

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"ursula/integration/wire"
+	"ursula/integration/lib/wire"
 )
 
 // sequencer appends to a JSON stream with Stream-Seq, and forks it in the middle of an append.

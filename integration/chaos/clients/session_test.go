@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // TestOnlyAForkMayAppearAfterACrash has a creation without an answer, whose stream is missing after

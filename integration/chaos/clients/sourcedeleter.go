@@ -3,8 +3,8 @@ package clients
 import (
 	"context"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // sourceDeleter creates a stream, writes to it, forks it and deletes it. The fork's inherited bytes

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // subscriber appends to the streams of a subscription and processes its wakes, which it gets from a

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // Workload runs all clients of one history.

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // The numbers of streams of each kind, and the limits on their use.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // Write is one change of an Owned stream, and stands for the state after it. The writes to a name

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"ursula/integration/linear"
-	"ursula/integration/wire"
+	"ursula/integration/lib/linear"
+	"ursula/integration/lib/wire"
 )
 
 // plain appends without producer headers and never sends anything twice.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ursula/integration/cluster"
-	"ursula/integration/s3proxy"
+	"ursula/integration/lib/s3proxy"
 )
 
 // Fault is a kind of injected failure.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Event is a fault with its interval and target. Times are relative to the start of the timeline.

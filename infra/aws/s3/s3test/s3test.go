@@ -1,4 +1,4 @@
-// Package s3test opens buckets for tests, on the real S3 server of integration/s3server.
+// Package s3test opens buckets for tests, on the real S3 server of integration/lib/s3server.
 // Mock imitates stores that differ from that server.
 package s3test
 
@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ursula/infra/aws/s3"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3server"
 )
 
 // Options describe a new, empty bucket. They set the environment of the test, which

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"ursula/integration/cluster"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Deployment is safe for concurrent use.

@@ -33,8 +33,8 @@ shared=(--peers "${peers:1}")
 
 if ((count > 5)); then
     echo "Starting the S3 server that more than five nodes need. The first time, this builds it, which takes minutes."
-    make --no-print-directory -C "$here/.." s3-server
-    gateway=$here/../bin/versitygw
+    make --no-print-directory -C "$here/../.." s3-server
+    gateway=$here/../../bin/versitygw
     export AWS_ACCESS_KEY_ID=cluster AWS_SECRET_ACCESS_KEY=cluster-secret AWS_REGION=us-east-1
     export AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
     mkdir -p "$data/s3/cluster"

@@ -24,8 +24,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ursula/integration/certificate"
-	"ursula/integration/harness"
+	"ursula/integration/lib/certificate"
+	"ursula/integration/lib/harness"
 )
 
 const (
@@ -64,7 +64,7 @@ var build = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	cmd, stderr := exec.Command("go", "tool", "-n", "versitygw"), new(strings.Builder)
-	cmd.Dir, cmd.Stderr = filepath.Join(root, "integration", "s3server", "versitygw"), stderr
+	cmd.Dir, cmd.Stderr = filepath.Join(root, "integration", "lib", "s3server", "versitygw"), stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("build versitygw: %w\n%s", err, stderr)

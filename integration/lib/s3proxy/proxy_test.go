@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/s3proxy"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/s3proxy"
+	"ursula/integration/lib/s3server"
 )
 
 // TestFaults asks the server for its health, a path that needs no signature, through the

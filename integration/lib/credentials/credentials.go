@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // policy allows the holder of the token everything, and others nothing.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // timeout is far beyond what the search of a small history takes.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // TestNoPartOfAPayloadFitsElsewhere takes every 24 bytes of two appends.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 func parse(t *testing.T, text string) *linear.History {

@@ -156,7 +156,7 @@ func (r *report) skipped(e event, output []string) {
 	fmt.Fprintf(r.out, "SKIP\t%s\t%s\t%s\n", reason, e.Package, e.Test)
 	if r.strict && !expected(reason) {
 		r.failed = true
-		fmt.Fprintf(r.out, "--- FAIL: %s (skipped, which integration/report does not expect)\n%sFAIL\t%s\n", e.Test, strings.Join(output, ""), e.Package)
+		fmt.Fprintf(r.out, "--- FAIL: %s (skipped, which integration/tools/report does not expect)\n%sFAIL\t%s\n", e.Test, strings.Join(output, ""), e.Package)
 	}
 }
 

@@ -25,8 +25,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
 )
 
 // Proxy is a running proxy. Its methods may be called concurrently.

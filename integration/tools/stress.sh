@@ -9,7 +9,7 @@ set -euo pipefail
 CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/.."
 : "${STRESS_COUNT:?run make stress}" "${STRESS_SECONDS:?run make stress}"
 
-last_release() { grep -oE '[0-9a-f]{40}' integration/harness/binary.go | tail -n 1; }
+last_release() { grep -oE '[0-9a-f]{40}' integration/lib/harness/binary.go | tail -n 1; }
 base=${STRESS_BASE:-$(git merge-base HEAD '@{upstream}' 2>/dev/null || last_release)}
 base=$(git rev-parse --short --verify "$base^{commit}")
 

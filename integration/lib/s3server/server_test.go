@@ -10,8 +10,11 @@ import (
 	"syscall"
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // orphan makes the test's program start a server and say where, as a test that never ends.
 const orphan = "URSULA_TEST_S3_ORPHAN"

@@ -1,4 +1,4 @@
-module ursula/integration/s3server/versitygw
+module ursula/integration/lib/s3server/versitygw
 
 go 1.26.8
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 var historyFile = flag.String("history", "", "a history to judge")

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/harness"
-	"ursula/integration/s3server"
-	"ursula/integration/wire"
+	"ursula/integration/lib/harness"
+	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/wire"
 )
 
 const (

@@ -29,7 +29,7 @@ func TestSummaries(t *testing.T) {
 		{"no test files", of("", "output", `? p [no test files]\n`) + of("", "skip", ""), true, true, ""},
 		{"an expected skip", says("TestA", "needs -make") + of("TestA", "skip", "") + passes, true, true, "SKIP\tneeds -make\tp\tTestA\nok p\n"},
 		{"another skip", strange, false, true, "SKIP\tno root\tp\tTestA\nok p\n"},
-		{"another skip in CI", strange, true, false, "SKIP\tno root\tp\tTestA\n--- FAIL: TestA (skipped, which integration/report does not expect)\n" +
+		{"another skip in CI", strange, true, false, "SKIP\tno root\tp\tTestA\n--- FAIL: TestA (skipped, which integration/tools/report does not expect)\n" +
 			"    a_test.go:1: needs -make\n    a_test.go:1: no root\nFAIL\tp\nok p\n"},
 	} {
 		var out strings.Builder

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/integration/linear"
+	"ursula/integration/lib/linear"
 )
 
 // find is the first operation that fits; there must be one.

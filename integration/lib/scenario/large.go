@@ -3,7 +3,7 @@ package scenario
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Large marks a test that is slow because of its sizes or its simulated time, and that makes one

@@ -3,7 +3,7 @@ package scenario
 import (
 	"testing"
 
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 // Seeds returns how many of its n seeds a randomized test runs: all, a tenth with -short, or a
