@@ -23,11 +23,11 @@ export URSULA_TEST_S3_SERVER := $(abspath $(S3_SERVER))
 export URSULA_TEST_MINIO := $(abspath bin/minio/bin/minio)
 SDK := edge/sdk
 NODE_DIRS := integration/conformance integration/client integration/bench/servers integration/relays integration/sessions integration/manual/api $(SDK) docs/examples
-PEER_DIR := integration/bench/servers
+SERVERS_DIR := integration/bench/servers
 RUST_PEER_VERSION := 0.1.5
-RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
+RUST_PEER := $(SERVERS_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
 TONBO_VERSION := 0.11.5
-TONBO := $(PEER_DIR)/ursula-$(TONBO_VERSION)/bin/ursula
+TONBO := $(SERVERS_DIR)/ursula-$(TONBO_VERSION)/bin/ursula
 PYTHON_DIR := integration/client/python_modules
 PYTHON_LINT_DIR := bin/python-lint
 PYTHON_RELAY_DIR := bin/python-relays
@@ -36,38 +36,6 @@ PYTHON_AGENT_DIR := bin/python-agents
 PYTHON_SITE_DIR := bin/python-site
 CLAUDE_CLI_DIR := bin/python-claude-cli
 LONG_MODULES := integration/relays/long/node_modules integration/sessions/long/node_modules
-
-# Packages below integration that start real processes, the slowest first.
-E2E := cluster client compat contract crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays sessions peers earlier front helm
-UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist kubernetes recovery terraform sim),$(shell go list ./...))
-
-# The tests of those packages that `make test` runs: they need no program but Node. `make test-rest` runs the others.
-BASIC := (TestSuite|TestSDKBasics|TestCluster|TestHistories)
-
-# using prints those of some packages in which a file matches a pattern.
-using = $(filter $(1),$(shell git grep --untracked -lE '$(2)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
-
-# The unit tests that `make test` leaves out: whole packages, and tests of the other packages by name.
-SLOW_LIST := integration/slow-tests.txt
-SLOW_PACKAGES = $(shell go list $$(awk '/^[a-z]/ && NF == 1 { print "./" $$1 }' $(SLOW_LIST)))
-SLOW_TESTS = ($(shell awk '/^[a-z]/ && NF == 2 { print $$2 }' $(SLOW_LIST) | paste -sd '|' -))
-QUICK_PACKAGES = $(filter-out $(SLOW_PACKAGES),$(UNITS))
-
-# The tests of this package run whole clusters in real time.
-SERVER := ursula/cmd/ursula/server
-
-# Packages that start goroutines or share memory. The race detector can find nothing in the others.
-CONCURRENT = $(filter-out ursula/integration $(SERVER),$(call using,$(UNITS),^\s*go |\.Go\b|"sync|synctest|net/http))
-
-# Packages whose tests use virtual time. The race detector of Go 1.26 crashes (a nil slot in
-# __tsan::SlotLock) when timers of one bubble fire on two threads at once, because they share one
-# race context. With one thread that cannot happen, and it still sees every unordered access.
-BUBBLES = $(filter-out $(SERVER),$(call using,$(UNITS),testing/synctest))
-
-# These packages would take half of the race detector's time, so only the long run has all their tests. Otherwise it gets
-# the quick tests of the first three. The tests of the server and of the commands also run their code under the detector.
-QUICK_RACES := $(addprefix ursula/core/,node cold restore)
-SLOW_RACES := $(if $(URSULA_TEST_LONG),,$(QUICK_RACES) ursula/core/streamcopy ursula/control/placement/reconciler)
 
 # The version of the programs and of all packages. `make dist VERSION=...` sets another.
 ifndef VERSION
@@ -90,6 +58,9 @@ RACE_FLAGS := -race -tags pebblegozstd
 RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -vet=off $(RACE_FLAGS) -short -timeout 30m
 UNIT := $(GO) test -vet=off -tags invariants -timeout 30m
 PROVE := URSULA_TEST_BINARY=$(call absolute,$(BINARY)) go test -vet=off -count=1
+
+# tier precedes a command of go test, and gives it the tests of a tier. Tests declare theirs with integration/lib/testtier.
+tier = go run ./integration/tools/tiers $(1) env
 
 # This ends a command line of go test. It lists skipped tests, and with CI=true fails if it does not expect one of them.
 REPORT := -json | go run ./integration/tools/report
@@ -184,26 +155,25 @@ test-long: ## all repetitions, deployments and architectures, the simulation's c
 .PHONY: test-unit test-unit-quick test-unit-slow
 test-unit: test-unit-quick test-unit-slow ## test every package that needs no ursula process
 test-unit-quick:
-	@$(UNIT) -skip '^$(SLOW_TESTS)$$' $(QUICK_PACKAGES) $(REPORT) -quick 3s
+	@$(call tier,quick) $(UNIT) $(REPORT) -quick 3s
 test-unit-slow: s3-server
-	@status=0; \
-	    $(UNIT) $(SLOW_PACKAGES) $(REPORT) || status=1; \
-	    $(UNIT) -run '^$(SLOW_TESTS)$$' $(call using,$(QUICK_PACKAGES),^func $(SLOW_TESTS)\b) $(REPORT) && exit $$status
+	@$(call tier,slow) $(UNIT) $(REPORT)
 
 .PHONY: test-short
 test-short: s3-server
-	@$(UNIT) -short $(UNITS) $(REPORT)
+	@$(call tier,unit) $(UNIT) -short $(REPORT)
 
+# The race detector of Go 1.26 crashes (a nil slot in __tsan::SlotLock) when timers of one synctest bubble fire on two threads
+# at once, because they share one race context. With one thread that cannot happen, and it still sees every unordered access.
 .PHONY: test-race
 test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds, except those of the server
-	@$(RACE) -parallel 1 $(filter-out $(BUBBLES) $(SLOW_RACES),$(CONCURRENT)) $(REPORT)
-	@$(RACE) -cpu 1 $(filter-out $(SLOW_RACES),$(BUBBLES)) $(REPORT)
-	@$(if $(SLOW_RACES),$(RACE) -cpu 1 -skip '^$(SLOW_TESTS)$$' $(QUICK_RACES) $(REPORT))
+	@$(call tier,race) $(RACE) -parallel 1 $(REPORT)
+	@$(call tier,race-synctest) $(RACE) -cpu 1 $(REPORT)
 
 # Several of these at a time lose their leaders. One at a time, they mostly wait.
 .PHONY: test-server-race
 test-server-race: s3-server ## run the tests of cmd/ursula/server under the race detector
-	$(RACE) -parallel 1 $(SERVER) $(REPORT)
+	$(RACE) -parallel 1 ./cmd/ursula/server $(REPORT)
 
 # Each simulation limits its own simulated time and CPU time.
 .PHONY: test-sim test-sim-scenarios test-sim-seeds
@@ -218,19 +188,16 @@ test-sim-seeds:
 # A package's time includes its tests' waits for a CPU, so it can be that of all packages.
 E2E_TIMEOUT := $(if $(URSULA_TEST_LONG),4h,60m)
 
-.PHONY: test-e2e test-e2e-rest
-test-e2e: ## run the tests on real processes; test-NAME runs those of integration/NAME
-test-e2e-rest: SELECT = -skip '^$(BASIC)$$'
-test-e2e test-e2e-rest: e2e-tools
-	$(PROVE) -p 6 -parallel 6 -timeout $(E2E_TIMEOUT) $(SELECT) $(E2E:%=./integration/%) $(REPORT)
-
-.PHONY: test-e2e-basic
+.PHONY: test-e2e test-e2e-basic test-e2e-rest
+test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
+	$(call tier,processes) $(PROVE) -p 6 -parallel 6 -timeout $(E2E_TIMEOUT) $(REPORT)
 test-e2e-basic: build basic-modules
-	$(PROVE) -p 6 -parallel 6 -timeout 20m -run '^$(BASIC)$$' $(call using,$(E2E:%=ursula/integration/%),^func $(BASIC)\b) $(REPORT)
+	$(call tier,basic) $(PROVE) -p 6 -parallel 6 -timeout 20m $(REPORT)
+test-e2e-rest: e2e-tools
+	$(call tier,rest) $(PROVE) -p 6 -parallel 6 -timeout $(E2E_TIMEOUT) $(REPORT)
 
-.PHONY: $(E2E:%=test-%)
-$(E2E:%=test-%): test-%: e2e-tools
-	$(PROVE) -v -parallel 4 -timeout $(E2E_TIMEOUT) ./integration/$*
+test-%: integration/% e2e-tools
+	$(PROVE) -v -parallel 4 -timeout $(E2E_TIMEOUT) ./$<
 
 .PHONY: test-recovery
 test-recovery: build s3-server ## simulate restores, recoveries and operators' mistakes
@@ -253,7 +220,7 @@ test-monitoring: ## check dashboards and alert rules against the exported metric
 	go -C infra/monitoring test -count=1 ./... $(REPORT)
 
 .PHONY: test-dist
-test-dist: system-packages python-modules $(SDK)/dist/index.js ## build the files of a release twice, compare them, and install from them
+test-dist: s3-server system-packages python-modules $(SDK)/dist/index.js ## build the files of a release twice, compare them, and install from them
 	go test -vet=off -count=1 -timeout 30m ./integration/dist $(REPORT)
 
 TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
@@ -266,11 +233,11 @@ test-terraform: test-modules test-production ## apply and change the Terraform m
 test-modules: terraform-tools
 	$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=unused go test -vet=off -timeout 30m -parallel 4 -skip TestProduction ./integration/terraform $(REPORT)
 
-test-production: build terraform-tools
+test-production: build s3-server terraform-tools
 	$(TERRAFORM_TOOLS) $(PROVE) -timeout 60m -run TestProduction ./integration/terraform $(REPORT)
 
 .PHONY: terraform-tools
-terraform-tools: system-packages ## install the pinned Terraform providers, moto, tflint and shellcheck
+terraform-tools: system-packages ## install the pinned Terraform providers, moto, tflint, shellcheck and actionlint
 	@integration/terraform/install.sh bin/terraform
 
 .PHONY: helm-tools
@@ -285,25 +252,15 @@ kubernetes-tools: helm-tools
 	@integration/kubernetes/install.sh bin/kubelets
 
 .PHONY: lint-others
-lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are not in Go
+lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, actionlint, ruff, mypy, eslint and tsc on the files that are not in Go
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/tools/lint-others.sh
-	cd $(SDK) && npm run --silent lint
-	cd integration/contract/drivers && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd integration/sessions/typescript && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd integration/manual/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd integration/compat/api && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd docs/examples/webhook && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
-	cd docs/examples/chat && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
-	cd docs/examples/text && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
 
 STRESS_COUNT ?= 20
 STRESS_SECONDS ?= 600
 
 .PHONY: stress
 stress: build s3-server ## repeat the tests that are new or changed since STRESS_BASE under CPU load (CONTRIBUTING.md)
-	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(call absolute,$(BINARY)) E2E='$(E2E)' \
+	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(call absolute,$(BINARY)) \
 	    STRESS_COUNT=$(STRESS_COUNT) STRESS_SECONDS=$(STRESS_SECONDS) integration/tools/stress.sh
 
 CHAOS_TIME ?= 20s
@@ -370,17 +327,8 @@ format: ## run gofmt, and rewrap the Go comments to 100 columns
 	$(GO_FILES) | xargs go run ./integration/tools/rewrap -w
 
 .PHONY: lint
-lint: export GOGC := 400
 lint: ## check formatting, the width of comments, go vet and staticcheck
-	@unformatted=$$($(GO_FILES) | xargs gofmt -l); \
-	    if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
-	$(GO_FILES) | xargs go run ./integration/tools/rewrap
-	go vet -tags invariants ./...
-	go vet ./core/base/buggify ./core/base/invariants
-	go -C infra/release vet ./...
-	go -C infra/monitoring vet ./...
-	go -C integration/compat/api vet ./...
-	go run honnef.co/go/tools/cmd/staticcheck -tags invariants ./...
+	@integration/tools/lint.sh
 
 # This downloads the modules that `make lint` needs.
 .PHONY: lint-tools
@@ -402,8 +350,8 @@ needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
 
 .PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
 bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream floor,bin/nats-server) \
-    $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json) \
-    $(call needed,default documents replay floor,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda) \
+    $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(SERVERS_DIR)/node_modules/.package-lock.json) \
+    $(call needed,default documents replay floor,$(SDK)/dist/index.js) $(call needed,year% forks%,bin/year) $(call needed,year%,bin/age) $(call needed,replay,bin/ursula-lambda) \
     $(call needed,tonbo,$(TONBO)) $(call needed,floor,bin/floor helm-tools)
 bench: ## compare with other servers and the goals, or run only PARTS (integration/bench/README.md)
 	@$(BENCH) $(PARTS)
@@ -472,12 +420,12 @@ $(SDK)/dist/index.js: $(wildcard $(SDK)/src/*.*ts $(SDK)/src/*/*.ts) $(SDK)/tsco
 docs/examples/node_modules/.package-lock.json: $(SDK)/dist/index.js
 
 $(RUST_PEER):
-	cargo install --quiet --locked --root $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION) durable-streams@$(RUST_PEER_VERSION)
+	cargo install --quiet --locked --root $(SERVERS_DIR)/durable-streams-$(RUST_PEER_VERSION) durable-streams@$(RUST_PEER_VERSION)
 
 # The crate has no profile. These settings are `performance`, which its own Dockerfile builds.
 $(TONBO):
 	RUSTC_BOOTSTRAP=1 CARGO_PROFILE_RELEASE_OPT_LEVEL=3 CARGO_PROFILE_RELEASE_LTO=thin CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 \
-	    cargo install --locked --root $(PEER_DIR)/ursula-$(TONBO_VERSION) ursula@$(TONBO_VERSION)
+	    cargo install --locked --root $(SERVERS_DIR)/ursula-$(TONBO_VERSION) ursula@$(TONBO_VERSION)
 
 .PHONY: python-modules
 python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed $(PYTHON_AGENT_DIR)/.installed ## install the pinned Python packages
@@ -486,37 +434,28 @@ python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_
 python-newest: ## install the pinned Python 3.14, on which the package's tests run too
 	@integration/client/install-python.sh bin/python-3.14
 
+PIP := python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --only-binary :all:
+PIP_PINNED := $(PIP) --no-deps --no-compile
+
 $(PYTHON_DIR)/.installed: integration/client/requirements.txt
-	rm -rf $(PYTHON_DIR)
-	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
-	    --require-hashes --only-binary :all: --target $(PYTHON_DIR) -r $<
-	@touch $@
+	rm -rf $(@D) && $(PIP) --require-hashes --target $(@D) -r $< && touch $@
 
 $(PYTHON_LINT_DIR)/.installed: integration/tools/lint-requirements.txt
 $(PYTHON_RELAY_DIR)/.installed: integration/relays/requirements.txt
 $(PYTHON_BUILD_DIR)/.installed: infra/release/requirements.txt
 $(PYTHON_SITE_DIR)/.installed: infra/site/requirements.txt
 $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed $(PYTHON_SITE_DIR)/.installed:
-	rm -rf $(@D)
-	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
-	    --no-deps --no-compile --only-binary :all: --target $(@D) -r $<
-	@touch $@
+	rm -rf $(@D) && $(PIP_PINNED) --target $(@D) -r $< && touch $@
 
 # The wheel of claude-agent-sdk has 160 MB, because it includes the program that only the long run starts. Its source has 0.5 MB.
 $(PYTHON_AGENT_DIR)/.installed: integration/sessions/requirements.txt integration/sessions/build-requirements.txt
 	rm -rf $(@D) $(@D)-build
-	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
-	    --no-deps --no-compile --only-binary :all: --target $(@D)-build -r $(word 2,$^)
-	PYTHONPATH=$(call absolute,$(@D)-build) python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
-	    --no-deps --no-compile --no-build-isolation --only-binary :all: --no-binary claude-agent-sdk --target $(@D) -r $<
-	rm -rf $(@D)-build
-	@touch $@
+	$(PIP_PINNED) --target $(@D)-build -r $(word 2,$^)
+	PYTHONPATH=$(call absolute,$(@D)-build) $(PIP_PINNED) --no-build-isolation --no-binary claude-agent-sdk --target $(@D) -r $<
+	rm -rf $(@D)-build && touch $@
 
 $(CLAUDE_CLI_DIR)/.installed: integration/sessions/requirements.txt
-	rm -rf $(@D)
-	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
-	    --no-deps --no-compile --only-binary :all: --target $(@D) -c $< claude-agent-sdk
-	@touch $@
+	rm -rf $(@D) && $(PIP_PINNED) --target $(@D) -c $< claude-agent-sdk && touch $@
 
 .PHONY: system-packages
 system-packages: ## install three browsers, nginx, HAProxy and others where they are missing
@@ -524,4 +463,4 @@ system-packages: ## install three browsers, nginx, HAProxy and others where they
 
 .PHONY: clean
 clean: ## remove what was built and installed
-	rm -rf bin infra/site/node_modules $(LONG_MODULES) $(PYTHON_DIR) $(SDK)/dist $(PEER_DIR)/durable-streams-* $(PEER_DIR)/ursula-* $(NODE_DIRS:%=%/node_modules)
+	rm -rf bin infra/site/node_modules $(LONG_MODULES) $(PYTHON_DIR) $(SDK)/dist $(SERVERS_DIR)/durable-streams-* $(SERVERS_DIR)/ursula-* $(NODE_DIRS:%=%/node_modules)

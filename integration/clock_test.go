@@ -5,6 +5,8 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // systemClockReaders lists the source files of servers that use the system's wall clock, each with
@@ -30,6 +32,7 @@ func systemClockReaders() map[string]string {
 // dropped. Such a time bypasses --clock-offset, and a pause that is measured with it lasts a day
 // after the clock was a day ahead. The test does not follow variables.
 func TestServersReadTheWallClockThroughTheirOptions(t *testing.T) {
+	testtier.Slow(t)
 	wall := regexp.MustCompile(`time\.Now\(\)(\.Add\([^()]*\))?\.(Unix|UTC|Format|Round|Truncate)|time\.(Since|Until)\((time\.Unix|\w+\.Round)`)
 	servers := []string{"ursula/core/...", "ursula/control/...", "ursula/edge/...", "ursula/infra/...", "ursula/cmd/ursula/server"}
 	others := []string{"ursula/core/client/...", "ursula/infra/bench/...", "ursula/infra/release/..."}

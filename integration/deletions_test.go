@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // deletionOwner is the only package that decides to delete from an object store.
@@ -162,6 +164,7 @@ func (c *typeChecker) deletions(t *testing.T, pkg string, files ...*ast.File) ma
 
 // TestOnlyOnePackageDeletesObjects checks the code that is shipped.
 func TestOnlyOnePackageDeletesObjects(t *testing.T) {
+	testtier.Slow(t)
 	exempt := []string{deletionOwner, "ursula/integration/...", "ursula/core/objstore/objstoretest"}
 	suspects := map[string][]string{} // files, by package
 	for _, file := range sourceTree(t) {

@@ -15,7 +15,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+// These tests only parse source files.
+const _ = testtier.NoRace
 
 // sourceFile is a parsed file of the module and the package that it belongs to.
 type sourceFile struct {

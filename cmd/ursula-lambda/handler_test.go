@@ -17,7 +17,10 @@ import (
 	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/lambda/delegate"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // old is an archive that no node has confirmed for two minutes.
 type old struct{ store.Reader }

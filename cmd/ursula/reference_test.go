@@ -12,7 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the manual's reference of commands")
 

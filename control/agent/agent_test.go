@@ -12,7 +12,10 @@ import (
 	"ursula/core/base/formats"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // fakeMachine is a member's machine as its agent sees it. Its process is down.
 type fakeMachine struct {

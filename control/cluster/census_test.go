@@ -11,7 +11,10 @@ import (
 
 	"ursula/control/placement"
 	"ursula/core/replication/group"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // countedGroup has the load and the census that a test gives it.
 type countedGroup struct {

@@ -12,7 +12,10 @@ import (
 	"ursula/control/console"
 	"ursula/control/placement"
 	"ursula/core/httpapi/access"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // streams plays the public protocol. It wants a token, and notes the paths that it is asked for.
 type streams struct{ asked []string }

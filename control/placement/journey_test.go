@@ -8,7 +8,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Both planners keep a cluster together: nodes join, leave, fail and come back while groups are
@@ -16,7 +16,8 @@ import (
 // are complete again. So every group always has two living voters that are a majority, and in the
 // end three.
 func TestGroupsMoveWhileNodesComeAndGo(t *testing.T) {
-	for seed := range scenario.Seeds(10) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			j := newJourney(seed)
 			for range 12 {

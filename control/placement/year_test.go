@@ -9,12 +9,14 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier"
 )
 
 // A cluster grows from three nodes in three zones to fifty. Meanwhile nodes are lost: some come
 // back, some are replaced. Every change is compared with what it takes at least: all replicas of a
 // node that is lost have to go elsewhere, and a new node has to get nine tenths of its share.
 func TestAYearOfJoinsLossesAndRepairs(t *testing.T) {
+	testtier.Slow(t)
 	y := newYear(t, 1000)
 	for len(y.view.Nodes) < 50 {
 		y.add(t)
@@ -189,6 +191,7 @@ func (y *year) checkShares(t *testing.T) {
 // streams. Its groups split on the way: there are always about four for each node, and none is too
 // large. With so few groups it takes more moves to make shares even than with a thousand.
 func TestAYearOfGrowthAndSplits(t *testing.T) {
+	testtier.Slow(t)
 	y := newYear(t, 6)
 	y.even = 2
 	for g := range y.view.Groups {

@@ -13,7 +13,10 @@ import (
 	"ursula/core/base/formats"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 var rewrite = flag.Bool("rewrite", false, "write the golden file")
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ursula/integration/lib/testtier"
 )
 
 // collect follows a stream to its end.
@@ -27,6 +29,7 @@ func collect(t *testing.T, s *Stream, from Offset, mode Mode) []byte {
 // TestTailSurvivesACutAtEveryByte breaks the first answer after each of its bytes in
 // turn, and every later answer a little further on.
 func TestTailSurvivesACutAtEveryByte(t *testing.T) {
+	testtier.Slow(t)
 	cases := map[string]struct {
 		mediaType string
 		mode      Mode

@@ -16,6 +16,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 const marker = "ERASE-ME"
@@ -59,6 +60,7 @@ func pass(d time.Duration) {
 // With rotating backups there is always one backup. A deleted stream must leave with the last one
 // that has it, also if its object is shared between the groups of a split.
 func TestRotatingBackupsReleaseDeletedStreams(t *testing.T) {
+	testtier.Slow(t)
 	for splits := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)

@@ -25,7 +25,11 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
+
+// The tests of the server and of the commands also run this package under the race detector.
+const _ = testtier.RaceSkipsSlow
 
 const (
 	testInterval = 10 * time.Second
@@ -433,6 +437,7 @@ var histories = scenario.NewHistories()
 // proposals, successions and restarts. Whenever all is well again, the object store has what the
 // group has, and nothing else.
 func TestSeedsOfCheckpoints(t *testing.T) {
+	testtier.Slow(t)
 	histories.Run(t, 300, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()

@@ -12,6 +12,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // places returns how many ranges a stream has in the cold store, and in how many objects all
@@ -101,6 +102,7 @@ func (w *world) holds(t tester, object objstore.Object) (names []stream.Name) {
 // The bytes of deleted streams leave the object store within a week, also those that lie beside the
 // manifest's tables in a group that does not change any more.
 func TestBytesOfDeletedStreamsLeave(t *testing.T) {
+	testtier.Slow(t)
 	for _, pause := range []time.Duration{0, testInterval / 3, testInterval} {
 		testDeletedStreams(t, pause)
 	}
@@ -139,6 +141,7 @@ func testDeletedStreams(t *testing.T, pause time.Duration) {
 
 // An object that is damaged, or missing, keeps nobody from compacting the others.
 func TestCompactionGoesOnWithoutLostObjects(t *testing.T) {
+	testtier.Slow(t)
 	testCompactionWithout(t, func(w *world, key string) error { return w.store.Delete(context.Background(), key) })
 }
 

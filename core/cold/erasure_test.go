@@ -14,6 +14,7 @@ import (
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 const day = 24 * time.Hour
@@ -139,13 +140,14 @@ func (a *archive) poll(t *testing.T) (stored int64, dropped []liveObject) {
 
 // Each day, 0.1% of the streams are deleted, and a backup replaces the one of 30 days ago.
 func TestTheCostOfErasureWithDailyBackups(t *testing.T) {
+	testtier.Slow(t)
 	const streams, streamBytes, backups = 2000, 16 << 10, 30
 	for _, c := range []struct {
 		deadline time.Duration
 		days     int
 		most     float64
 	}{{30 * day, 65, 3}, {cold.DefaultEraseWithin, 33, 16}} {
-		if testing.Short() { // the race detector needs only the first days
+		if testtier.IsShort() { // the race detector needs only the first days
 			c.days = 4
 		}
 		synctest.Test(t, func(t *testing.T) {
@@ -174,6 +176,7 @@ func TestTheCostOfErasureWithDailyBackups(t *testing.T) {
 }
 
 func TestNewLeadersEraseNeitherLateNorEarly(t *testing.T) {
+	testtier.Slow(t)
 	for name, c := range map[string]struct {
 		up, down time.Duration
 		catchUp  bool

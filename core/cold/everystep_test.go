@@ -13,7 +13,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/objstore"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 var errEnded = errors.New("the process has ended")
@@ -136,12 +136,13 @@ func (w *world) history() {
 // each proposal of a long history. The next leader has everything, makes or deletes the backups
 // that were asked for, and leaves nothing that nobody needs.
 func TestEndAfterEveryStep(t *testing.T) {
+	testtier.Slow(t)
 	all := endAfter(t, math.MaxInt64)
 	if all < 100 {
 		t.Fatalf("the history has %d steps", all)
 	}
 	t.Logf("%d steps", all)
-	for n := int64(0); n < all; n += int64(scenario.Stride()) {
+	for n := int64(0); n < all; n += int64(testtier.Stride()) {
 		endAfter(t, n)
 	}
 }

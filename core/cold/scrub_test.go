@@ -17,6 +17,7 @@ import (
 	"ursula/core/storage/index"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // scrub scrubs all groups, again while they return objects to each other.
@@ -230,6 +231,7 @@ func TestAScrubBlamesABackupWithDeletedBytesInADigest(t *testing.T) {
 // Scrubs at random moments of a random history lose nothing, and the last one leaves only ranges of
 // live streams.
 func TestSeedsOfScrubs(t *testing.T) {
+	testtier.Slow(t)
 	histories.Run(t, 25, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()

@@ -10,6 +10,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
+	"ursula/integration/lib/testtier"
 )
 
 // groups returns the first group, and those that came of splits.
@@ -154,6 +155,7 @@ func (w *world) checkOld(t *testing.T) {
 // TestSeedsOfSplits is TestSeedsOfCheckpoints for groups that split meanwhile. At every moment the
 // newest roots with each slot have all streams of old.
 func TestSeedsOfSplits(t *testing.T) {
+	testtier.Slow(t)
 	histories.Run(t, 60, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()

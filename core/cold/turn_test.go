@@ -9,6 +9,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // load makes uploads take a second, and offers an append of the given size every 100 ms. It returns
@@ -34,6 +35,7 @@ func (w *world) load(name stream.Name, size int, length time.Duration) (refused 
 
 // Flushes manage four objects a second, and never run out of work at either rate.
 func TestCheckpointsAndBackupsGoOnUnderLoad(t *testing.T) {
+	testtier.Slow(t)
 	for _, c := range []struct {
 		name    string
 		size    int

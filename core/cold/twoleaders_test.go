@@ -15,6 +15,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // distant is an object store behind a bad network: calls take up to a minute on either way, and
@@ -110,6 +111,7 @@ func (w *world) checkNeeded(t tester) {
 // over a network that is slow and loses answers. Nothing that is needed is ever deleted, no
 // root goes back, and in the end nothing is left that nobody needs.
 func TestSeedsOfTwoLeaders(t *testing.T) {
+	testtier.Slow(t)
 	histories.Run(t, 250, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()

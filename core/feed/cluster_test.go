@@ -17,7 +17,7 @@ import (
 	"ursula/core/feed"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // world is a model of three nodes with real feeds, and an edge that follows them. Each entry of a
@@ -325,7 +325,7 @@ func (d *deletions) Gap() {
 // and reordered, calls fail, nodes restart, replicas lag or are restored, leaders change and groups
 // split. While the feed is current, no deletion that is older than a second may be unknown.
 func TestFollowersReachTheFinalState(t *testing.T) {
-	for seed := range scenario.Seeds(150) {
+	for seed := range testtier.Seeds(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, seed, func(w *world) {
 				r := rand.New(rand.NewPCG(seed, 1))
@@ -629,6 +629,7 @@ func TestASessionThatOverflowsIsAGap(t *testing.T) {
 }
 
 func TestKeysBeyondTheLimitAreStillFollowed(t *testing.T) {
+	testtier.Slow(t)
 	inWorld(t, 1, func(w *world) {
 		others := w.edge.Follow(feed.NewQueue(1))
 		for k := range feed.Key(feed.MaxKeys + 2) {

@@ -8,7 +8,7 @@ import (
 
 	"ursula/core/feed"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // source is a stream whose changes can be read before they are published.
@@ -75,7 +75,7 @@ func TestReadersSeeEveryByteOnce(t *testing.T) {
 		{TotalBytes: 8},
 	} {
 		t.Run(fmt.Sprintf("%+v", opts), func(t *testing.T) {
-			for seed := range scenario.Seeds(20) {
+			for seed := range testtier.Seeds(20) {
 				race(t, newHub(t, opts), rand.New(rand.NewPCG(seed, 1)))
 			}
 		})

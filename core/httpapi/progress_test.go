@@ -18,10 +18,12 @@ import (
 	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // Each response has a large unit, such as a fold, and others need its memory all the time.
 func TestOnlyStalledReadersOfLargeUnitsAreEvicted(t *testing.T) {
+	testtier.Slow(t)
 	const sse = "?offset=-1&live=sse"
 	for name, c := range map[string]struct{ path, list, accept string }{
 		"list":                 {path: followPath, list: listOf("fold")},

@@ -16,7 +16,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // shared is an object store that outlasts its nodes, as S3 does.
@@ -90,7 +90,7 @@ func TestTheBucketDescribesTheNode(t *testing.T) {
 
 // Readers of an older root need its objects for some time.
 func TestWhatACheckpointNeedsNoMoreStaysForAnHour(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t, faultfs.New())
 		n := open(t, s.in(small(t, faultfs.New(), RaftWAL)))

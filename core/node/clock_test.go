@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // logRecorder keeps what a node logs about clocks.
@@ -83,7 +83,8 @@ func TestAClockThatJumpsIsToldOf(t *testing.T) {
 
 // Members notice when the clock of one that leads differs from theirs.
 func TestClocksThatDifferAreToldOf(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	var logs [3]logRecorder
 	observed := func(c *trio) {
 		c.peers[2].set(2 * time.Hour)

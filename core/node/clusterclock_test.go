@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Expiry goes by the clock of the leader of the moment. All nodes decide alike,
@@ -33,7 +33,8 @@ func TestExpiryGoesByTheLeadersClock(t *testing.T) {
 // A clock that is set after the leader's was heard of changes nothing: what is over by it is
 // asked about.
 func TestExpiryWhenAClockIsSet(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		c.move("v1/a", c.peers[0])
 		command := creation("v1/a", octets)

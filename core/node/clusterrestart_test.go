@@ -14,14 +14,15 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // One node after the other is stopped or loses power while a producer writes.
 // Each comes back current, and nothing acknowledged is lost or there twice. There
 // is enough data for flushes, and for snapshots in place of logs.
 func TestNodesRestart(t *testing.T) {
-	for seed := range scenario.Seeds(2) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onTrio(t, nil, func(t *testing.T, c *trio) { restartNodes(t, c, rand.New(rand.NewPCG(seed, 9))) })
 		})

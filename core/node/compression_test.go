@@ -13,7 +13,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // compresses writes a stream that is flushed, and reports whether the store has compressed objects
@@ -43,7 +43,7 @@ func compresses(t *testing.T, n *Node, store objstore.Store, name stream.Name) (
 }
 
 func TestWhenAStandaloneNodeCompresses(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	for name, row := range map[string]struct {
 		mode            Compression
 		shared, earlier bool // the store has a manifest, and an earlier release created it
@@ -88,7 +88,7 @@ func earlierIdentity(t *testing.T, o Options) {
 }
 
 func TestAClusterCompressesOnlyWhatAllCanRead(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	for name, row := range map[string]struct {
 		mode           Compression
 		featureVersion uint64

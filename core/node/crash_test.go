@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // life is one process's time on a disk, from Open to a power cut.
@@ -57,7 +57,8 @@ func (l *life) observe(fs *faultfs.FS, rng *rand.Rand) {
 // there once and in order, what had begun is there or not, producers that send
 // again get told, and at the very end nothing is left behind.
 func TestPowerCuts(t *testing.T) {
-	for seed := range scenario.Seeds(4) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { cutPower(t, seed) })
 		})

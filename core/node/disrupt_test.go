@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // terms are those in which the groups are led, as a member knows them.
@@ -18,7 +18,8 @@ func terms(p *peer) (terms []uint64) {
 // A member that hears of no leader for a while, though all others do, unseats none: neither
 // when it is cut off and comes back, nor while it only does not hear.
 func TestOneThatHearsNothingUnseatsNobody(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	for _, row := range []struct {
 		what string
 		lost func(leader, deaf string) func(from, to string) bool

@@ -9,7 +9,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // TestReadsFromTheEarliestMessage reads on nodes with and without a replica. A second trim passes
@@ -67,7 +67,8 @@ func TestReadsFromTheEarliestMessage(t *testing.T) {
 // Each seek of a client that pages by record begins at the one before, in memory and in cold
 // objects.
 func TestSeeksContinueFromTheLastOne(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		const name, records, width = "v1/paged", 20_000, 8
 		mustCreate(t, n, creation(name, jsonType))

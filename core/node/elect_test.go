@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Nodes that start together elect at once, and each leads its share of the groups
 // from the beginning.
 func TestLeadersAreSpreadFromTheStart(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	many := func(c *trio) { c.groups = 198 }
 	onTrio(t, many, func(t *testing.T, c *trio) {
 		for _, p := range c.peers {
@@ -32,7 +33,8 @@ func TestLeadersAreSpreadFromTheStart(t *testing.T) {
 // A member that comes back while others lead may not have heard from all of them by the
 // time it looks who does: they try it seldom after it was away. It asks, and unseats none.
 func TestAMemberThatComesBackUnseatsNobody(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	many := func(c *trio) { c.groups = 150 }
 	onTrio(t, many, func(t *testing.T, c *trio) {
 		away := c.peers[2]

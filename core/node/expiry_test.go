@@ -13,13 +13,14 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // What expired is gone for clients at once, and its memory soon after, without
 // anybody asking.
 func TestExpiredStreamsAreReclaimed(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		for i := range 2 * expireAtOnce * n.Groups() {
 			c := creation(stream.Name(fmt.Sprintf("v1/%d", i)), octets)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // cut is the end of a start after one of its operations on the disk: the process is killed,
@@ -48,7 +48,7 @@ func (c *cut) of(disk *faultfs.FS) {
 // second, and so on, until the test reports that there was none to cut after.
 func atEachStep(t *testing.T, powerCuts uint64, test func(t *testing.T, c *cut) (reached bool)) {
 	steps := 0
-	for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
+	for reached := true; reached && !t.Failed(); steps += testtier.Stride() {
 		for seed := range 1 + powerCuts {
 			synctest.Test(t, func(t *testing.T) {
 				c := &cut{step: steps + 1, seed: seed}
@@ -69,6 +69,7 @@ func atEachStep(t *testing.T, powerCuts uint64, test func(t *testing.T, c *cut) 
 // The very first start of a node ends after each of its operations on the disk. The next
 // start gets ready and serves.
 func TestCrashAtEveryStepOfTheFirstStart(t *testing.T) {
+	testtier.Slow(t)
 	atEachStep(t, 3, func(t *testing.T, c *cut) bool {
 		disk := faultfs.New()
 		c.of(disk)
@@ -91,6 +92,7 @@ func TestCrashAtEveryStepOfTheFirstStart(t *testing.T) {
 
 // The same happens to all nodes of a new cluster, each at the same point of its start.
 func TestCrashAtEveryStepOfAClustersFirstStart(t *testing.T) {
+	testtier.Slow(t)
 	atEachStep(t, 1, func(t *testing.T, first *cut) bool {
 		c := newTrio(t)
 		defer c.close()

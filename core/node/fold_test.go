@@ -16,7 +16,7 @@ import (
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/core/stream/fold"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 const table stream.Name = "docs/table"
@@ -174,6 +174,7 @@ func TestRetentionKeepsLiveRows(t *testing.T) {
 }
 
 func TestKeepDaysKeepsOldRows(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), Memory))
 		compacting(t, n)
@@ -212,7 +213,7 @@ func TestAClientsTrimReplacesTheFoldByItsSnapshot(t *testing.T) {
 }
 
 func TestAStreamPastTheLimitStaysWhole(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		o := small(t, faultfs.New(), Memory)
 		o.Watermarks.Reject, o.PieceBytes = 64<<20, 0

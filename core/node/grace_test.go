@@ -10,7 +10,7 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // wrongClock is a node's that can be set.
@@ -92,7 +92,8 @@ func TestAStartWithTheClockAhead(t *testing.T) {
 // A member whose clock is ahead expires the streams of the groups that it leads. They are
 // back under the next leader, on every node.
 func TestALeaderWithItsClockAhead(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	patient := func(c *trio) { c.tune = func(o *Options) { o.ExpiryGrace = 24 * time.Hour } }
 	onTrio(t, patient, func(t *testing.T, c *trio) {
 		c.move("v1/a", c.peers[0])
@@ -147,7 +148,7 @@ func TestExpiredStreamsGiveWay(t *testing.T) {
 // Streams that come and go take at most twice the room of those that live, however many
 // there are at once.
 func TestShortLivedStreamsDoNotPileUp(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := forgiving(t, faultfs.New(), Memory)
 		n := open(t, o)

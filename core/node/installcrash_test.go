@@ -12,7 +12,7 @@ import (
 	"ursula/core/replication/forward/forwardtest"
 	"ursula/core/replication/raftgroup/rafttest"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // A node that needs snapshots loses power after each operation on its disk, from the
@@ -20,6 +20,7 @@ import (
 // It starts from what the crash left, has forgotten nothing that it said, and comes to
 // hold what the others hold.
 func TestCrashAtEveryStepOfAnInstall(t *testing.T) {
+	testtier.Slow(t)
 	for _, why := range []struct {
 		name string
 		lag  func(*behind)
@@ -27,7 +28,7 @@ func TestCrashAtEveryStepOfAnInstall(t *testing.T) {
 		t.Run(why.name, func(t *testing.T) {
 			const luck = 2
 			from, steps := image(t, why.lag), 0
-			for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
+			for reached := true; reached && !t.Failed(); steps += testtier.Stride() {
 				for seed := range uint64(luck) {
 					synctest.Test(t, func(t *testing.T) {
 						b := from.again(t)

@@ -19,6 +19,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // wantShortJournal checks that a node's journal stays within a small multiple of its limit, and has
@@ -65,6 +66,7 @@ func TestAFollowerWithoutSnapshotsPinsNoSegments(t *testing.T) {
 // The follower stops storing entries. It catches up in the end, whether the leader still has them
 // or not.
 func TestTheLogOfAFollowerWithoutSnapshotsIsBounded(t *testing.T) {
+	testtier.Slow(t)
 	for _, appends := range []int{45, 300} {
 		var refuse atomic.Bool
 		refuse.Store(true)

@@ -9,7 +9,7 @@ import (
 	"ursula/core/node/buckets"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 const listedPage = 1000
@@ -56,7 +56,8 @@ func listAll(tb testing.TB, n *Node, limit int) (all []stream.Name, received int
 
 // A full listing fetches each stream a few times at most, also if runs of names are in one group.
 func TestAFullListingIsLinear(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	inRuns := func(n *Node, i int) stream.Name {
 		for try := 0; ; try++ {
 			if name := stream.Name(fmt.Sprintf("v1/s%06d-%d", i, try)); n.groups.GroupOf(name) == uint32(i/700%32) {

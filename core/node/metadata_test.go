@@ -9,13 +9,13 @@ import (
 
 	"ursula/core/node/replica"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Subscriptions ask for the streams below a prefix, of all groups, and get each once. More streams
 // have expired than a list looks at under one lock.
 func TestStreamsByPrefix(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		for i := range 6 * replica.MaxListed {
 			c := creation(stream.Name(fmt.Sprint("v1/room/0/", i)), octets)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // powerCut takes the power from a node after some operation on its disk.
@@ -67,13 +67,14 @@ func (c *powerCut) happened() bool {
 // operation on its disk in turn. One of a, b and c leads. The node starts again, and the move comes
 // to its end: nothing is lost, or there twice, and the node knows its term and vote.
 func TestCrashAtEveryStepOfAMove(t *testing.T) {
+	testtier.Slow(t)
 	for _, row := range []struct {
 		what   string
 		victim int
 	}{{"the node that gets the group", 3}, {"the node that drops it", 0}, {"a node that keeps it", 1}, {"the other one", 2}} {
 		t.Run(row.what, func(t *testing.T) {
 			steps := 0
-			for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
+			for reached := true; reached && !t.Failed(); steps += testtier.Stride() {
 				onMoving(t, withOneGroup, func(t *testing.T, m *moving) { reached = m.crashInMove(row.victim, steps+1) })
 			}
 			if steps < 10 {

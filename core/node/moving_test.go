@@ -16,6 +16,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // moving is a cluster of five nodes with each group on three of them, which change.
@@ -178,6 +179,7 @@ func (m *moving) finish(group uint32) {
 // dropped a replica keeps nothing of it but a term and a vote, and its cold objects are still
 // there.
 func TestGroupsMoveAround(t *testing.T) {
+	testtier.Slow(t)
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		want := make(map[stream.Name]string)
 		write := func(name stream.Name, n int) {

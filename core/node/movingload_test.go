@@ -11,7 +11,7 @@ import (
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/lib/linear"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -91,7 +91,8 @@ func (m *moving) wantService(ops []linear.Op, name string, patient bool) {
 
 // Clients notice nothing of groups that move: no request fails, and none waits for long.
 func TestClientsNoticeNoMoves(t *testing.T) {
-	for seed := range scenario.Seeds(2) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onMoving(t, nil, func(t *testing.T, m *moving) {
 				rng := rand.New(rand.NewPCG(seed, 7))
@@ -111,7 +112,8 @@ func TestClientsNoticeNoMoves(t *testing.T) {
 // Groups move, nodes lose power, links fail and leaderships change, all at random, while clients
 // write and read. Reads are linearizable, and everything acknowledged is there once.
 func TestMovesAmongFaults(t *testing.T) {
-	for seed := range scenario.Seeds(4) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onMoving(t, nil, func(t *testing.T, m *moving) {
 				d := &disturbance{moving: m, rng: rand.New(rand.NewPCG(seed, 8))}

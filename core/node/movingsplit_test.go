@@ -17,7 +17,11 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
+
+// The tests of the server and of the commands also run this package under the race detector.
+const _ = testtier.RaceSkipsSlow
 
 // A group splits while one of its nodes is away, on the word of a node without a replica. All nodes
 // find the new group before it has a list. The split ends when both groups have another node in the

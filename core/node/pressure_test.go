@@ -13,6 +13,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // writerPool is writers that each append to a stream of their own, as fast as they
@@ -167,6 +168,7 @@ func TestFullDisk(t *testing.T) {
 // Many writers at once run into a full disk: nobody is told that what failed was
 // done or the other way round, and the groups keep their leaders.
 func TestACrowdFillsTheDisk(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		o := small(t, disk, RaftWAL)

@@ -10,13 +10,13 @@ import (
 	"ursula/core/cold"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // A page that is loaded gets a producer id of its own, and writes a little. No number of
 // loads may keep the next one out.
 func TestEveryPageLoadIsAProducer(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	const loads = 1600
 	t.Run("at once", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Node.Read against the plain model: streams grow, are flushed, evicted and forked,
@@ -132,7 +132,7 @@ func jsonStream(t *testing.T, n *Node, name stream.Name, base int) (ends []int) 
 // A JSON page ends where a message ends, and a message that is larger than a
 // page comes whole; so too across a fork's inherited, cold and hot bytes.
 func TestJSONPages(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		source, fork := inGroup(n, 0, "source"), inGroup(n, 1, "fork")
 		mustCreate(t, n, creation(source, jsonType))
@@ -176,7 +176,8 @@ func wantPages(t *testing.T, n *Node, name stream.Name, most int, isEnd map[int]
 // A sub-offset counts bytes of the next append, wherever that lies: in memory,
 // in the cold store, in what a fork inherited. In the next append and no further.
 func TestSubOffsetsOfBytes(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		source := inGroup(n, 0, "source")
 		mustCreate(t, n, creation(source, octets))

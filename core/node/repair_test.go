@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/base/rpc"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // pipes implements Streams for one node of a trio, and net.Listener for its one service.
@@ -62,6 +63,7 @@ func withPipes(c *trio) {
 // The damaged node replays a log, and others go on meanwhile, so the state that it gets is ahead of
 // it.
 func TestADamagedIndexIsRepairedFromAPeer(t *testing.T) {
+	testtier.Slow(t)
 	for _, leads := range []bool{false, true} {
 		onTrio(t, withPipes, func(t *testing.T, c *trio) {
 			damaged, other := c.peers[0], c.peers[1]

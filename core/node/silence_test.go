@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"ursula/core/node/replica"
+	"ursula/integration/lib/testtier"
 )
 
 // A member falls silent that leads all groups. The first of them to find that out
 // speaks for all: left to their timers, nine of ten would have another leader after 2.8 s
 // and more.
 func TestASilentMemberIsSucceededInAllGroups(t *testing.T) {
+	testtier.Slow(t)
 	many := func(c *trio) {
 		c.groups = 48
 		c.net.Delay(0) // no votes are split

@@ -13,6 +13,7 @@ import (
 	"ursula/core/node/datadir"
 	"ursula/core/routing"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // split splits a group on the node that leads it, and returns the new group, or 0 if the old one
@@ -163,10 +164,16 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 
 // The history of all kinds of clients is linearizable, and no request fails, while groups split.
 // Nodes lose power in between.
-func TestTheModelHoldsThroughSplits(t *testing.T) { modelThroughSplits(t, nil) }
+func TestTheModelHoldsThroughSplits(t *testing.T) {
+	testtier.Slow(t)
+	modelThroughSplits(t, nil)
+}
 
 // The same on nodes that do not have all groups.
-func TestTheModelHoldsThroughSplitsElsewhere(t *testing.T) { modelThroughSplits(t, scattered) }
+func TestTheModelHoldsThroughSplitsElsewhere(t *testing.T) {
+	testtier.Slow(t)
+	modelThroughSplits(t, scattered)
+}
 
 func modelThroughSplits(t *testing.T, adjust func(*trio)) {
 	t.Helper()

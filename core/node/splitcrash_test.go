@@ -12,17 +12,18 @@ import (
 
 	"ursula/core/routing"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // A group splits while clients write to the parent and the child, and the power of one node goes
 // after each operation on its disk in turn. The node starts again, and the split comes to its end:
 // nothing is lost, or there twice.
 func TestCrashAtEveryStepOfASplit(t *testing.T) {
+	testtier.Slow(t)
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
 			steps := 0
-			for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
+			for reached := true; reached && !t.Failed(); steps += testtier.Stride() {
 				onMoving(t, withOneGroup, func(t *testing.T, m *moving) { reached = m.crashInSplit(leads, steps+1) })
 			}
 			if steps < 10 {

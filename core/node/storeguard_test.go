@@ -18,7 +18,7 @@ import (
 	"ursula/core/node/datadir"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // storeLink is one node's way to a shared store, which a test can break.
@@ -334,7 +334,7 @@ func TestAStartDoesNotWaitForATimeout(t *testing.T) {
 }
 
 func TestManyRestartsDuringAnOutageAreNoRollback(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		l, disk, _ := rolledBack(t)
 		l.down.Store(true)
@@ -397,7 +397,8 @@ func (c *trio) restartAll(between func(*peer)) {
 }
 
 func TestAClusterOnOldDisksIsRefused(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	var s shared
 	var fatal fatalErrors
 	onTrio(t, func(c *trio) { guardedTrio(c, &s, &fatal) }, func(t *testing.T, c *trio) {

@@ -12,6 +12,7 @@ import (
 	"ursula/core/node/replica"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 func TestTheDiskOfTheProductionExampleHoldsAYear(t *testing.T) {
@@ -86,6 +87,7 @@ func TestTheLimitFollowsTheDiskFromFeatureVersion7(t *testing.T) {
 }
 
 func TestCreationsAreRefusedBeforeTheIndexEndangersAppends(t *testing.T) {
+	testtier.Slow(t)
 	for _, groups := range []int{1, 4} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := faultfs.New()

@@ -13,7 +13,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // smallVolume is less than the journal may take by its own limit.
@@ -39,7 +39,8 @@ func fillUp(t *testing.T, n *Node) (bytes int) {
 // A volume is filled again and again. What was deleted makes room for as much, also after a
 // restart, and until it is full most of it can be used.
 func TestAVolumeThatWasFull(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		disk.SetFree(smallVolume)
@@ -66,7 +67,8 @@ func TestAVolumeThatWasFull(t *testing.T) {
 // One member of three has a small volume. The others take more than it can hold, and it
 // follows again when that was deleted.
 func TestAMemberWhoseVolumeWasFull(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	limits := func(c *trio) {
 		c.tune = func(o *Options) { o.JournalBytes = 2 * smallVolume }
 		c.peers[2].disk.SetFree(smallVolume)

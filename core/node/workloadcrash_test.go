@@ -11,7 +11,7 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // sender is a producer that appends numbered records to a stream of its own.
@@ -63,7 +63,7 @@ func (s *sender) check(t *testing.T, n *Node, acked, sent int64) {
 // Many producers share entries and journal frames when the power goes. Whatever
 // of a batch was acknowledged to anybody is there for everybody.
 func TestPowerCutsUnderACrowd(t *testing.T) {
-	for seed := range scenario.Seeds(12) {
+	for seed := range testtier.Seeds(12) {
 		synctest.Test(t, func(t *testing.T) { runCrashWorkload(t, seed) })
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 func backUp(t *testing.T, n *node.Node, name string) {
@@ -65,7 +65,8 @@ func restored(t *testing.T, from shared, o restore.Options) *node.Node {
 // A backup outlives the streams that it has, the restore of an older one, and splits of its groups.
 // It has all streams, also if it is made while groups split.
 func TestBackupsAreRestored(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, copies := newShared(t), newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

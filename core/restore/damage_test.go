@@ -26,7 +26,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // wreck is the disk of a standalone node that was killed, with its cold objects in "cold", and what
@@ -207,7 +207,8 @@ type fileKind struct {
 // One flipped bit costs nothing, wherever it is. Wider damage costs what it hits, and all of that
 // is listed.
 func TestDamageStaysSmall(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	// block is the number of streams in two blocks of a table, or new in the journal; group is the
 	// number in a group.
 	const block, group = 125, wreckStreams * 6 / 10
@@ -218,7 +219,7 @@ func TestDamageStaysSmall(t *testing.T) {
 		{pattern: `^cold/g.*\.cold$`, last: 200, most: group}, {pattern: `^cold/private/`}, {pattern: `^cold/.*\.json$`},
 	}
 	seeds := []uint64{0, 3, 1, 2} // the two lowest bits choose the manifest and the split
-	if testing.Short() {
+	if testtier.IsShort() {
 		seeds = seeds[:2]
 	}
 	for _, seed := range seeds {

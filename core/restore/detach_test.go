@@ -16,11 +16,11 @@ import (
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	source, fork := 0, 30
 	for groupOf(fork) == groupOf(source) {
 		fork++

@@ -14,7 +14,7 @@ import (
 	"ursula/core/objstore/dirstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // disks are those of the store, of another store, and of the node that a restore makes.
@@ -28,7 +28,7 @@ func (d disks) afterEachStep(work func()) (all []disks) {
 	take := func(faultfs.Op, string) {
 		mu.Lock()
 		defer mu.Unlock()
-		if steps++; steps%scenario.Stride() != 0 {
+		if steps++; steps%testtier.Stride() != 0 {
 			return
 		}
 		power := rand.New(rand.NewPCG(uint64(len(all)), 0))
@@ -69,6 +69,7 @@ func filled(t *testing.T) disks {
 // an interrupted restore leaves is whole, or no node starts with it; the next restore has
 // everything.
 func TestARestoreEndsAtEveryStep(t *testing.T) {
+	testtier.Slow(t)
 	for _, elsewhere := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			again := func(d disks) (node.Options, error) {
@@ -113,7 +114,7 @@ func TestARestoreEndsAtEveryStep(t *testing.T) {
 func TestARestoreEndsAfterAnIOError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := filled(t).store
-		for n := 1; ; n += min(scenario.Stride(), 2) {
+		for n := 1; ; n += min(testtier.Stride(), 2) {
 			from, disk := on(t, store.KillClone()), faultfs.New()
 			disk.Inject(faultfs.Rule{Op: faultfs.OpSync, Match: "/journal/", Nth: n, Err: syscall.EIO})
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -148,6 +149,7 @@ func checkAndClose(t *testing.T, n *node.Node) {
 
 // TestACopyEndsAtEveryStep copies a backup again after each step, and restores the copy.
 func TestACopyEndsAtEveryStep(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		d := filled(t)
 		again := func(d disks) {

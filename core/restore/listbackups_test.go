@@ -16,7 +16,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // The store alone tells which backups it has, and which of them lack parts or objects.
@@ -64,7 +64,7 @@ func TestBackupsAreListedWithoutNodes(t *testing.T) {
 // A restore forgets which objects a group has shared, unless live streams use them. A backup of the
 // child still needs them.
 func TestABackupKeepsBorrowedObjectsAfterARestore(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

@@ -11,6 +11,7 @@ import (
 	"ursula/core/node"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 func storeWith(t *testing.T, contents map[string]string) shared {
@@ -46,6 +47,7 @@ func splitRandomly(t *testing.T, n *node.Node, random *rand.Rand, owners []uint3
 // A node starts on a copy of its store from before several splits and a compaction. The backup that
 // it saves has roots from before the splits, and those of the descendants that lack no object.
 func TestRootsSavedAfterSeveralSplitsCanBeRestored(t *testing.T) {
+	testtier.Slow(t)
 	for seed := range uint64(7) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // safeAfter is the age from which on everything that was acknowledged survives the loss of all
@@ -83,6 +84,7 @@ var histories = scenario.NewHistories()
 // at random. After a restore every stream has what was acknowledged some time before, whole records
 // in order, and when its producer repeats everything, each record is there once.
 func TestSeedsOfRestores(t *testing.T) {
+	testtier.Slow(t)
 	lost, split, cuts, backups := 0, 0, 0, 0
 	histories.Run(t, 60, func(t *testing.T, seed uint64) {
 		l := &life{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ursula/core/objstore"
+	"ursula/integration/lib/testtier"
 )
 
 // uniform has objects of one size. They fail their check, so a transfer reads each twice, in a
@@ -26,6 +27,7 @@ func (uniform) Get(_ context.Context, _ string, dst []byte, _ int64) (int, error
 }
 
 func TestTransfersOverlapWithinTheirLimits(t *testing.T) {
+	testtier.Slow(t)
 	for size, atOnce := range map[int64]int64{100: objectsAtOnce, bytesAtOnce / 4: 4, bytesAtOnce + 1: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var p Progress

@@ -17,7 +17,11 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
+
+// The tests of the server and of the commands also run this package under the race detector.
+const _ = testtier.RaceSkipsSlow
 
 // shared is a bucket that outlasts its nodes.
 type shared struct{ objstore.Conditional }

@@ -18,7 +18,7 @@ import (
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // restoreStore restores from the store of a disk alone, in place or to another store.
@@ -38,7 +38,7 @@ func (w *wreck) restoreStore(t *testing.T, disk *faultfs.FS, inPlace bool) *rest
 
 // Without any directory, one flipped bit in a document, a table or a metadata object costs nothing.
 func TestOneBitInTheStoreCostsNothing(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(3, 0))
 		w := newWreck(t, true, false, random)

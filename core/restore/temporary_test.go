@@ -16,7 +16,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // errDropped is a dropped connection as the network reports it, without the help of
@@ -93,6 +93,7 @@ func findings(f *restore.Findings, err error) (string, error) { return fmt.Sprin
 // A command that meets a temporary error at any call either stops with that error, and can be
 // repeated, or has the result that it has without the error. That holds with --partial too.
 func TestATemporaryErrorIsNoDamage(t *testing.T) {
+	testtier.Slow(t)
 	partial := func(t *testing.T, from, to flaky, o restore.Options) (string, error) {
 		o.Node, o.Partial = to.options(t, faultfs.New()), true
 		return outcome(restore.Restore(t.Context(), from, o))
@@ -139,7 +140,7 @@ func atEachCall(t *testing.T, prepare func(left *atomic.Int64) func() (string, e
 	if err != nil || calls == 0 {
 		t.Fatalf("without a failure: %d calls, %v", calls, err)
 	}
-	for call := int64(0); call < calls; call += int64(scenario.Stride()) {
+	for call := int64(0); call < calls; call += int64(testtier.Stride()) {
 		run := prepare(&left)
 		left.Store(call)
 		got, err := run()
@@ -158,6 +159,7 @@ func atEachCall(t *testing.T, prepare func(left *atomic.Int64) func() (string, e
 // A recovery takes neither a store that does not answer for an empty one, nor a failure for a sign
 // of whose the store is.
 func TestATemporaryErrorIsNoLossOfARecovery(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		former, disk := faultfs.New(), faultfs.New()
 		n := open(t, on(t, former).options(t, disk))
@@ -199,7 +201,7 @@ func TestATemporaryErrorIsNoLossOfARecovery(t *testing.T) {
 
 // A verification whose own files fail has found nothing.
 func TestAFailureOfScratchFilesIsNoDamage(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := on(t, filled(t).store)
 		for _, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpRead} {

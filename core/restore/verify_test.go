@@ -16,7 +16,7 @@ import (
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // scratch makes a verification keep nearly all entries in files.
@@ -182,7 +182,7 @@ func TestAnObjectThatNobodyKnows(t *testing.T) {
 // A node that ends between the first object of a group and the first root that names it leaves an
 // object that is no fault. The next leader deletes it.
 func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newShared(t), faultfs.New()
 		n := open(t, s.options(t, disk))
@@ -218,7 +218,8 @@ func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
 
 // Nodes flush objects before the next checkpoint. However old the last one is, they are needed.
 func TestObjectsBeforeTheNextCheckpoint(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		o := s.options(t, faultfs.New())

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
+	"ursula/integration/lib/testtier"
 )
 
 // The placement is part of the data format. If this test fails, existing
@@ -56,6 +57,7 @@ func TestStreamsSpreadOverAllGroups(t *testing.T) {
 
 // The map and the groups' own shares agree in random splits, and each map reads back.
 func TestSplitsMakeMaps(t *testing.T) {
+	testtier.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
 		m := NewMap(rapid.SampledFrom([]uint32{1, 3, 64}).Draw(t, "groups"))
 		for range rapid.IntRange(0, 8).Draw(t, "splits") {

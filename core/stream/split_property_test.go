@@ -5,12 +5,15 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"ursula/integration/lib/testtier"
 )
 
 // Groups that come of splits behave together like one model, whatever happens before, between
 // and after the splits. Replicas are equal to the byte, whether they took their half of a living
 // machine or of a snapshot.
 func TestSplitGroupsBehaveLikeOneModel(t *testing.T) {
+	testtier.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
 		x := newExperiment(rapid.SampledFrom([]string{"text/plain", "application/json"}).Draw(t, "type"))
 		steps := x.steps()

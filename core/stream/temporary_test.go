@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ursula/core/base/feature"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 const minute = 60 * 1000
@@ -70,7 +70,8 @@ func (x *sharedStream) state() *state {
 }
 
 func TestTwentyThousandTemporaryProducersAMinute(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	const perMinute = 20_000
 	x := newSharedStream(t, feature.Newest, 0)
 	x.want(x.append("idle", 0), nil, false)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 func TestARewoundRequestNeverEndsAndLosesNoInput(t *testing.T) {
@@ -34,7 +34,7 @@ func TestARewoundRequestNeverEndsAndLosesNoInput(t *testing.T) {
 }
 
 func TestAMessageThatIsTooLongIsRefused(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	for _, read := range []func(io.Reader) items{jsonLines, jsonValues} {
 		var last error
 		for _, last = range read(io.MultiReader(strings.NewReader(`["`), letters{})) {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 func change(operation string, key, value int) string {
@@ -77,6 +79,7 @@ func kill(t *testing.T, from, to *site, requests int) (killed bool) {
 }
 
 func TestACopyOfAFoldResumesAfterAKillAtAnyStep(t *testing.T) {
+	testtier.Slow(t)
 	for variant := range 8 {
 		offsets, split, replaced := variant&1 != 0, variant&2 != 0, variant&4 != 0
 		for requests, killed := 1, true; killed; requests++ {
@@ -116,6 +119,7 @@ func TestACopyOfAFoldResumesAfterAKillAtAnyStep(t *testing.T) {
 }
 
 func TestAMirrorOfACompactedStreamHasItsRows(t *testing.T) {
+	testtier.Slow(t)
 	refusals, folds := 0, 0
 	for seed := range uint64(48) {
 		random := rand.New(rand.NewPCG(seed, 1))
@@ -177,6 +181,7 @@ func TestAMirrorOfACompactedStreamHasItsRows(t *testing.T) {
 }
 
 func TestAFoldOfSeveralPagesIsOneAppend(t *testing.T) {
+	testtier.Slow(t)
 	from, to := newSites(t)
 	to.settings.MessageOffsets = true
 	var rows []string

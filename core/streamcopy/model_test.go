@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // modelMaxBody is the destination's limit, which some appends exceed.
@@ -67,7 +67,8 @@ type modelBackup struct {
 }
 
 func TestAgainstAModel(t *testing.T) {
-	for seed := range scenario.Seeds(200) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { newModel(t, seed).play() })
 	}
 }

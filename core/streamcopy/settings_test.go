@@ -17,6 +17,7 @@ import (
 	"ursula/core/client"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // row returns a State message. Its writer sets an offset unless that is empty.
@@ -170,6 +171,7 @@ func TestUnannouncedOffsetsAreRecognized(t *testing.T) {
 
 // All State messages are equal in some seeds, so that only counting aligns the streams.
 func TestPositionsSurviveMarksTrimsAndSwitches(t *testing.T) {
+	testtier.Slow(t)
 	for seed := range uint64(36) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		from, to := newSites(t)

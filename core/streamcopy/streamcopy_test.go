@@ -16,7 +16,12 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"ursula/integration/lib/testtier"
 )
+
+// The tests of the server and of the commands also run this package under the race detector.
+const _ = testtier.RaceSkipsAll
 
 func newSites(t *testing.T) (from, to *site) {
 	return newSite(t, "source", 0), newSite(t, "destination", 0)

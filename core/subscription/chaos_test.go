@@ -12,12 +12,14 @@ import (
 
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
+	"ursula/integration/lib/testtier"
 )
 
 // Whatever fails in between, once things are calm every byte of every stream
 // has been shown to somebody who acknowledged it. The seed is logged, but the
 // goroutines' order is not part of it.
 func TestNothingIsLostWhateverFails(t *testing.T) {
+	testtier.Slow(t)
 	for seed := range uint64(25) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			subscriptiontest.InWorld(t, func(w *subscriptiontest.World) { newChaos(w, seed).run() })

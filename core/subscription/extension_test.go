@@ -17,7 +17,7 @@ import (
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 func TestOnlyAClaimLetsALeaseOutlastItsToken(t *testing.T) {
@@ -265,7 +265,8 @@ func TestABusyWorkerLinksTheStreamsThatAListingFinds(t *testing.T) {
 // commits fail, reports are lost and the driver restarts. Each is listed, and none is after its ack
 // was confirmed.
 func TestOneLeaseServesAllJobsWhateverFails(t *testing.T) {
-	for seed := range scenario.Seeds(30) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(30) {
 		limits := subscription.Limits{Links: 6, Hints: 5}
 		subscriptiontest.Holding(t, limits, subscription.Terms{Closes: true, LeaseTTL: new(int64(wake.MaxLeaseTTL))}, func(h *subscriptiontest.Holder) {
 			c := &chaos{World: h.World, random: rand.New(rand.NewPCG(seed, 2))}

@@ -8,13 +8,14 @@ import (
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Jobs arrive faster than they are done while reads and commits fail, reports are lost and the
 // driver restarts. Each is delivered, and none is pending after its ack was confirmed.
 func TestNoJobIsLostOrRepeatedWhateverFails(t *testing.T) {
-	for seed := range scenario.Seeds(30) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(30) {
 		subscriptiontest.InJobs(t, subscription.Limits{Links: 6, Hints: 5}, func(j *subscriptiontest.Jobs) {
 			j.Pool("s", "jobs/*")
 			c := &chaos{World: j.World, random: rand.New(rand.NewPCG(seed, 1))}

@@ -8,6 +8,7 @@ import (
 
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
+	"ursula/integration/lib/testtier"
 )
 
 // hanging makes webhooks to endpoints that take requests and never answer, and wakes
@@ -28,6 +29,7 @@ func webhookTo(url, pattern string) wake.Config {
 // Endpoints that accept and do not answer, whether it is one or many, delay neither a
 // wake event nor the webhook of another subscription.
 func TestEndpointsThatHangDelayNobodyElse(t *testing.T) {
+	testtier.Slow(t)
 	for name, url := range map[string]func(int) string{
 		"one endpoint":   func(int) string { return "https://hangs.example/hook" },
 		"many endpoints": func(i int) string { return fmt.Sprintf("https://hangs-%d.example/hook", i) },

@@ -21,6 +21,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/archive"
+	"ursula/integration/lib/testtier"
 )
 
 // living is a node that goes on, and a bucket that has its checkpoints.
@@ -78,6 +79,7 @@ func (l *lives) content() string { return fmt.Sprintf("%s is number %d\n", l.nam
 // groups. What a reader of the bucket says of a name was true within the last 30 seconds, and "not
 // there yet" ends with the next checkpoint.
 func TestAReaderSeesWhatWasThereAMomentAgo(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const late, checkpoints = 30 * time.Second, 2 * time.Minute
 		n, b := living(t, checkpoints)

@@ -22,7 +22,7 @@ import (
 	"ursula/core/stream"
 	"ursula/edge/archive"
 	"ursula/edge/reads"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // rounds is one name whose stream is deleted and made again, over and over, and an edge that is cut
@@ -51,6 +51,7 @@ func content(round int) []byte { return bytes.Repeat(fmt.Appendf(nil, "%04d\n", 
 // again. What a reader gets until its offset is refused is from one incarnation, and that has not
 // ended for longer than the edge may be behind.
 func TestStreamsAreMadeAgainUnderReaders(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &rounds{t: t}
 		close := r.open()
@@ -64,7 +65,7 @@ func TestStreamsAreMadeAgainUnderReaders(t *testing.T) {
 		r.write(rand.New(rand.NewPCG(2, 2)))
 		done()
 		readers.Wait()
-		if uint64(r.edge.Direct()) < scenario.Seeds(manyRuns) {
+		if uint64(r.edge.Direct()) < testtier.Seeds(manyRuns) {
 			t.Errorf("only %d answers came without the node", r.edge.Direct())
 		}
 		close()
@@ -131,7 +132,7 @@ func (r *rounds) disturb(ctx context.Context) {
 }
 
 func (r *rounds) write(rng *rand.Rand) {
-	for round := range int(scenario.Seeds(manyRuns)) {
+	for round := range int(testtier.Seeds(manyRuns)) {
 		c := &stream.Command{Name: theName, Data: content(round), Close: true, Expiry: stream.Forever()}
 		if _, err := r.node.Create(r.t.Context(), c); err != nil {
 			r.t.Fatal(err)

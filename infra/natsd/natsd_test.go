@@ -10,7 +10,10 @@ import (
 
 	"ursula/core/stream"
 	"ursula/infra/natsd"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestEventReachesOnlyWhoAsks(t *testing.T) {
 	all := startAll(t, newNetwork(), "1", "2", "3")

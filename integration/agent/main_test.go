@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes | testtier.StartFirst
 
 // serviceCommand makes the test's binary the command that an agent controls its service with.
 const serviceCommand = "service"

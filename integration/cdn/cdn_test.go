@@ -11,8 +11,11 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 func TestMain(m *testing.M) { harness.Main(m) }
 

@@ -10,6 +10,7 @@ import (
 	"ursula/integration/front"
 	guarded "ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -35,7 +36,7 @@ func TestForwarding(t *testing.T) {
 			v := newVisitor(t, false)
 			// The server reads the whole body before it looks at the token.
 			v.expect(http.StatusUnauthorized, "POST", root+wire.Root+"__ds/subscriptions/s/ack", strings.Repeat(" ", 64<<20-2)+"{}")
-			if harness.Long() {
+			if testtier.IsLong() {
 				tail := v.expect(http.StatusCreated, "PUT", root+wire.Root+"quiet", "1").Next()
 				v.expect(http.StatusNoContent, "GET", root+wire.Root+"quiet?live=long-poll&offset="+tail, "")
 			}

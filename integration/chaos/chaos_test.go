@@ -24,7 +24,10 @@ import (
 	"ursula/integration/cluster"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes
 
 const (
 	// healing is how long a cluster without faults may take to do all its work: seven nodes on a
@@ -61,7 +64,7 @@ var flags = options{
 	nodes:  flag.Int("nodes", 3, "how many nodes a cluster has"),
 	edges:  flag.Int("edges", 2, "how many edges a cluster with a store has, which clients ask as they ask nodes"),
 	seed:   flag.Uint64("seed", 0, "seed of the first history; 0 draws one"),
-	seeds:  flag.Int("seeds", harness.Scale(1, 6), "how many histories"),
+	seeds:  flag.Int("seeds", testtier.Scale(1, 6), "how many histories"),
 	length: flag.Duration("duration", 8*time.Second, "how long the faults of one history go on"),
 	last:   flag.Duration("for", 0, "go on with histories until so long has passed; 0 runs as many as -seeds says"),
 	keep:   flag.Bool("keep", false, "keep what the good histories leave, too"),
@@ -69,6 +72,7 @@ var flags = options{
 
 // TestHistories runs random histories on a cluster of the size that -nodes gives.
 func TestHistories(t *testing.T) {
+	testtier.Basic(t)
 	harness.ParallelBusy(t)
 	if *flags.nodes > everywhere {
 		histories(t, manyNodes(t), *flags.seeds)
@@ -90,7 +94,7 @@ func TestOtherDeployments(t *testing.T) {
 		{"one node", func(*testing.T) cluster.Config { return cluster.Config{Alone: true, Args: serveFlags()} }, 3},
 		{"many nodes", manyNodes, 6},
 	}
-	for _, d := range harness.Scale(deployments[:1], deployments) {
+	for _, d := range testtier.Scale(deployments[:1], deployments) {
 		t.Run(d.name, func(t *testing.T) { histories(t, d.config(t), (*flags.seeds+d.share-1)/d.share) })
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/vitest"
 )
 
@@ -24,9 +25,7 @@ func TestChatExample(t *testing.T) {
 
 // TestChatReplayCPU bounds the CPU time that a reload of a long answer costs a React page.
 func TestChatReplayCPU(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("runs in `make test-long`")
-	}
+	testtier.LongOnly(t)
 	harness.ParallelBrowser(t)
 	c := credentials.New(t)
 	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)

@@ -22,8 +22,11 @@ import (
 	"ursula/integration/lib/deployment"
 	"ursula/integration/lib/flaky"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/vitest"
 )
+
+const _ = testtier.Processes | testtier.StartFirst
 
 const (
 	// loseEvery is how often the proxy loses the answer to an append.
@@ -57,21 +60,22 @@ func TestMain(m *testing.M) { harness.Main(m) }
 func TestStandalone(t *testing.T) {
 	harness.Parallel(t)
 	server := deployment.Standalone(t, flags()...)
-	run(t, server, nil, server.URL(), harness.Scale([]string{"basics", "live", "loads"}, append(nodeSuites(), "loads")))
+	run(t, server, nil, server.URL(), testtier.Scale([]string{"basics", "live", "loads"}, append(nodeSuites(), "loads")))
 }
 
 // TestCluster runs the suites that kill nodes under producers and live readers.
 func TestCluster(t *testing.T) {
+	testtier.Basic(t)
 	harness.Parallel(t)
 	server := deployment.Cluster(t, flags()...)
-	run(t, server, nil, server.URL(), harness.Scale([]string{"live", "producer"}, append(nodeSuites(), "loads")))
+	run(t, server, nil, server.URL(), testtier.Scale([]string{"live", "producer"}, append(nodeSuites(), "loads")))
 }
 
 // TestEdges runs everything against two edges behind HAProxy, by HTTPS and with a token. A long run
 // adds a single edge.
 func TestEdges(t *testing.T) {
 	t.Parallel()
-	for _, edges := range harness.Scale([]int{2}, []int{1, 2}) {
+	for _, edges := range testtier.Scale([]int{2}, []int{1, 2}) {
 		t.Run(fmt.Sprint(edges), func(t *testing.T) {
 			harness.Parallel(t)
 			var c *credentials.Credentials
@@ -108,16 +112,16 @@ func TestBrowser(t *testing.T) {
 	harness.ParallelBrowser(t)
 	t.Run("direct", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
-		run(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins", "provider"}, []string{"chat", "events", "live", "origins", "provider"}), inBrowser)
+		run(t, server, nil, server.URL(), testtier.Scale([]string{"events", "origins", "provider"}, []string{"chat", "events", "live", "origins", "provider"}), inBrowser)
 	})
 	t.Run("nginx", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
-		run(t, server, nil, front.Nginx(t, server.URL()), harness.Scale([]string{"events"}, []string{"chat", "events"}), inBrowser)
+		run(t, server, nil, front.Nginx(t, server.URL()), testtier.Scale([]string{"events"}, []string{"chat", "events"}), inBrowser)
 	})
 	t.Run("haproxy", func(t *testing.T) {
 		c := credentials.New(t)
 		server := deployment.Edges(t, 2, append(flags(), c.Flags()...)...)
-		run(t, server, c, balance(t, server, c), append([]string{"chat", "events", "live", "signed"}, harness.Scale(nil, []string{"provider"})...), inBrowser)
+		run(t, server, c, balance(t, server, c), append([]string{"chat", "events", "live", "signed"}, testtier.Scale(nil, []string{"provider"})...), inBrowser)
 	})
 }
 
@@ -125,7 +129,7 @@ func TestBrowser(t *testing.T) {
 // with a third of the CPU time.
 func chromium(t *testing.T) string {
 	shell, _ := exec.LookPath("chromium-headless-shell")
-	path, err := exec.LookPath(cmp.Or(os.Getenv(chromiumVar), harness.Scale(shell, ""), "chromium"))
+	path, err := exec.LookPath(cmp.Or(os.Getenv(chromiumVar), testtier.Scale(shell, ""), "chromium"))
 	if err != nil {
 		t.Fatalf("the tests of pages need Chromium: run `make system-packages`, or set %s to its path (%v)", chromiumVar, err)
 	}
@@ -150,7 +154,7 @@ func run(t *testing.T, server *deployment.Deployment, c *credentials.Credentials
 		browser = chromium(t)
 	}
 	report := vitest.Run(t, ".", args, harness.URLVar+"="+address, "NODE_TLS_REJECT_UNAUTHORIZED=0", chromiumVar+"="+browser,
-		"URSULA_TEST_LOADS="+harness.Scale("300", "1500"),
+		"URSULA_TEST_LOADS="+testtier.Scale("300", "1500"),
 		"URSULA_TEST_PROXY_URL="+serve(t, proxy), "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)))
 	if err := report.Verdict(want); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/deployment"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestEngines runs the SDK's suites for browsers, and the main cases of the editor and the console,
@@ -32,7 +33,7 @@ func TestEngines(t *testing.T) {
 		{"webkit", "http1", []string{"tabs", "cache"}, all},
 		{"webkit", "http2", []string{"pages"}, all},
 	} {
-		for _, suite := range harness.Scale(run.usual, run.long) {
+		for _, suite := range testtier.Scale(run.usual, run.long) {
 			t.Run(run.engine+"/"+run.protocol+"/"+suite, func(t *testing.T) {
 				address := func(server string) string {
 					if run.protocol == "http2" {
@@ -47,7 +48,7 @@ func TestEngines(t *testing.T) {
 				server := deploy(t, slices.Concat(flags(), c.Flags())...)
 				proxy, env := behindProxy(t, address(server.URL()), c)
 				env = append(env, "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)), "NODE_TLS_REJECT_UNAUTHORIZED=0",
-					"URSULA_TEST_ENGINE="+run.engine, chromiumVar+"="+chromium(t), "URSULA_TEST_MAIN_CASES="+harness.Scale("1", ""))
+					"URSULA_TEST_ENGINE="+run.engine, chromiumVar+"="+chromium(t), "URSULA_TEST_MAIN_CASES="+testtier.Scale("1", ""))
 				if suite != "pages" {
 					runSuite(t, project, env, suite+".test.js")
 					return

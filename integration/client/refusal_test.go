@@ -8,6 +8,7 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -32,7 +33,7 @@ func TestEarlyRefusalsBehindNginx(t *testing.T) {
 		{"a body that is too large", "text", "text/plain", 32 << 20, http.StatusRequestEntityTooLarge},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			for range harness.Scale(8, 20) {
+			for range testtier.Scale(8, 20) {
 				response, err := client.Post(root+row.stream, row.contentType, bytes.NewReader(make([]byte, row.size)))
 				if err != nil {
 					t.Fatal(err)

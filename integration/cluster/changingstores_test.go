@@ -9,6 +9,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 // TestMembersChangeStoresUnderLoad kills one node after the other and starts it with S3 for its
@@ -19,7 +20,7 @@ func TestMembersChangeStoresUnderLoad(t *testing.T) {
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args})
 	load, stores := drive(t, c, 4), []string{"", c.Store.Bucket.URL}
-	for range harness.Scale(5, 12) {
+	for range testtier.Scale(5, 12) {
 		change(c.Nodes()[rand.IntN(3)], stores[rand.IntN(2)])
 	}
 	for _, node := range c.Nodes() {

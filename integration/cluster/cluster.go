@@ -10,8 +10,8 @@
 // Invariants: nodes and clients keep their addresses across restarts; every process, mount and
 // connection ends with its test; a fault lasts until it is removed.
 //
-// The workload is in integration/chaos, and the checker in integration/lib/linear. The package imports
-// no product code.
+// The workload is in integration/chaos, and the checker in integration/lib/linear. The package
+// imports no product code.
 package cluster
 
 import (

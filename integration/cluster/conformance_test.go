@@ -19,6 +19,7 @@ import (
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 // TestConformanceThroughEdges runs the whole official suite through the most complete deployment:
@@ -43,7 +44,7 @@ func TestConformanceThroughEdges(t *testing.T) {
 func TestConformanceThroughOneServer(t *testing.T) {
 	t.Parallel()
 	const node, edge = 2, 4
-	for name, id := range harness.Scale(map[string]int{"edge": edge}, map[string]int{"edge": edge, "node": node}) {
+	for name, id := range testtier.Scale(map[string]int{"edge": edge}, map[string]int{"edge": edge, "node": node}) {
 		t.Run(name, func(t *testing.T) {
 			harness.ParallelBusy(t)
 			c := Start(t, Config{Args: conformance.ServeFlags(), Edges: 1, EdgeArgs: conformance.EdgeFlags()})

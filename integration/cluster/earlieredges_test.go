@@ -84,7 +84,7 @@ func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 }
 
 // useIdentifiedStream creates a bucket, and in it k/s with an identity. It makes each kind of call
-// about that stream at an edge, and leaves it closed, with a fork and temporary producers.
+// about that stream at an edge, and leaves it closed, with forks and temporary producers.
 func useIdentifiedStream(t *testing.T, node, edge *Node, bucket string) {
 	ctx, name, client := t.Context(), bucket+"/k/s", wire.NewPatient(edge.URL())
 	const success = 0 // a repeated request may get another 2xx
@@ -117,8 +117,11 @@ func useIdentifiedStream(t *testing.T, node, edge *Node, bucket string) {
 	if bucket != "/v0-2" { // release 0.2 ignores If-Match
 		expect(412, "")(post("x", "p", 1, wire.Field{Name: "If-Match", Value: first.Header.Get("ETag")}))
 	}
-	expect(success, "")(client.Create(ctx, bucket+"/fork", nil, wire.ForkOf(name, first.Next(), 0)...))
-	expect(200, "a")(client.Read(ctx, bucket+"/fork", "-1"))
+	for i := range 4 { // so that the manifest has reference rows, and an entry that counts them
+		fork := fmt.Sprint(bucket, "/fork", i)
+		expect(success, "")(client.Create(ctx, fork, nil, wire.ForkOf(name, first.Next(), 0)...))
+		expect(200, "a")(client.Read(ctx, fork, "-1"))
+	}
 
 	for i := range 6 { // the limit with --max-producers 1
 		expect(success, "")(post("t", fmt.Sprint("__ds-tmp-", i), 0))

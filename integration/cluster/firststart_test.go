@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -19,7 +20,7 @@ func TestKillDuringTheFirstStart(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	for try := range harness.Scale(3, 10) {
+	for try := range testtier.Scale(3, 10) {
 		t.Run(fmt.Sprint(try), func(t *testing.T) {
 			c := Launch(t, Config{})
 			within := latestKill / time.Duration(1+random.IntN(4)) // some die all at once

@@ -14,6 +14,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -24,7 +25,7 @@ const (
 )
 
 // incarnations is how many streams each name has, one after the other.
-func incarnations() int { return harness.Scale(50, 250) }
+func incarnations() int { return testtier.Scale(50, 250) }
 
 // incarnation is the text of the nth stream of a name: its number, again and again.
 func incarnation(n int) string { return strings.Repeat(fmt.Sprintf("%07d;", n), recordsOfEach) }

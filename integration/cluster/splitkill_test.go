@@ -7,6 +7,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 // TestNodesDieWhileTheirGroupsSplit kills nodes as soon as they say that a step of a split is done.
@@ -15,7 +16,7 @@ func TestNodesDieWhileTheirGroupsSplit(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 4, S3: s3server.Start(t), Args: append(smallFlags(), "--groups", "1")})
 	writers := scribes(t, c, 8, 1000)
-	for range harness.Scale(1, 2) {
+	for range testtier.Scale(1, 2) {
 		for _, step := range []string{"group splits", "new group opened", "split is complete"} {
 			node := awaitStep(t, c, step)
 			node.Kill()

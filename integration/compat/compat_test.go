@@ -17,7 +17,10 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes | testtier.StartFirst
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
@@ -27,7 +30,7 @@ func lastTwoReleases() []harness.Released {
 }
 
 func TestReleases(t *testing.T) {
-	for _, release := range lastTwoReleases()[harness.Scale(1, 0):] {
+	for _, release := range lastTwoReleases()[testtier.Scale(1, 0):] {
 		t.Run(release.Name, func(t *testing.T) {
 			t.Parallel()
 			own := checkOut(t, release)
@@ -42,7 +45,7 @@ func TestReleases(t *testing.T) {
 			runGroup(t, release, "clients", clients, "^Test")
 			runGroup(t, release, "current-sdk", examples, "^Test(Examples|[A-Z][a-z]+Example)$")
 			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, own)), "^Test")
-			if harness.Long() {
+			if testtier.IsLong() {
 				manual := compile(t, filepath.Join(own, "integration/manual"))
 				t.Run("manual", func(t *testing.T) {
 					harness.ParallelBusy(t)
@@ -77,7 +80,7 @@ func runGroup(t *testing.T, release harness.Released, group string, s suite, pat
 			})
 		}
 	}
-	tests := harness.Scale(usual()[group], s.list(t, pattern))
+	tests := testtier.Scale(usual()[group], s.list(t, pattern))
 	parts := map[string][]string{}
 	for _, test := range tests {
 		if !slices.Contains(skipped, test) {
@@ -106,7 +109,7 @@ func parallel(t *testing.T, test string) {
 
 // isSelected reports whether this run includes a test or subtest.
 func isSelected(group, test string) bool {
-	return harness.Long() || slices.ContainsFunc(usual()[group], func(selected string) bool {
+	return testtier.IsLong() || slices.ContainsFunc(usual()[group], func(selected string) bool {
 		return strings.HasPrefix(test+"/", selected+"/")
 	})
 }

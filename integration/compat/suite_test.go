@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 const defaultTimeout = 15 * time.Minute
@@ -81,7 +82,7 @@ func (s suite) execute(t *testing.T, r run) (string, error) {
 	cmd := exec.CommandContext(t.Context(), s.program, "-test.v", "-test.run", exactly(r.tests), "-test.skip", exactly(r.skipped),
 		"-test.timeout", cmp.Or(r.timeout, defaultTimeout).String())
 	cmd.Dir, cmd.WaitDelay = s.dir, 10*time.Second
-	cmd.Env = append(cmd.Environ(), "TMPDIR="+temp, harness.LongVar+"=", harness.BinaryVar+"="+serverWith(t, r.setting))
+	cmd.Env = append(cmd.Environ(), "TMPDIR="+temp, testtier.LongVar+"=", harness.BinaryVar+"="+serverWith(t, r.setting))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	output, err := cmd.CombinedOutput()
 	if state := cmd.ProcessState; state != nil {

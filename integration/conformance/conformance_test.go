@@ -12,8 +12,11 @@ import (
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
@@ -21,13 +24,14 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // it runs the quick part against the engines that TestSuiteFromS3 does not use, one of them without
 // the fast HTTP front.
 func TestSuite(t *testing.T) {
+	testtier.Basic(t)
 	t.Parallel()
 	if url := os.Getenv(harness.URLVar); url != "" {
 		Run(t, url)
 		return
 	}
 	fronts := map[string]string{"raft-memory": "fast", "memory": "standard"}
-	if harness.Long() {
+	if testtier.IsLong() {
 		fronts["raft-wal"] = "fast"
 	}
 	for engine, front := range fronts {

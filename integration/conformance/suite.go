@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/vitest"
 )
 
@@ -50,15 +51,15 @@ func Run(t testing.TB, url string, env ...string) {
 // RunQuick is Run without the slow groups of tests, except in a long run.
 func RunQuick(t testing.TB, url string, env ...string) {
 	t.Helper()
-	run(t, url, harness.Scale([]string{"--testNamePattern", "^(?!" + slowGroups + ")"}, nil), harness.Scale(slowTests, 0), env)
+	run(t, url, testtier.Scale([]string{"--testNamePattern", "^(?!" + slowGroups + ")"}, nil), testtier.Scale(slowTests, 0), env)
 }
 
 // RunAtRoot is RunQuick at another root than /v1/stream/. It also leaves out the one test that
 // offers the server a webhook on another host, whose refusal does not depend on the root.
 func RunAtRoot(t testing.TB, url, root string) {
 	t.Helper()
-	pattern := "^(?!.*rejects unsafe webhook URLs" + harness.Scale("|"+slowGroups, "") + ")"
-	run(t, url, []string{"--testNamePattern", pattern}, 1+harness.Scale(slowTests, 0), []string{"URSULA_TEST_ROOT=" + root})
+	pattern := "^(?!.*rejects unsafe webhook URLs" + testtier.Scale("|"+slowGroups, "") + ")"
+	run(t, url, []string{"--testNamePattern", pattern}, 1+testtier.Scale(slowTests, 0), []string{"URSULA_TEST_ROOT=" + root})
 }
 
 func run(t testing.TB, url string, args []string, skipped int, env []string) {

@@ -9,7 +9,10 @@ import (
 
 	"ursula/integration/lib/certificate"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes | testtier.StartFirst
 
 func TestMain(m *testing.M) {
 	if slices.Contains(os.Args, goDriverArgument) {

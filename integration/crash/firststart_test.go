@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -29,7 +30,7 @@ func TestKillDuringTheFirstStart(t *testing.T) {
 	harness.Parallel(t)
 	random := rand.New(rand.NewPCG(seed(t), 1))
 	latest, early := 2*firstStart(t), 0 // while it makes its directory, its journal and its groups
-	starts, try := harness.Scale(24, 120), 0
+	starts, try := testtier.Scale(24, 120), 0
 	for ; try < starts || early < starts/4 && try < 4*starts; try++ {
 		if try >= starts { // the machine was busier when the start was timed
 			latest = latest * 9 / 10

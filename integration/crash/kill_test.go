@@ -11,6 +11,7 @@ import (
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -26,7 +27,7 @@ func TestKillUnderLoad(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: smallFlags()})
 	cold := filepath.Join(server.Dir(), "cold")
-	killAndChange(t, server, harness.Scale(15, 50), func(*rand.Rand) {}, func() bool {
+	killAndChange(t, server, testtier.Scale(15, 50), func(*rand.Rand) {}, func() bool {
 		objects, _ := countCold(cold) // requireCold reports the error
 		return objects > 0
 	})

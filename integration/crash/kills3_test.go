@@ -10,6 +10,7 @@ import (
 	"ursula/integration/lib/rebuild"
 	"ursula/integration/lib/s3proxy"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -21,7 +22,7 @@ const (
 )
 
 // s3Kills is how often a server with S3 is killed.
-func s3Kills() int { return harness.Scale(8, 20) }
+func s3Kills() int { return testtier.Scale(8, 20) }
 
 // TestKillUnderLoadWithS3 has kills hit uploads, roots and deletions in a bucket, too, while
 // answers get lost. In the end the server loses its disk. The bucket is whole, and gives everything
@@ -66,7 +67,7 @@ func interruptRestores(t *testing.T, store s3server.Store) {
 	t.Helper()
 	life := restoreStep
 	for rebuild.Interrupt(t, store, life) && !t.Failed() {
-		life += harness.Scale(life/2, restoreStep)
+		life += testtier.Scale(life/2, restoreStep)
 	}
 	t.Logf("restores were killed within %v", life)
 }

@@ -13,7 +13,10 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes | testtier.StartFirst
 
 // seedVar names the environment variable that fixes the seed.
 const seedVar = "URSULA_TEST_SEED"

@@ -9,6 +9,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/linear"
+	"ursula/integration/lib/testtier"
 )
 
 // TestAVolumeThatWasFull fills small volumes under a server with default settings, several
@@ -16,7 +17,7 @@ import (
 // and as many as before, also after a restart.
 func TestAVolumeThatWasFull(t *testing.T) {
 	harness.Parallel(t)
-	for _, mebibytes := range harness.Scale([]int64{32, 100}, []int64{32, 60, 100, 200, 300}) {
+	for _, mebibytes := range testtier.Scale([]int64{32, 100}, []int64{32, 60, 100, 200, 300}) {
 		t.Run(fmt.Sprint(mebibytes), func(t *testing.T) {
 			t.Parallel() // mostly the server waits for room
 			onVolume(t, mebibytes<<20, func(t *testing.T, dir string) { fillAgain(t, dir, mebibytes<<20) })
@@ -27,7 +28,7 @@ func TestAVolumeThatWasFull(t *testing.T) {
 func fillAgain(t *testing.T, dir string, size int64) {
 	args := []string{"--cold-compress", "off"} // the appends must fill the volume
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data"), Args: args})
-	for round := range harness.Scale(3, 4) {
+	for round := range testtier.Scale(3, 4) {
 		w := newFullDisk(t, server, fmt.Sprintf("full/kept-%d", round), min(int(size/1000), linear.MaxSize))
 		w.appendUntilAccepted()
 		taken := w.appendUntilFull(size / 3)

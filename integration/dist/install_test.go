@@ -6,14 +6,13 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestInstallFromGit installs the server, the Go client and the SDK from a repository with the
 // working tree.
 func TestInstallFromGit(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("runs in `make test-long`")
-	}
+	testtier.LongOnly(t)
 	origin, prefix := copyTree(t), t.TempDir()
 	hash, url := commit(t, origin, epoch), "file://"+origin
 	version := versionOf(t, origin)

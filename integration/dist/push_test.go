@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // goesIntoARegistry runs terraform/push-image.sh with a registry on this machine in the place of
 // AWS's, which has no repository yet.
 func goesIntoARegistry(t *testing.T, dist string) {
 	tree := filepath.Dir(dist)
-	if !harness.Long() { // the script takes the image for arm64
+	if !testtier.IsLong() { // the script takes the image for arm64
 		if err := os.Link(file(dist, awsArch(), ".image.tar"), file(dist, "arm64", ".image.tar")); err != nil {
 			t.Fatal(err)
 		}

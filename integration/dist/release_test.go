@@ -1,6 +1,7 @@
 // Package dist_test proves what `make dist` builds: that two builds are equal,
 // and that the program of each architecture, the image and the Debian package serve streams.
 // It also installs the server and the clients as users do, and checks the order of versions.
+// The services of the Compose file run as processes.
 //
 // Only a long run builds for arm64. It builds the working tree as it is, and does not touch its
 // ./dist.
@@ -17,6 +18,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -52,10 +54,10 @@ func TestRelease(t *testing.T) {
 }
 
 // awsArch is the architecture of the files that stand for those on AWS, where it is arm64.
-func awsArch() string { return harness.Scale("amd64", "arm64") }
+func awsArch() string { return testtier.Scale("amd64", "arm64") }
 
 // launcher is the program that runs those of awsArch.
-func launcher() string { return harness.Scale("env", "qemu-aarch64") }
+func launcher() string { return testtier.Scale("env", "qemu-aarch64") }
 
 // file is the path of a file that make dist makes for an architecture.
 func file(dist, arch, suffix string) string {
@@ -78,7 +80,7 @@ func build(t *testing.T, tree string) string {
 	shell(t, tree, `mkdir bin; cp -R "$1" bin`, pythonBuildTools(t))
 	commit(t, tree, epoch)
 	args := []string{"--directory", tree, "dist", "VERSION=" + version, "--old-file", "edge/sdk/node_modules/.package-lock.json"}
-	if !harness.Long() {
+	if !testtier.IsLong() {
 		args = append(args, "DIST_ARCHS=amd64")
 	}
 	run(t, "make", args...)

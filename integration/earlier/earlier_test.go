@@ -8,8 +8,11 @@ import (
 
 	"ursula/integration/lib/archive"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 func TestMain(m *testing.M) { harness.Main(m) }
 

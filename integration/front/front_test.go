@@ -6,7 +6,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes
 
 // TestProxiesSpeakHTTP2 wants what is behind them, by HTTP/2.
 func TestProxiesSpeakHTTP2(t *testing.T) {

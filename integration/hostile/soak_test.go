@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
-var soakFor = flag.Duration("soak", harness.Scale(15*time.Second, 30*time.Second), "how long the soak lasts")
+var soakFor = flag.Duration("soak", testtier.Scale(15*time.Second, 30*time.Second), "how long the soak lasts")
 
 // memoryBound is what the budgets of launch add up to, twice, because the garbage
 // collector lets the heap double, and some for the rest.

@@ -16,14 +16,15 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.OwnTarget
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
 func TestOnKubelets(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("runs in `make test-long` and `make test-kubernetes`")
-	}
+	testtier.LongOnly(t)
 	dir := os.Getenv(dirVar)
 	if dir == "" {
 		isolate(t)

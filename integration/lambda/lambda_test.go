@@ -12,7 +12,10 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3proxy"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.Processes
 
 // binary is the type of a stream of bytes.
 var binary = []string{"Content-Type", "application/octet-stream"}

@@ -15,8 +15,11 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 // timeout ends a test that hangs.
 const timeout = 60 * time.Second

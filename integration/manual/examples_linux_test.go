@@ -17,6 +17,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 // executed reports whether every example of a page must be run or marked as not run.
@@ -157,7 +158,7 @@ func TestExamples(t *testing.T) {
 	t.Parallel()
 	gateway := s3server.Program(t)
 	for _, file := range scenarios(t) {
-		if strings.HasSuffix(file, ".long.scenario") && !harness.Long() {
+		if strings.HasSuffix(file, ".long.scenario") && !testtier.IsLong() {
 			continue
 		}
 		name, _, _ := strings.Cut(path.Base(file), ".")
@@ -165,7 +166,7 @@ func TestExamples(t *testing.T) {
 			harness.Parallel(t)
 			play(t, file, "versitygw", gateway)
 		})
-		if harness.Long() && slices.Contains([]string{"lost", "store", "versions"}, name) {
+		if testtier.IsLong() && slices.Contains([]string{"lost", "store", "versions"}, name) {
 			// These are the runbooks of the object store.
 			t.Run(name+"-on-minio", func(t *testing.T) {
 				harness.Parallel(t)

@@ -11,7 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 
-	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -64,7 +64,7 @@ func cases() map[string][]func(*site) pressure {
 }
 
 // manyStreams is the number of streams that are listed or subscribed to.
-func manyStreams() int { return harness.Scale(1000, 3000) }
+func manyStreams() int { return testtier.Scale(1000, 3000) }
 
 // message returns a JSON string of a length.
 func message(length int) []byte { return []byte(`"` + padded("", length-2) + `"`) }

@@ -13,6 +13,7 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3proxy"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -44,8 +45,8 @@ func sum(servers []*harness.Server, metric string) (total float64) {
 }
 
 func TestAClusterSurvivesEveryLoad(t *testing.T) {
-	for _, size := range sizes()[:harness.Scale(1, 3)] {
-		for _, store := range []string{"S3", "disks"}[:harness.Scale(1, 2)] {
+	for _, size := range sizes()[:testtier.Scale(1, 3)] {
+		for _, store := range []string{"S3", "disks"}[:testtier.Scale(1, 2)] {
 			t.Run(fmt.Sprint(size, "/", store), func(t *testing.T) {
 				harness.ParallelBusy(t)
 				program := limited(t, size.memory)
@@ -75,7 +76,7 @@ func surviveEveryLoad(t *testing.T, c *cluster.Cluster, size size) {
 	l.writeMore(int64(size.memory / 2))
 	l.stallReaders(20, size.body/2)
 	l.fold(size.memory / 80)
-	l.writeMore(int64(harness.Scale(size.memory/8, size.memory/2)))
+	l.writeMore(int64(testtier.Scale(size.memory/8, size.memory/2)))
 	l.logPeaks("with large bodies, slow readers and a fold")
 
 	absent.Relaunch()
@@ -106,7 +107,7 @@ func surviveEveryLoad(t *testing.T, c *cluster.Cluster, size size) {
 }
 
 func TestANodeTakesLargeBodiesAndRestarts(t *testing.T) {
-	for _, size := range sizes()[harness.Scale(1, 0):harness.Scale(2, 3)] {
+	for _, size := range sizes()[testtier.Scale(1, 0):testtier.Scale(2, 3)] {
 		t.Run(size.String(), func(t *testing.T) {
 			harness.ParallelBusy(t)
 			s := harness.Start(t, harness.Config{Binary: limited(t, size.memory), Args: []string{"--groups", "24"}})
@@ -117,7 +118,7 @@ func TestANodeTakesLargeBodiesAndRestarts(t *testing.T) {
 			l := newLoad(t, s)
 			for _, body := range []int{size.body / 2, size.body} {
 				stop := l.write(fmt.Sprint(body, "-"), 12, body)
-				l.writeMore(int64(harness.Scale(size.memory/2, 4*size.memory)))
+				l.writeMore(int64(testtier.Scale(size.memory/2, 4*size.memory)))
 				l.stallReaders(10, body/2)
 				stop()
 			}
@@ -199,7 +200,7 @@ func TestGroupsThatPeakedOneAfterAnotherAreReplayedSo(t *testing.T) {
 	small := limited(t, 256*mib)
 	s := harness.Start(t, harness.Config{Args: []string{"--groups", "24", "--hot-bytes", "160MiB"}, Env: []string{"URSULA_SEGMENT_BYTES=64MiB"}})
 	l := newLoad(t, s)
-	for i := range harness.Scale(5, 10) {
+	for i := range testtier.Scale(5, 10) {
 		stop := l.write(fmt.Sprint("s", i, "-"), 1, 4*mib)
 		l.writeMore(84 * mib)
 		stop()

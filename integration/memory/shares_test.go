@@ -9,13 +9,14 @@ import (
 
 	"ursula/integration/cluster"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // GOMEMLIMIT is the remedy for a limit that the server cannot see, so the servers must stay within
 // 256 MiB by themselves.
 func TestGOMEMLIMITHoldsWithTheLongestBodies(t *testing.T) {
-	for _, nodes := range []int{1, 3}[:harness.Scale(1, 2)] {
+	for _, nodes := range []int{1, 3}[:testtier.Scale(1, 2)] {
 		t.Run(fmt.Sprint(nodes, "nodes"), func(t *testing.T) {
 			harness.ParallelBusy(t)
 			program := harness.WriteProgram(t, "ursula", fmt.Appendf(nil, "#!/bin/sh\nGOMEMLIMIT=192MiB exec '%s' \"$@\"\n", limited(t, 1024*mib)))
@@ -86,7 +87,7 @@ func TestSubscriptionsOfALargerMachineGoOn(t *testing.T) {
 		return strings.Contains(string(s.do(http.MethodGet, s.subscription(-1), nil).Body), "jobs/second")
 	})
 	stop := s.write("s", 6, maxBody)
-	s.writeMore(int64(harness.Scale(96*mib, 512*mib)))
+	s.writeMore(int64(testtier.Scale(96*mib, 512*mib)))
 	stop()
 	s.logPeaks("with large bodies")
 }

@@ -15,8 +15,11 @@ import (
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 const (
 	crowd        = 500 // streams created and written at once

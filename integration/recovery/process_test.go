@@ -10,8 +10,11 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/rebuild"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.OwnTarget
 
 func TestMain(m *testing.M) { harness.Main(m) }
 

@@ -11,6 +11,7 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // backend is a way to run one of the manual's relays.
@@ -28,7 +29,7 @@ func backends() []backend {
 			serve({ ...app, hostname: process.env.HOST, port: process.env.PORT })'`},
 		{name: "fastapi", serve: "python3 -m uvicorn relay:app --host $HOST --port $PORT"},
 	}
-	return harness.Scale(quick, append(quick,
+	return testtier.Scale(quick, append(quick,
 		backend{name: "next", packages: "long", build: "../node_modules/.bin/next build", serve: "../node_modules/.bin/next start -H $HOST"},
 		backend{name: "bun", packages: "long", serve: `../node_modules/.bin/bun --no-install -e 'import app from "./hono.js";
 			Bun.serve({ ...app, hostname: process.env.HOST })'`},

@@ -16,8 +16,11 @@ import (
 
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
@@ -137,7 +140,7 @@ func (r *relay) passesHeaders(t *testing.T) {
 // streams appends each message only after the reader has the one before. A long run is silent for
 // over a heartbeat.
 func (r *relay) streams(t *testing.T) {
-	silence := harness.Scale(0, 17*time.Second)
+	silence := testtier.Scale(0, 17*time.Second)
 	ctx, cancel := context.WithTimeout(t.Context(), silence+harness.Timeout)
 	defer cancel()
 	r.expect(t, 201, "PUT", "live", "")

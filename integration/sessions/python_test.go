@@ -14,6 +14,7 @@ import (
 	"ursula/integration/lib/deployment"
 	"ursula/integration/lib/flaky"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/manual"
 )
 
@@ -92,9 +93,7 @@ func runPython(t *testing.T, first, env []string, args ...string) {
 // TestPythonResumes has the real Claude Agent SDK resume a session on an empty disk, after a node
 // is killed.
 func TestPythonResumes(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("runs in `make test-long`")
-	}
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	cluster := deployment.Cluster(t)
 	killer := httptest.NewServer(cluster)

@@ -11,6 +11,7 @@ import (
 
 	"ursula/integration/lib/deployment"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/manual"
 )
 
@@ -36,9 +37,7 @@ func TestLanguagesShareSessions(t *testing.T) {
 // TestTypeScriptResumes has the real Claude Agent SDK resume a session on an empty disk, after a
 // node is killed.
 func TestTypeScriptResumes(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("runs in `make test-long`")
-	}
+	testtier.LongOnly(t)
 	harness.Parallel(t)
 	cluster := deployment.Cluster(t)
 	killer := httptest.NewServer(cluster)

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // instance is the machine of a node.
@@ -52,7 +52,7 @@ func (c *cloud) boot(node, id string) {
 	m := &instance{c.addHost(node, netip.MustParseAddr(address), as), id, address}
 	const configs = "module.telemetry.aws_s3_object.collector"
 	c.collect(m.host, as, c.find(configs+`["collector.yaml"]`).text("content"), c.find(configs+`["agent.json"]`).text("content"))
-	if !harness.Long() {
+	if !testtier.IsLong() {
 		m.run(`install "$1" /usr/bin/aws`, source(c.t, "integration/terraform/testdata/s3-cp.sh"))
 	}
 	m.start("bash", "-c", userData(c.t, c.state, node))

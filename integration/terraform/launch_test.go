@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // mockCLI plays the AWS CLI and the clock. The group has a machine from the second READY on.
@@ -49,7 +51,7 @@ func TestAwaitMachine(t *testing.T) {
 
 // TestRefusedLaunches has EC2 refuse all machines, until the user has chosen another instance type.
 func TestRefusedLaunches(t *testing.T) {
-	longOnly(t)
+	testtier.LongOnly(t)
 	t.Parallel()
 	const target = "-target=module.nodes"
 	aws := newAccount(t)

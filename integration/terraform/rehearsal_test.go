@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 	"ursula/integration/manual"
 )
@@ -31,7 +32,7 @@ func testRehearsal(t *testing.T, w *workspace, aws *account, state []resource) {
 // TestProductionOverTime deploys the modules and programs of the last release. Under load, it
 // upgrades both, replaces every machine, and recovers from the loss of two, all by the manual.
 func TestProductionOverTime(t *testing.T) {
-	longOnly(t)
+	testtier.LongOnly(t)
 	t.Parallel()
 	aws, released := newAccount(t), harness.Source(t, harness.LastRelease)
 	w := prepare(t, "examples/production", aws.url)
@@ -57,7 +58,7 @@ func TestProductionOverTime(t *testing.T) {
 // check runs check.sh, which must skip nothing.
 func (r *rehearsal) check() {
 	// Only a long run waits for half a minute to see that silent connections survive.
-	quick := harness.Scale(`ursula() { command ursula "$@" --idle 0; }; export -f ursula; `, "")
+	quick := testtier.Scale(`ursula() { command ursula "$@" --idle 0; }; export -f ursula; `, "")
 	r.operate(quick+"terraform/check.sh terraform/examples/production", func(line string) {
 		if strings.HasPrefix(line, "skip") || strings.Contains(line, r.token) {
 			r.t.Errorf("check.sh says: %s", line)

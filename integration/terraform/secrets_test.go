@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // pruneVersions hides the versions of a secret that have no label. AWS deletes them after 100 newer
@@ -29,7 +30,7 @@ func pruneVersions(action string, response []byte) []byte {
 // TestApplyKeepsSecrets edits the secrets of release 0.6 until Terraform's versions are gone, and
 // applies today's module. Only -replace changes a value, and it never succeeds without doing so.
 func TestApplyKeepsSecrets(t *testing.T) {
-	longOnly(t)
+	testtier.LongOnly(t)
 	t.Parallel()
 	const versions = "module.storage.aws_secretsmanager_secret_version.this"
 	aws := newAccount(t)

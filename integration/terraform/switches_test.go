@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -38,7 +38,7 @@ func testSwitches(t *testing.T, w *workspace, aws *account) {
 	}
 	testOnly(t, changes, "create")
 	testOrder(t, steps, "create_complete "+service, "create_start "+rule)
-	if harness.Long() { // TestUpgradeFromRelease also ends with an empty plan of both
+	if testtier.IsLong() { // TestUpgradeFromRelease also ends with an empty plan of both
 		w.settled(on...)
 	}
 	state := w.state()

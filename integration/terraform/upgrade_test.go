@@ -8,15 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestUpgradeFromRelease deploys the modules of release 0.2, and goes on with today's. The
 // guards must work on that state, before any apply of today's modules.
 func TestUpgradeFromRelease(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("runs in `make test-long`")
-	}
+	testtier.LongOnly(t)
 	t.Parallel()
 	aws := newAccount(t)
 	w := prepare(t, "examples/production", aws.url)

@@ -65,7 +65,7 @@ wait
 printf '\n== summary\n'
 sort "$logs"/*.skipped | awk -F '\t' '$2 != reason { print "skipped: " (reason = $2) } { print "    " $3, $4 }'
 awk -F '\t' '
-    NR == 1 { print "slow: unless the machine was busy, speed these up or add them to integration/slow-tests.txt" }
+    NR == 1 { print "slow: unless the machine was busy, speed these up or call testtier.Slow in them" }
     { print "    " $2, $3, $4 }' "$logs"/*.slow
 cat "$logs/summary"
 passed=$(grep -c ' ok ' "$logs/summary")

@@ -6,7 +6,7 @@
 # Each test runs STRESS_COUNT times in processes of its own, or until it fails or has used its share of STRESS_SECONDS.
 # A run that has begun may finish, within ten minutes.
 set -euo pipefail
-CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/.."
+CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${STRESS_COUNT:?run make stress}" "${STRESS_SECONDS:?run make stress}"
 
 last_release() { grep -oE '[0-9a-f]{40}' integration/lib/harness/binary.go | tail -n 1; }
@@ -63,12 +63,13 @@ count=$(wc -l <<<"$tests") cpus=$(getconf _NPROCESSORS_ONLN)
 share=$((STRESS_SECONDS * cpus / count))
 echo "new or changed since $base: $count tests, with $share s for each"
 
+processes=$(go run ./integration/tools/tiers processes)
 work=$(mktemp -d "${TMPDIR:-/tmp}/ursula-stress-XXXXXX")
 trap 'rm -f "$work"/*.test; rmdir "$work" 2>/dev/null || true' EXIT
 cut -d ' ' -f 1 <<<"$tests" | uniq | while read -r dir; do
     if [[ $dir == integration/terraform ]]; then
         make --silent terraform-tools
-    elif [[ " ${E2E:-} dist " == *" ${dir#integration/} "* ]]; then
+    elif [[ $dir == integration/dist ]] || grep -q "^$dir " <<<"$processes"; then
         make --silent e2e-tools
     fi </dev/null
     go -C "$dir" test -c -vet=off -tags invariants -o "$work/${dir//\//_}.test" .

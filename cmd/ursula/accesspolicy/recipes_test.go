@@ -14,7 +14,10 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // recipe describes a provider as its own documentation does. The flags and the policy come from
 // docs/operate/identity-providers.md.

@@ -4,7 +4,11 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestRecoverRefusesBadArguments(t *testing.T) {
 	for args, want := range map[string]string{

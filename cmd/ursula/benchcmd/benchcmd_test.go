@@ -16,7 +16,10 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client/clienttest"
 	"ursula/infra/bench"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // TestMain lets this test program be the child process that runs the bare handler.
 func TestMain(m *testing.M) {

@@ -8,7 +8,10 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/objstore"
 	"ursula/core/objstore/objstoretest"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func open(t *testing.T, url string) coldstore.Store {
 	t.Helper()

@@ -11,7 +11,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"ursula/core/node/setup"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // load parses args as the flags of a command and loads with them.
 func load(t *testing.T, args ...string) (Loaded, error) {

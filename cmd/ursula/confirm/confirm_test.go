@@ -11,7 +11,10 @@ import (
 
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/confirm/confirmtest"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func ask(ctx context.Context, in io.Reader, target string, args ...string) (stderr string, err error) {
 	cmd := &cobra.Command{Use: "delete", SilenceErrors: true, SilenceUsage: true}

@@ -7,7 +7,11 @@ import (
 	"reflect"
 	"sync"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // The file starts empty and readable by all, as touch leaves it.
 func TestConcurrentChangesAreKeptAndPrivate(t *testing.T) {

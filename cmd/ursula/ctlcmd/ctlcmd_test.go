@@ -17,7 +17,10 @@ import (
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // node is a node's admin port. When it is stopped, its supervisor starts it again.
 type node struct {

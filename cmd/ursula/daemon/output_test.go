@@ -11,7 +11,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 type writerFunc func([]byte) (int, error)
 

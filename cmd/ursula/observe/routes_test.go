@@ -3,7 +3,11 @@ package observe
 import (
 	"net/http/httptest"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestRouteOf(t *testing.T) {
 	names := Routes().Names

@@ -11,7 +11,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/tokenfile"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // severable dials connections that can be cut for good.
@@ -46,7 +46,7 @@ func (s *severable) cut() {
 // A member serves reads that end before the tail without a leader. It must not do so for strangers
 // by settings that may have changed.
 func TestACutOffMemberStopsTrustingPublicRead(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	t.Parallel()
 	token, hash := tokenfile.New()
 	tokens := write(t, "tokens", fmt.Sprintf("[[token]]\nsubject = \"owner\"\nsha256 = %q\n", hash))

@@ -21,12 +21,17 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+// These tests run whole clusters in real time, so `make test-server-race` runs one at a time.
+const _ = testtier.SlowPackage | testtier.NoRace
 
 // TestMain lets more tests run at a time than there are cores, because they mostly wait. Parallel
 // tests cannot have their own environment variables, so the S3 credentials are set here.
 func TestMain(m *testing.M) {
+	harness.ProtectDefaultTransport()
 	err := flag.Set("test.parallel", "8") // the command line overrides it
 	for name, value := range new(s3server.Server).Environment() {
 		err = errors.Join(err, os.Setenv(name, value))

@@ -17,7 +17,7 @@ import (
 	"ursula/core/httpapi/access/tokenfile"
 	edgeserver "ursula/edge/server"
 	"ursula/integration/lib/harness"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // nodeAndEdge runs a node and an edge whose live reads do not end by themselves.
@@ -156,7 +156,7 @@ func readToEnd(client *http.Client, r *http.Request) error {
 }
 
 func TestLiveReadsLeaveHTTP2StreamsForWrites(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	t.Parallel()
 	for i, s := range nodeAndEdge(t, config.Default().Access) {
 		client, url := clientOfVersion(t, 2), fmt.Sprint(s.url, i)

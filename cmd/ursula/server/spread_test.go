@@ -14,7 +14,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/integration/lib/harness"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -183,7 +183,7 @@ func growAndSplit(t *testing.T, store coldstore.Description) {
 // node without the list arranges.
 func groupsOnSome(t *testing.T, store coldstore.Description) {
 	t.Helper()
-	scenario.Large(t)
+	testtier.Large(t)
 	one := func() config.Config {
 		k := plain(t)
 		k.Groups, k.Cold.Store = 4*7, store

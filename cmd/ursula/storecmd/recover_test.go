@@ -21,7 +21,10 @@ import (
 	"ursula/core/storage/vfs"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // startWithStore starts a node that has one stream of five bytes, which are not in its store yet.
 func startWithStore(t *testing.T) (n *node.Node, dir string, store coldstore.Description) {

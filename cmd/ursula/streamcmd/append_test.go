@@ -19,7 +19,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/streamappend"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -118,14 +118,14 @@ func TestReadThenAppendRoundTripsBeyondTheBodyLimit(t *testing.T) {
 }
 
 func TestInputBeyondWhatIsHeldInMemory(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	url, content := newServer(t, 0).create(typeBinary), strings.Repeat("x", streamappend.MaxBuffered+1000)+"\nend"
 	do(t, content, "append", url, "--close")
 	expectContent(t, url, content)
 }
 
 func TestLargeInputIsOneAppendIfTheServerTakesIt(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	s := newServer(t, 2*streamappend.MaxBuffered)
 	url, content := s.create(typeBinary), strings.Repeat("x", streamappend.MaxBuffered+1000)
 	broken := io.MultiReader(strings.NewReader(content), iotest.ErrReader(io.ErrClosedPipe))

@@ -13,7 +13,10 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
 	"ursula/core/client/clienttest"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // shell runs `stream ARGS` as a shell would.
 func shell(ctx context.Context, in io.Reader, out io.Writer, args ...string) (stderr string, err error) {

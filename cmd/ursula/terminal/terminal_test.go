@@ -3,7 +3,11 @@ package terminal
 import (
 	"bytes"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestEscapingDoesNotDependOnWrites(t *testing.T) {
 	for text, want := range map[string]string{

@@ -13,7 +13,10 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/core/httpapi/access/signedurl"
 	"ursula/core/httpapi/access/tokenfile"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // shell runs `token ARGS` and returns what it prints.
 func shell(args ...string) (string, error) {

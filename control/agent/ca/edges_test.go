@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"ursula/core/objstore"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // memory is a secret.
 type memory struct {

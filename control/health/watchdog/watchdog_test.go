@@ -15,6 +15,7 @@ import (
 
 	"ursula/control/health/watchdog"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier"
 )
 
 // world is some nodes in virtual time. Each disk runs only the probes.
@@ -229,6 +230,7 @@ func TestADiskThatFailsCountsAsStalled(t *testing.T) {
 }
 
 func TestAllDisksAlike(t *testing.T) {
+	testtier.Slow(t)
 	for takes, want := range map[time.Duration]string{
 		300 * time.Millisecond: "", 3 * time.Second: "", 20 * time.Second: "1:disk_stalled 2:disk_stalled 3:disk_stalled",
 	} {
@@ -246,6 +248,7 @@ func TestAllDisksAlike(t *testing.T) {
 }
 
 func TestSlowMembers(t *testing.T) {
+	testtier.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	around := func(id string, trip func() time.Duration) func(w *world) {
 		return func(w *world) {
@@ -302,6 +305,7 @@ func TestSlowMembers(t *testing.T) {
 }
 
 func TestAFlappingNodeIsNeverHealthy(t *testing.T) {
+	testtier.Slow(t)
 	for _, takes := range []time.Duration{300 * time.Millisecond, time.Hour} {
 		inWorld(t, 3, func(w *world) {
 			for i := range 20 {

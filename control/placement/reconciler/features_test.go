@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
+	"ursula/integration/lib/testtier"
 )
 
 func (p port) FeatureVersion() uint64 {
@@ -26,6 +27,7 @@ func (p port) RecordFeatureVersion(version uint64) error {
 // directory may lack the cluster's feature version, and the cluster reaches a version once all
 // members run it.
 func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
+	testtier.Slow(t)
 	ids := []string{"1", "2", "3"}
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,11 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement/reconciler"
+	"ursula/integration/lib/testtier"
 )
+
+// The tests of the server and of the commands also run this package under the race detector.
+const _ = testtier.RaceSkipsAll
 
 func add(id string) func(membership.List) (membership.List, error) {
 	return func(r membership.List) (membership.List, error) {
@@ -119,6 +123,7 @@ func TestTheClusterBecomesWhatTheMemberListWants(t *testing.T) {
 // before or after it has taken effect, then of the one that makes the second, and
 // so on. It ends the same.
 func TestAReconcilerMayCrashAtEachStep(t *testing.T) {
+	testtier.Slow(t)
 	for name, story := range stories() {
 		for _, late := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, late=%v", name, late), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier"
 )
 
 // fakeSplit is the plan of a split, which the leader of the group carries out.
@@ -59,6 +60,7 @@ func (w *world) carryOut(s fakeSplit) {
 
 // A cluster of six gets four groups for each node, and the member list a group without streams.
 func TestAGrowingClusterSplitsItsGroups(t *testing.T) {
+	testtier.Slow(t)
 	for _, at := range []int{0, 30, 60, 90, 120} { // the change at which a reconciler crashes
 		synctest.Test(t, func(t *testing.T) {
 			w := sharing(t, 3)

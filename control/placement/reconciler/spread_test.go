@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
+	"ursula/integration/lib/testtier"
 )
 
 // sharing has all nodes put their cold objects into one store.
@@ -114,6 +115,7 @@ func TestANodeHandsItsGroupsOverBeforeItLeaves(t *testing.T) {
 // A member that is silent for long is replaced in its groups. It stays a member, and gives up
 // what it had when it is back.
 func TestTheGroupsOfASilentNodeGetOthers(t *testing.T) {
+	testtier.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := sharing(t, 20)
 		growWide(w)
@@ -185,6 +187,7 @@ func TestMoreReplicas(t *testing.T) {
 }
 
 func TestAReconcilerMayCrashWhileGroupsMove(t *testing.T) {
+	testtier.Slow(t)
 	for _, late := range []bool{false, true} {
 		for at, crashed := 1, true; crashed && !t.Failed(); at++ {
 			synctest.Test(t, func(t *testing.T) {

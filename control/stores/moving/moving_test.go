@@ -8,7 +8,10 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/objstoretest"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestAcceptance(t *testing.T) {
 	for name, formerFirst := range map[string]bool{"FormerFirst": true, "PresentFirst": false} {

@@ -19,6 +19,7 @@ import (
 	"ursula/core/base/backoff"
 	"ursula/core/base/socket/sockettest"
 	"ursula/core/client/clienttest"
+	"ursula/integration/lib/testtier"
 )
 
 type front func(w http.ResponseWriter, r *http.Request, server http.Handler)
@@ -284,6 +285,7 @@ func TestWarningsDoNotFail(t *testing.T) {
 }
 
 func TestDiagnoses(t *testing.T) {
+	testtier.Slow(t)
 	without := func(name string) front { return request(func(r *http.Request) { r.Header.Del(name) }) }
 	for name, c := range map[string]struct {
 		front front

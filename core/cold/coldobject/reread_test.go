@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"ursula/core/cold/coldobject"
+	"ursula/integration/lib/testtier"
 )
 
 // Other readers cache the layout between two rereads, which must still request the same bytes.
 func TestDamageIsConfirmedDespiteOtherReaders(t *testing.T) {
+	testtier.Slow(t)
 	_, object := build(t, id, []coldobject.Range{text("v1/a", 1, 0, noise(1, 3*coldobject.BlockSize))})
 	object[coldobject.BlockSize+100] ^= 1
 	r, buf := coldobject.NewReader(), make([]byte, coldobject.Space(0, 1))

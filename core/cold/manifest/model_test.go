@@ -10,14 +10,15 @@ import (
 
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // TestLeadersThatAllBelieve lets leaders of several terms and epochs replace one root over
 // an object store that loses requests, loses answers and delivers late. Each leader may be paused
 // whenever it turns to the object store.
 func TestLeadersThatAllBelieve(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	fenced, late := 0, 0
 	for seed := range uint64(1000) {
 		w := &world{T: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), objects: openStore(t)}

@@ -14,7 +14,7 @@ import (
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // lastReport accepts every report that is not empty, and keeps the last one.
@@ -54,7 +54,8 @@ func reportOf(count int, path string) string {
 }
 
 func TestOneReportAcknowledgesTheLargestWake(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	const streams, longest = 10_000, stream.MaxNameBytes - len(stream.DefaultBucket+"/")
 	for action, character := range map[string]string{"ack": `\u0026`, "callback": "&"} {
 		status, report := postReport(action, reportOf(streams, strings.Repeat(character, longest)))

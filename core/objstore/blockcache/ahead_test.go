@@ -9,7 +9,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -40,7 +40,8 @@ func announce(t *testing.T, c *blockcache.Cache, key string, length int64) {
 // TestSequentialReadsTakeLargeRequests reads 64 MiB, as catch-up does: from one object, and
 // from those of eight flushes, which have an index behind their data.
 func TestSequentialReadsTakeLargeRequests(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	const size, index = 64 << 20, 70_000
 	for name, row := range map[string]struct {
 		objects, requests int
@@ -144,7 +145,8 @@ func TestSmallReadsTakeSmallRequests(t *testing.T) {
 // TestOneScanLeavesWhatOthersRead reads many times the budget once, after an object that was read
 // more than once: that one costs no request afterwards.
 func TestOneScanLeavesWhatOthersRead(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	for name, o := range map[string]blockcache.Options{
 		"Memory": {Memory: 16 << 20},
 		"Disk":   {Memory: 2 << 20, Disk: 16 << 20, Dir: "cache"},

@@ -14,7 +14,7 @@ import (
 
 	"ursula/core/replication/group"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // history is one producer's appends of a byte each, and what readers see of them.
@@ -32,7 +32,7 @@ type history struct {
 // one client writes and others read, all on any node. Goroutines make runs of a
 // seed differ a little, so a failure logs its history.
 func TestConfirmedReadsAreLinearizable(t *testing.T) {
-	for seed := range scenario.Seeds(24) {
+	for seed := range testtier.Seeds(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { linearizable(t, seed) })

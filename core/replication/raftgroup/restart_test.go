@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"ursula/core/replication/raftgroup/enginetest"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Nodes lose power one after the other while writes go on, logs are shortened and
 // the lost node comes back with what its disk kept. Nothing that was acknowledged
 // is lost, and nothing is there twice.
 func TestNodesLosePower(t *testing.T) {
-	for seed := range scenario.Seeds(4) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { losePower(t, rand.New(rand.NewPCG(seed, 5))) })
 		})

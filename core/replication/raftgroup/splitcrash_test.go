@@ -16,13 +16,14 @@ import (
 	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // Nodes lose power while a group splits, one after the other or all together, and logs are
 // shortened at any time. Nothing that was acknowledged is lost or there twice.
 func TestPowerIsLostDuringSplits(t *testing.T) {
-	for seed := range scenario.Seeds(20) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { losePowerInSplit(t, rand.New(rand.NewPCG(seed, 7))) })
 		})

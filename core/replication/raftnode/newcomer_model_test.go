@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // The proof in core/replication/group/DESIGN.md for new disks, as a model that is run at random:
@@ -252,6 +254,7 @@ func (r *membersModel) run(steps int) error {
 
 // Nobody is elected without what is committed, and somebody can always be.
 func TestNewDisksAreSafe(t *testing.T) {
+	testtier.Slow(t)
 	renewed := 0
 	for seed := range uint64(20_000) {
 		r := newMembersModel(seed, false)

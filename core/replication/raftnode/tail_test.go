@@ -15,6 +15,7 @@ import (
 	"ursula/core/replication/raftgroup"
 	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/replication/raftgroup/rafttest"
+	"ursula/integration/lib/testtier"
 )
 
 // tightLog has no gaps, and no room for a while: for entries, or for anything.
@@ -82,6 +83,7 @@ func strand(c *enginetest.Cluster, data string) (id string, e *raftgroup.Engine)
 // What a follower keeps of an earlier term, because its disk is too full to clear it, is
 // not committed by what the leader repeats of the entries before.
 func TestAFullDiskCommitsNothing(t *testing.T) {
+	testtier.Slow(t)
 	for _, stuck := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := enginetest.NewCluster(t, "a", "b", "c")

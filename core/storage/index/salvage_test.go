@@ -12,6 +12,7 @@ import (
 	"ursula/core/storage/index"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 const salvageRows = 600
@@ -74,6 +75,7 @@ func salvage(t *testing.T, disk *faultfs.FS, id uint64, correct bool) (lost int)
 const rowsInBlock = 45
 
 func TestSalvageUndoesAFlippedBitAnywhere(t *testing.T) {
+	testtier.Slow(t)
 	intact, id, file, size := salvageDisk(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range 90 {

@@ -12,6 +12,7 @@ import (
 
 	"ursula/core/storage/journal"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // history is what a test knows of one journal: per group, all payloads that
@@ -145,6 +146,7 @@ func workload(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand, shards
 }
 
 func TestCrashAfterEveryOperation(t *testing.T) {
+	testtier.Slow(t)
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
@@ -289,6 +291,7 @@ func failSync(t *testing.T, fsys *faultfs.FS, nth, written, size, records int) (
 // A killed process may leave a frame or a seal that is readable but not synced. If a change that
 // recovery bases on it survived a power loss alone, the next recovery would report damage.
 func TestPowerLossDuringRecoveryFromAKill(t *testing.T) {
+	testtier.Slow(t)
 	fsys, rng, before := faultfs.New(), rand.New(rand.NewPCG(1, 1)), newHistory()
 	var mu sync.Mutex
 	var kills []*faultfs.FS

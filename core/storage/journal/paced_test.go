@@ -10,6 +10,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // appendPaced appends 2 KiB to each shard in turn after each pause. It returns the appends at which
@@ -38,6 +39,7 @@ func appendPaced(t *testing.T, shards int, phase float64, pause func(n int) time
 }
 
 func TestPacedZeroingKeepsNoAppendWaiting(t *testing.T) {
+	testtier.Slow(t)
 	for name, pause := range map[string]func(int) time.Duration{
 		"slow": func(int) time.Duration { return 10 * time.Millisecond },
 		"fast": func(int) time.Duration { return 50 * time.Microsecond },

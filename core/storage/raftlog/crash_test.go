@@ -13,7 +13,7 @@ import (
 
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // groupModel is what one group's log and stable store should hold.
@@ -136,7 +136,8 @@ func (c crash) check(t *testing.T, shards int) {
 }
 
 func TestCrashAfterEveryOperation(t *testing.T) {
-	for seed := range scenario.Seeds(3) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 9))
 			fsys, d := faultfs.New(), newLedger(4)

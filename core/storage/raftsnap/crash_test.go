@@ -8,12 +8,14 @@ import (
 
 	"ursula/core/storage/raftsnap"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // The power is cut after every operation of three snapshots, several times with
 // different luck. Each snapshot is there whole or not at all, the newest that
 // was committed is always there, and the store goes on.
 func TestCrashAfterEveryOperation(t *testing.T) {
+	testtier.Slow(t)
 	for step := 1; ; step++ {
 		disk, committed := faultfs.New(), uint64(0)
 		var crashed []*faultfs.FS

@@ -21,7 +21,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // stored serves objects from memory. Their parts may share bytes, so large streams are cheap.
@@ -233,7 +233,8 @@ func TestAChainOfForksIsRequestedAtOnce(t *testing.T) {
 }
 
 func TestAReplayIsFastWhateverOthersHaveLeft(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	for name, leave := range map[string]func(c *client){
 		"nobody":    nil,
 		"abandoned": func(c *client) { c.pages.Close() },
@@ -257,6 +258,7 @@ func TestAReplayIsFastWhateverOthersHaveLeft(t *testing.T) {
 }
 
 func TestReplaysShareTheMemory(t *testing.T) {
+	testtier.Slow(t)
 	for _, memory := range []int64{ampleCache, smallCache} {
 		onDistant(t, memory, func(d *distant) {
 			for i := range 16 {
@@ -405,7 +407,7 @@ func TestPagesOfOneClientTakeLargeRequests(t *testing.T) {
 
 // A slow client keeps only what it reads in a few seconds, although it never stalls.
 func TestSlowReadersLeaveTheMemoryToOthers(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	onDistant(t, ampleCache, func(d *distant) {
 		d.write("s", 25, flushed, 0)
 		var slow []*client

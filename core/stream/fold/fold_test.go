@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // client models MaterializedState, which replaces rows, or StreamDB, which merges them.
@@ -112,7 +112,7 @@ func fold(t *testing.T, stored string) string {
 // The rows that were deleted need not fit into memory, and the result does not depend on the number
 // of passes.
 func TestOnlyTheResultIsLimited(t *testing.T) {
-	for seed := range scenario.Seeds(30) {
+	for seed := range testtier.Seeds(30) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var history, deletes strings.Builder
 		for n := range 1000 {
@@ -154,7 +154,8 @@ func TestADeleteStaysOnlyAfterAMessageForItsRow(t *testing.T) {
 // A history is folded again and again. After each message, the last fold and the rest give every
 // client what the history does.
 func TestClientsGetTheStateOfTheWholeHistory(t *testing.T) {
-	for seed := range scenario.Seeds(300) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var history, folded, rest string
 		for n := range 60 {

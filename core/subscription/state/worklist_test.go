@@ -8,6 +8,7 @@ import (
 
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
+	"ursula/integration/lib/testtier"
 )
 
 // failing makes streams whose retry is due.
@@ -25,6 +26,7 @@ func failing(h *subscriptiontest.Holder, count int) {
 }
 
 func TestRetriesHideNeitherNewWorkNorEachOther(t *testing.T) {
+	testtier.Slow(t)
 	for count, pause := range map[int]uint64{1200: 0, 9900: 1} {
 		subscriptiontest.Holding(t, subscription.Limits{}, subscription.Terms{}, func(h *subscriptiontest.Holder) {
 			failing(h, count)

@@ -17,7 +17,10 @@ import (
 	"ursula/infra/aws/secrets"
 	"ursula/infra/aws/secrets/secretstest"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func expect(t *testing.T, path, want string) {
 	t.Helper()

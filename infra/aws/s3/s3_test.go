@@ -14,7 +14,10 @@ import (
 	"ursula/infra/aws/s3"
 	"ursula/infra/aws/s3/s3test"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestSuites(t *testing.T) {
 	server := s3server.Start(t)

@@ -8,7 +8,10 @@ import (
 	"ursula/core/objstore"
 	"ursula/infra/aws/secrets"
 	"ursula/infra/aws/secrets/secretstest"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestOneOfSeveralWritersWins(t *testing.T) {
 	secretstest.Start(t)

@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"ursula/infra/bench/traffic"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 const (
 	productionVars = "terraform/examples/production/terraform.tfvars.example"

@@ -11,7 +11,10 @@ import (
 
 	"ursula/infra/bench"
 	"ursula/infra/bench/goals"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // report writes a report in which a target has a figure of value.
 func report(t *testing.T, dir, name, target string, value float64, errors map[string]int64) {

@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"ursula/infra/bench"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // add appends a poll of one node with one group.
 func (m *monitor) add(second, snapshots int, format string, values ...any) {

@@ -6,7 +6,10 @@ import (
 
 	"ursula/infra/bench"
 	"ursula/infra/bench/goals"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func peak(target string, rate float64) bench.Result {
 	return bench.Result{Target: target, Figures: []bench.Figure{{Name: "peak", Value: rate}}}

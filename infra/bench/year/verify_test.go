@@ -9,7 +9,10 @@ import (
 	"testing"
 
 	"ursula/infra/bench"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestVerifyAcceptsOnlyWhatWasAcknowledged(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -6,7 +6,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestTheLastValidSecretIsSent(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "dataset=a%20b,x-key=overridden")

@@ -14,7 +14,10 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	"ursula/infra/otel/otlp"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // distant is an exporter that takes its time.
 type distant struct{ delay, spans atomic.Int64 }

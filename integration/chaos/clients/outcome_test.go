@@ -11,8 +11,11 @@ import (
 	"testing"
 
 	"ursula/integration/lib/linear"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.SlowPackage
 
 const tail42 = "0000000000000042_0000000000000010"
 

@@ -5,7 +5,10 @@ import (
 	"time"
 
 	"ursula/integration/chaos/nemesis"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 const length = 20 * time.Second
 

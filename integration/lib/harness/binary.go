@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -24,13 +26,14 @@ const (
 	// URLVar points the suites that need no control over the process at a
 	// server that runs already.
 	URLVar = "URSULA_TEST_URL"
-	// LongVar, if it is 1, runs tests with all their repetitions and deployments.
-	LongVar = "URSULA_TEST_LONG"
 )
 
 // Main runs a package's tests with a binary to start: the one that BinaryVar
 // names, or one built for this run. Call it from TestMain; it does not return.
-func Main(m *testing.M) { os.Exit(runWithBinary(m)) }
+func Main(m *testing.M) {
+	ProtectDefaultTransport()
+	os.Exit(runWithBinary(m))
+}
 
 func runWithBinary(m *testing.M) int {
 	if os.Getenv(BinaryVar) != "" {
@@ -48,17 +51,6 @@ func runWithBinary(m *testing.M) int {
 	}
 	os.Setenv(BinaryVar, path)
 	return m.Run()
-}
-
-// Long reports whether LongVar asks for all repetitions and deployments.
-func Long() bool { return os.Getenv(LongVar) == "1" }
-
-// Scale returns the first value in a usual run, and the second in a long one.
-func Scale[T any](usual, long T) T {
-	if Long() {
-		return long
-	}
-	return usual
 }
 
 // Path returns the absolute path of a file, given relative to the root of the module.
@@ -141,7 +133,7 @@ func DistinctReleases() []Released {
 // ReleasesFrom returns the releases to test that have at least a feature version, oldest first.
 // Each costs a build, so only a long run has more than one of a feature version.
 func ReleasesFrom(featureVersion uint64) []Released {
-	return slices.DeleteFunc(Scale(DistinctReleases(), Releases()), func(r Released) bool { return r.FeatureVersion < featureVersion })
+	return slices.DeleteFunc(testtier.Scale(DistinctReleases(), Releases()), func(r Released) bool { return r.FeatureVersion < featureVersion })
 }
 
 // FeatureVersion is the feature version of this build.

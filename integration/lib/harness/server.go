@@ -26,6 +26,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -128,7 +130,7 @@ func (s *Server) args() []string {
 // defaults returns settings that a test's flags and environment override. A node fills a journal
 // segment with zeros at its start, which at the default size costs more than most tests.
 func (s *Server) defaults() []string {
-	if s.config.Nodes != "" || Long() {
+	if s.config.Nodes != "" || testtier.IsLong() {
 		return nil
 	}
 	return []string{"URSULA_SEGMENT_BYTES=4MiB"}

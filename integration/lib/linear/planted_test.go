@@ -8,7 +8,10 @@ import (
 	"testing"
 
 	"ursula/integration/lib/linear"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 var historyFile = flag.String("history", "", "a history to judge")
 

@@ -9,7 +9,10 @@ import (
 
 	"ursula/integration/lib/s3proxy"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // TestFaults asks the server for its health, a path that needs no signature, through the
 // proxy, and sees what comes of each fault.

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/integration/lib/testtier"
 	"ursula/integration/sim/exact"
 )
 
@@ -34,12 +35,12 @@ func NewHistories() *Histories {
 
 // PlaysAllHere reports whether Run plays all fixed seeds in this process, so that a test can check
 // what they have covered.
-func (h *Histories) PlaysAllHere() bool { return h.fixed() && !testing.Short() && !exact.Enabled }
+func (h *Histories) PlaysAllHere() bool { return h.fixed() && !testtier.IsShort() && !exact.Enabled }
 
 func (h *Histories) fixed() bool { return h.first == 0 && h.count == 0 && h.wallTime == 0 }
 
 // Run plays consecutive seeds of a top-level test, each in a bubble of its own. Without flags,
-// their number is Seeds(fixed).
+// their number is testtier.Seeds(fixed).
 func (h *Histories) Run(t *testing.T, fixed uint64, play func(t *testing.T, seed uint64)) {
 	if os.Getenv(childVariable) != "" {
 		defer exact.Begin(h.first, collectEvery).End()
@@ -94,5 +95,5 @@ func (h *Histories) wantsMore(played, fixed uint64, elapsed time.Duration) bool 
 	case h.count > 0:
 		return played < h.count
 	}
-	return played < Seeds(fixed)
+	return played < testtier.Seeds(fixed)
 }

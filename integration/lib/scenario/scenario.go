@@ -1,4 +1,4 @@
-// Package scenario runs data-driven tests from text files, and scales seeded tests. A file consists
+// Package scenario runs data-driven tests from text files, and seeded histories. A file consists
 // of blocks separated by empty lines. A block has lines of input, a line "----" and the expected
 // output. The caller interprets the input.
 package scenario

@@ -4,7 +4,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 func TestTheLedgerReportsWrongAnswers(t *testing.T) {
 	var l ledger

@@ -40,7 +40,7 @@ func main() {
 // expected reports whether tests skip with this message on a machine that can run everything.
 func expected(message string) bool {
 	return slices.ContainsFunc([]string{
-		"large and sequential",   // scenario.Large: they run in the build without -race
+		"large and sequential",   // testtier.Large: they run in the build without -race
 		"needs -make",            // not checks: they write the archives of earlier releases
 		"no -history=FILE",       // not a check: it checks a history that a person names
 		"`make sim-replay` runs", // it needs the overlay

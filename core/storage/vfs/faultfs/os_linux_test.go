@@ -14,10 +14,12 @@ import (
 
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier"
 )
 
 // Without faults, random operations have the same results as on the real file system.
 func TestBehavesLikeTheOperatingSystem(t *testing.T) {
+	testtier.Slow(t)
 	leases, allocates := probe(t)
 	for seed := range uint64(20) {
 		dir := t.TempDir()

@@ -13,6 +13,7 @@ import (
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/nodetls"
 	"ursula/infra/rpc/transport/transporttest"
+	"ursula/integration/lib/testtier"
 )
 
 // broken are ways to replace files that do not fit together, with what is said of them.
@@ -96,6 +97,7 @@ func TestFilesAreBrokenAtTheStart(t *testing.T) {
 
 // TestFilesOfOneTime: files that are deployed may have the same time always.
 func TestFilesOfOneTime(t *testing.T) {
+	testtier.Slow(t)
 	ca, dir := newAuthority(t), t.TempDir()
 	journal, log := logged()
 	transporttest.OnTCP(t, "1", secured(ca.issue(t, dir, 2)), log)

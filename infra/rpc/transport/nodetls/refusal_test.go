@@ -9,6 +9,7 @@ import (
 
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/transporttest"
+	"ursula/integration/lib/testtier"
 )
 
 // TestRefusalsSayWhy: what the side that refuses logs, and what the other side is told,
@@ -94,6 +95,7 @@ func TestARefusalIsToldOnce(t *testing.T) {
 
 // TestFilesThatVanish are what was read before.
 func TestFilesThatVanish(t *testing.T) {
+	testtier.Slow(t)
 	ca := newAuthority(t)
 	files := ca.issue(t, t.TempDir(), 2)
 	journal, log := logged()

@@ -1,5 +1,5 @@
 //go:build !race
 
-package scenario
+package testtier
 
 const race = false

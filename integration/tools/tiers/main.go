@@ -1,0 +1,65 @@
+// Command tiers runs go test on the tests of one tier, which the tests declare with package
+// testtier. Run it in the root of the module:
+//
+//	tiers TIER go test [flags]
+//	tiers TIER
+//
+// The first form appends the packages and a -skip or -run flag to the command. A tier that needs
+// both flags runs the command twice. The second form prints the tier's packages and tests.
+//
+//	unit           all tests that need no ursula process
+//	quick, slow    those of `make test`, and the others
+//	race           the unit tests of concurrent packages that use real time
+//	race-synctest  the unit tests of packages that use virtual time
+//	processes      all tests on real processes
+//	basic, rest    those of `make test`, and the others
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+
+	"ursula/integration/lib/testtier"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "tiers:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	if len(args) == 0 {
+		return errors.New("usage: tiers TIER [go test FLAGS]")
+	}
+	tier, ok := tiers(testtier.IsLong())[args[0]]
+	if !ok {
+		return fmt.Errorf("unknown tier %q: see go doc ./integration/tools/tiers", args[0])
+	}
+	packages, err := readModule()
+	if err != nil {
+		return err
+	}
+	if len(args) == 1 {
+		for _, p := range packages {
+			for _, test := range tier(p).tests(p) {
+				fmt.Println(p.dir, test)
+			}
+		}
+		return nil
+	}
+	runs, err := plan(tier, packages)
+	if err != nil {
+		return err
+	}
+	for _, selection := range runs {
+		cmd := exec.Command(args[1], slices.Concat(args[2:], selection)...)
+		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+		err = errors.Join(err, cmd.Run())
+	}
+	return err
+}
