@@ -58,7 +58,8 @@ func (n *Node) BudgetUses() []BudgetUse {
 	}
 	if cache := n.memory.cache; cache != nil {
 		excess := cache.Excess()
-		uses = append(uses, BudgetUse{"bytes of attributes and producers", excess.Idle + excess.Pinned, n.memory.maxExcess})
+		uses = append(uses, BudgetUse{"bytes of attributes and producers", excess.Idle + excess.Pinned, n.memory.maxExcess.Load()})
+		uses = append(uses, BudgetUse{"bytes of state, with the lists of objects", stats.State + stats.Lists, n.options.Budgets.Ceiling})
 	}
 	return uses
 }

@@ -28,15 +28,16 @@ type coldGroup struct {
 	g     *replica.Group
 	store *objectStore
 
-	objects   objectNumbers
-	backups   cold.BackupReader
-	damage    cold.DamageReader
-	ended     heartbeat.Endings
-	urgent    atomic.Bool               // a checkpoint is needed soon
-	lastTerm  atomic.Uint64             // last term in which this process was elected; 0 if none
-	saved     atomic.Uint64             // the log index of the indexer's last snapshot
-	announced atomic.Uint64             // last object number for which Cluster.Flushed was called
-	flushed   atomic.Pointer[time.Time] // when this node last committed an object
+	objects    objectNumbers
+	backups    cold.BackupReader
+	damage     cold.DamageReader
+	unrecorded cold.Unrecorded
+	ended      heartbeat.Endings
+	urgent     atomic.Bool               // a checkpoint is needed soon
+	lastTerm   atomic.Uint64             // last term in which this process was elected; 0 if none
+	saved      atomic.Uint64             // the log index of the indexer's last snapshot
+	announced  atomic.Uint64             // last object number for which Cluster.Flushed was called
+	flushed    atomic.Pointer[time.Time] // when this node last committed an object
 
 	cutMetadata atomic.Uint64 // the version of the metadata in the last cut
 	listing     atomic.Int64  // see Listed
@@ -71,7 +72,7 @@ func (c *coldGroup) release() {
 // twice.
 //
 // Two histories of a cluster, such as two restores of one backup, do use the same terms. So each
-// term's counter starts at a random value below counterStarts.
+// term's counter starts at a random value from stream.FirstRandomCounter to counterStarts.
 type objectNumbers struct {
 	mu   sync.Mutex
 	term uint64 // the last one in which this node was seen to lead
@@ -92,7 +93,7 @@ func (o *objectNumbers) next() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.last>>stream.ObjectTermShift < o.term {
-		o.last = o.term<<stream.ObjectTermShift + mathrand.Uint64N(counterStarts)
+		o.last = o.term<<stream.ObjectTermShift + stream.FirstRandomCounter + mathrand.Uint64N(counterStarts-stream.FirstRandomCounter)
 	} else {
 		o.last++
 	}
@@ -282,8 +283,11 @@ func (c *coldGroup) Backups() (notes []cold.BackupNote) {
 // Damage implements cold.Sweepable.
 func (c *coldGroup) Damage() (notes []cold.DamageNote) {
 	c.g.View(func(m *stream.Machine) { notes = c.damage.Notes(c.g.ID, m) })
-	return notes
+	return c.unrecorded.With(notes)
 }
+
+// Unrecorded implements audit.Replica.
+func (c *coldGroup) Unrecorded() *cold.Unrecorded { return &c.unrecorded }
 
 // Children implements cold.Sweepable.
 func (c *coldGroup) Children() (groups []uint32) {

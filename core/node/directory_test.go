@@ -109,7 +109,7 @@ func TestADamagedIdentity(t *testing.T) {
 			}
 		}
 		flip(t, disk, 40, 1)
-		wantRefusal(t, small(t, disk, RaftWAL), datadir.ErrDamaged, "data/node.json", "restore it")
+		wantRefusal(t, small(t, disk, RaftWAL), datadir.ErrDamaged, "data/node.json", "ursula ctl recover")
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/base/dirty"
+	"ursula/core/node/fork"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -21,8 +22,8 @@ type expiry struct {
 	groups   *replica.Set
 	proposer *proposer
 	journal  *journals
-	removed  func(group uint32) // fork.Driver.Removed
-	grace    time.Duration      // Options.ExpiryGrace
+	forks    *fork.Driver
+	grace    time.Duration // Options.ExpiryGrace
 	now      func() time.Time
 	log      *slog.Logger
 
@@ -123,6 +124,9 @@ func (e *expiry) poll(ctx context.Context) int64 {
 }
 
 func (e *expiry) expire(ctx context.Context, g *replica.Group, now int64) (found int, next int64) {
+	if e.forks.Backlogged(g) {
+		return 0, now // removing a fork takes one command, and releasing its reference two
+	}
 	due, next := g.Engine.Replica().Due(now, e.proposer.grace.Load(), expireAtOnce)
 	var all errgroup.Group
 	for _, name := range due {
@@ -132,7 +136,7 @@ func (e *expiry) expire(ctx context.Context, g *replica.Group, now int64) (found
 		e.log.Warn("cannot reclaim expired streams yet", "group", g.ID, "error", err)
 	}
 	if len(due) > 0 {
-		e.removed(g.ID) // the end of a grace period causes no event
+		e.forks.Removed(g.ID) // the end of a grace period causes no event
 	}
 	return len(due), next
 }

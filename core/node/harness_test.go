@@ -163,7 +163,7 @@ func (n *Node) group(name stream.Name) *replica.Group {
 func offset(n *Node, name stream.Name, position uint64) (o stream.Offset) {
 	info, err := stream.Info{}, stream.ErrMoved
 	if g := n.groups.At(n.groups.GroupOf(name)); g.Remote == nil {
-		g.View(func(m *stream.Machine) { info, err = m.Stat(name, n.proposer.now()) })
+		_ = g.ViewStream(name, func(m *stream.Machine) { info, err = m.Stat(name, n.proposer.now()) })
 	}
 	if errors.Is(err, stream.ErrMoved) {
 		info, _ = n.Head(context.Background(), name)

@@ -164,3 +164,24 @@ func TestEachNodeTellsOfCuts(t *testing.T) {
 		}
 	})
 }
+
+// The proposer of a trim does not know which group applies it, because a split may intervene.
+func TestTheGroupThatAppliesATrimTellsOfIt(t *testing.T) {
+	withRareCheckpoints(t, func(t *testing.T, c *trio, s shared) {
+		const name = stream.Name("v1/doc")
+		n, command := c.peers[0].Node, creation(name, octets)
+		command.Data = []byte("secret")
+		mustCreate(t, n, command)
+		time.Sleep(6 * time.Minute) // the bucket has it
+		id := n.groups.GroupOf(name)
+		info, err := n.reader.Head(t.Context(), name)
+		if err = cmp.Or(err, n.proposer.Do(t.Context(), id, &stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, Position: 3, Automatic: true})); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(manifest.HeartbeatEvery + time.Second)
+		h, _ := heartbeatIn(t, s)
+		if listed := h.Groups[id].Ended; len(listed) != 1 || listed[0].Name != string(name) || !listed[0].Again {
+			t.Errorf("the heartbeat lists %+v", listed)
+		}
+	})
+}

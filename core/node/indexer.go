@@ -64,6 +64,7 @@ type indexer struct {
 	free       func() (int64, error) // returns the free disk space
 	lowOnSpace func() bool
 	reclaimer  reclaimer
+	keeper     keeper
 	maxSaved   int64 // limit on the unflushed bytes in all snapshots; 0 means none
 	// spilled holds, by group, the stream.Excess (an int64) that shrinkCache has freed since the
 	// last save.
@@ -84,7 +85,7 @@ type indexer struct {
 }
 
 // open prepares the index. It does not touch the disk.
-func (x *indexer) open(o *Options, memory ceiling, urgency func() float64) {
+func (x *indexer) open(o *Options, memory ceiling, urgency func() float64, keepBudget func() int64) {
 	x.tables = index.New(index.Options{
 		FS:         o.FS,
 		Dir:        datadir.IndexPath(o.Dir),
@@ -100,6 +101,7 @@ func (x *indexer) open(o *Options, memory ceiling, urgency func() float64) {
 	})
 	x.free = func() (int64, error) { return o.FS.Free(o.Dir) }
 	x.reclaimer = reclaimer{groups: x.groups, free: x.free, compact: x.compact, spaces: make(map[uint32]indexSpace)}
+	x.keeper = keeper{groups: x.groups, budget: keepBudget, most: o.CacheStreams / 2, known: make(map[*stream.LargeEntry]*keptEntry)}
 	x.tasks, x.merging, x.mergesDue = newIndexTasks(x.log), make(chan struct{}, 1), make(chan struct{}, 1)
 	x.maxSpillMerge = int64(o.CacheStreams) * entryBytes
 	x.cache = group.NewCache(&stream.Index{Tables: x.tables, Batch: min(o.CacheStreams, maxBatch), Progress: x.progress, Fits: memory.fitsState}, o.CacheStreams)
@@ -123,6 +125,7 @@ func (x *indexer) run(ctx context.Context) {
 		x.store.flusher.Kick() // the bytes of many small streams may be due
 		x.heal(ctx)
 		x.shrinkCache(ctx)
+		keeps := x.keeper.review()
 		x.upgrade(ctx)
 		for _, g := range x.groups.All() {
 			if x.saveDue(g) {
@@ -132,6 +135,9 @@ func (x *indexer) run(ctx context.Context) {
 		x.tasks.try(ctx, indexTask{name: "delete unused tables"}, x.tables.Sweep)
 		dirty.Wake(x.mergesDue)
 		check := x.tasks.end()
+		if keeps {
+			check = min(check, keepFor)
+		}
 		if x.lowOnSpace() {
 			check = min(check, reclaimCheck)
 		}
@@ -184,6 +190,14 @@ func (x *indexer) shrinkCache(ctx context.Context) {
 	}
 }
 
+// largestExcess returns about the excess of the largest entry that is idle or pinned.
+func (x *indexer) largestExcess() (largest int64) {
+	for _, g := range x.groups.All() {
+		largest = max(largest, g.Engine.Replica().LargestExcess())
+	}
+	return largest
+}
+
 func (x *indexer) spilledExcess(g *replica.Group) int64 {
 	stored, _ := x.spilled.Load(g.ID)
 	bytes, _ := stored.(int64)
@@ -226,6 +240,7 @@ func (x *indexer) spill(g *replica.Group) error {
 	defer x.spilling.Unlock()
 	o := x.spillOptions(g)
 	o.MaxMergeBytes, o.Leave = min(cmp.Or(o.MaxMergeBytes, math.MaxInt64), x.maxSpillMerge), x.beingMerged
+	o.KeepAbove = keepAbove
 	return g.Engine.Replica().Spill(o)
 }
 

@@ -12,7 +12,7 @@ import (
 	"ursula/core/replication/group"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // largeEntry returns the creation of a stream with attributes that do not compress.
@@ -57,7 +57,7 @@ func TestAttributesAreRefusedWhileLargeEntriesCannotLeaveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), RaftWAL))
 		defer closeNode(t, n)
-		n.memory.maxExcess = 4 * stream.MaxAttributes
+		n.memory.maxExcess.Store(4 * stream.MaxAttributes)
 		n.indexer.spilling.Lock()
 		var err error
 		for i := 0; i < 6 && err == nil; i++ {
@@ -99,7 +99,7 @@ func fillIndexWith(t *testing.T, n *Node, next int, data string) int {
 }
 
 func TestDeletingStreamsFreesADiskThatTheIndexHasFilled(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	for _, groups := range []int{1, 4} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := faultfs.New()
@@ -132,7 +132,8 @@ func TestDeletingStreamsFreesADiskThatTheIndexHasFilled(t *testing.T) {
 
 // A start compacts small cold objects, which changes the entries of all their streams.
 func TestCompactionLeavesTheReserveOfAFullDisk(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		disk.SetFree(12 << 20)

@@ -45,7 +45,8 @@ type memory struct {
 	// maxEntries limits the entries in the cache, which grows while streams cannot be flushed or
 	// spilled.
 	maxEntries int64
-	maxExcess  int64 // limit on the bytes of large entries in the cache
+	maxExcess  atomic.Int64 // limit on the bytes of large entries in the cache
+	largest    func() int64 // see indexer.largestExcess
 }
 
 // limit returns the limit of a group. Until a new group has one, the strictest limit of hot bytes
@@ -131,10 +132,30 @@ func (m *memory) checkCache() error {
 	if entries, _ := m.cache.Entries(); entries > m.maxEntries {
 		return fmt.Errorf("%w: the entries of %d streams are in memory", cold.ErrOverBudget, entries)
 	}
-	if e := m.cache.Excess(); e.Idle+e.Pinned > m.maxExcess {
+	if e := m.cache.Excess(); e.Idle+e.Pinned > m.maxExcess.Load() && e.Idle+e.Pinned-m.exempt() > m.maxExcess.Load() {
 		return fmt.Errorf("%w: the attributes and producers of streams take %d MiB of memory", cold.ErrOverBudget, (e.Idle+e.Pinned)>>20)
 	}
 	return nil
+}
+
+// exempt returns the excess that does not count toward maxExcess: that of the largest entry, so
+// that one stream does not get the writes of all others refused while the process has memory.
+func (m *memory) exempt() int64 {
+	largest := m.largest()
+	if largest <= keepAbove || m.short != nil && m.short() {
+		return 0
+	}
+	return largest
+}
+
+// keepBudget returns the bytes that the keeper's entries may take. They give way to all others, and
+// so never cause a refusal.
+func (m *memory) keepBudget() int64 {
+	if m.short != nil && m.short() {
+		return 0
+	}
+	e := m.cache.Excess()
+	return min(m.maxExcess.Load()/4, m.maxExcess.Load()-e.Idle-e.Pinned)
 }
 
 // cacheUrgency is the urgency of writing the index. It reaches 1 a quarter of the way from the
@@ -146,7 +167,7 @@ func (m *memory) cacheUrgency(cacheStreams int) float64 {
 	used := func(n, usual, most int64) float64 { return 4 * float64(n-usual) / float64(max(most-usual, 1)) }
 	entries, _ := m.cache.Entries()
 	e := m.cache.Excess()
-	return max(used(entries, int64(cacheStreams), m.maxEntries), used(e.Idle+e.Pinned, stream.ExcessLimit(cacheStreams), m.maxExcess))
+	return max(used(entries, int64(cacheStreams), m.maxEntries), used(e.Idle+e.Pinned, stream.ExcessLimit(cacheStreams), m.maxExcess.Load()))
 }
 
 // Writes above smallWrite leave up to smallReserve of the memory free, so that one bulk load does

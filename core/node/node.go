@@ -222,7 +222,7 @@ func (n *Node) wire(id datadir.NodeIdentity) error {
 	n.indexer = &indexer{groups: n.groups, proposer: n.proposer, store: n.store, lowOnSpace: n.journal.lowOnSpace, log: o.Logger}
 	n.store.checkpointed, n.store.movable = func() {}, n.indexer.movable
 	if n.Durable() {
-		n.indexer.open(o, n.ceiling(), func() float64 { return n.memory.cacheUrgency(o.CacheStreams) })
+		n.indexer.open(o, n.ceiling(), func() float64 { return n.memory.cacheUrgency(o.CacheStreams) }, func() int64 { return n.memory.keepBudget() })
 		n.journal.changed, n.store.cache = n.indexer.cache.Wake, n.indexer.cache
 		if o.Cluster == nil {
 			n.store.checkpointed = n.indexer.cache.Wake // see behindStore
@@ -243,9 +243,11 @@ func (n *Node) wireStreams(slots *routing.Table) {
 	o := &n.options
 	n.memory = &memory{
 		budget: n.store.budget, cache: n.indexer.cache, maxEntries: max(o.Budgets.Streams, o.Watermarks.Reject/entryBytes+2*int64(o.CacheStreams)),
-		maxExcess: max(o.Budgets.LargeEntries, o.Watermarks.Reject+2*stream.ExcessLimit(o.CacheStreams)), short: o.Budgets.Short,
-		object: o.Budgets.Object,
+		short:   o.Budgets.Short,
+		largest: n.indexer.largestExcess,
+		object:  o.Budgets.Object,
 	}
+	n.memory.maxExcess.Store(max(o.Budgets.LargeEntries, o.Watermarks.Reject+2*stream.ExcessLimit(o.CacheStreams)))
 	n.store.objectBytes = func(group uint32) int { return int(min(o.Budgets.Object, n.memory.limit(group).Object)) }
 	n.reader = &reader{groups: n.groups, proposer: n.proposer, objects: n.store.reader, pieceBytes: o.PieceBytes, copyPages: o.Budgets.CopyPages}
 	n.forks = fork.NewDriver(fork.Options{
@@ -262,7 +264,7 @@ func (n *Node) wireStreams(slots *routing.Table) {
 		groups:   n.groups,
 		proposer: n.proposer,
 		journal:  n.journal,
-		removed:  n.forks.Removed,
+		forks:    n.forks,
 		grace:    o.ExpiryGrace,
 		now:      o.Now,
 		log:      o.Logger,
@@ -313,7 +315,6 @@ func (n *Node) wireBuckets() {
 		Memory:   n.memory,
 		Pacer:    o.Pacer,
 		MaxBytes: int(o.Budgets.Fold),
-		Outdated: n.store.outdated,
 		Logger:   o.Logger,
 	})
 	n.store.Audit.Lost = n.folder.SetLost
@@ -323,7 +324,6 @@ func (n *Node) wireBuckets() {
 		Policy:   n.policy,
 		Folder:   n.folder,
 		Trim:     n.writer.trim,
-		Outdated: n.store.outdated,
 		Pacer:    o.Pacer,
 		Logger:   o.Logger,
 	}

@@ -30,3 +30,14 @@ func TestTwoHistoriesNumberTheirObjectsDifferently(t *testing.T) {
 		t.Errorf("both histories have %#x", one)
 	}
 }
+
+// A counter that is drawn from 0 would be too low in one of 512 terms.
+func TestNoTermBeginsWithANumberThatRelease06MayHaveUsed(t *testing.T) {
+	var o objectNumbers
+	for term := uint64(1); term <= 20_000; term++ {
+		o.led(term)
+		if first := o.next(); uint32(first) < stream.FirstRandomCounter || uint32(first) >= counterStarts {
+			t.Fatalf("term %d begins with %#x", term, first)
+		}
+	}
+}

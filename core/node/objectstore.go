@@ -39,7 +39,7 @@ type Cold struct {
 
 	AutomaticBackups func() int64 // see cold.FlushStats
 
-	Repair leader.Options // the caller adds Documents, if Backups is set
+	Repair leader.Options // the caller adds Record, and Documents if Backups is set
 }
 
 // Damage returns the list of damage of the whole cluster.
@@ -112,7 +112,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	s.flusher = cold.NewFlusher(flushing)
 	s.AutomaticBackups = func() int64 { return int64(s.flusher.Stats().AutomaticBackups) }
 	s.Groups = s
-	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp, Notes: s}
+	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp, Commit: s.Commit}
 	if o.Cluster != nil {
 		s.Audit.Peers = o.Cluster.Peers
 	}
@@ -125,7 +125,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		Origin:     s.origin,
 		Heartbeats: true,
 		Log:        o.Logger,
-		Damage:     s.Damage,
+		Damage:     s.damage,
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (s *objectStore) useManifest(o *Options, roots objstore.Conditional, fenced
 	s.roots, s.guard = roots, fence.NewGuard(fenced)
 	s.Admission, s.Heartbeat.Store, s.Heartbeat.Fence = s.guard.Admission(), roots, s.guard
 	s.Obstacles = s.guard.Obstacles
-	s.Backups = &backup.Manager{Groups: s, Store: roots, Kick: func() { s.flusher.Kick() }, Origin: s.origin}
+	s.Backups = &backup.Manager{Groups: s, Store: roots, Kick: func() { s.flusher.Kick() }, Origin: s.origin, Unrecorded: s.unrecorded}
 	if o.Cluster != nil {
 		s.Heartbeat.Peers, s.Heartbeat.Ask = o.Cluster.Peers, o.Cluster.Statuses
 	}
@@ -183,14 +183,6 @@ func (s *objectStore) origin(ctx context.Context, id manifest.StoreIdentity, gro
 		origin.Inherit(inherited)
 	}
 	return origin, nil
-}
-
-// outdated makes readers of the object store ask a node about a stream that the last checkpoint
-// describes wrongly.
-func (s *objectStore) outdated(group uint32, name stream.Name, id uint64) {
-	if c := s.get(group); c != nil {
-		c.ended.Changed(name, id, s.Count())
-	}
 }
 
 // published reports whether the object store describes a group, if it describes any.
@@ -362,27 +354,26 @@ func (s *objectStore) Objects(group uint32) (ids []coldobject.ID) {
 	return ids
 }
 
-// Refers implements audit.Groups.
-func (s *objectStore) Refers(id coldobject.ID) bool { return len(s.Referring(id)) > 0 }
-
-// Referring implements audit.Notes. After a split, other groups than its owner may need an object.
-func (s *objectStore) Referring(id coldobject.ID) (groups []uint32) {
-	for _, g := range s.groups.All() {
-		if g.ID >= id.Group {
-			g.View(func(m *stream.Machine) {
-				if m.Refers(id.In(g.ID)) {
-					groups = append(groups, g.ID)
-				}
-			})
-		}
+// Replicas implements audit.Groups.
+func (s *objectStore) Replicas() (all []audit.Replica) {
+	for _, c := range s.all() {
+		all = append(all, c)
 	}
-	return groups
+	return all
 }
 
-// Damage implements audit.Notes.
-func (s *objectStore) Damage() (notes []cold.DamageNote) {
+// damage implements leader.Options.Damage.
+func (s *objectStore) damage() (notes []cold.DamageNote) {
 	for _, c := range s.all() {
 		notes = append(notes, c.Damage()...)
+	}
+	return notes
+}
+
+// unrecorded implements backup.Manager.Unrecorded.
+func (s *objectStore) unrecorded() (notes []cold.DamageNote) {
+	for _, c := range s.all() {
+		notes = append(notes, c.unrecorded.With(nil)...)
 	}
 	return notes
 }

@@ -65,12 +65,15 @@ func (o *observer) Applied(events []stream.Event, memory int64) {
 	}
 	o.forks.Applied(o.g)
 	o.saver.applied(o.g.ID)
+	if slices.ContainsFunc(events, func(e stream.Event) bool { return e.Gone || e.Outdated }) {
+		o.cold.ended.Applied(events, o.groups.Map().Groups())
+		events = without(events, func(e stream.Event) bool { return e.Outdated })
+		if slices.ContainsFunc(events, func(e stream.Event) bool { return e.Gone }) {
+			o.forks.Removed(o.g.ID)
+		}
+	}
 	if len(events) == 0 {
 		return
-	}
-	if slices.ContainsFunc(events, func(e stream.Event) bool { return e.Gone }) {
-		o.cold.ended.Applied(events, o.groups.Map().Groups())
-		o.forks.Removed(o.g.ID)
 	}
 	if !o.o.Engine.Durable() { // otherwise the journal reports appends to the pacer
 		var bytes uint64
@@ -88,7 +91,11 @@ func (o *observer) Applied(events []stream.Event, memory int64) {
 
 // forReaders returns the events that concern live readers.
 func forReaders(events []stream.Event) []stream.Event {
-	other := func(e stream.Event) bool { return e.Attributes }
+	return without(events, func(e stream.Event) bool { return e.Attributes })
+}
+
+// without is slices.DeleteFunc for a slice that must not change.
+func without(events []stream.Event, other func(stream.Event) bool) []stream.Event {
 	if slices.ContainsFunc(events, other) {
 		return slices.DeleteFunc(slices.Clone(events), other)
 	}

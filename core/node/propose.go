@@ -219,11 +219,6 @@ func (p *proposer) afterProposal(ctx context.Context, g *replica.Group, c *strea
 	if c.Op == stream.OpReturn {
 		p.store.flusher.Kick() // there may be garbage now
 	}
-	done, unknown := err == nil && r.Err == nil, errors.Is(err, group.ErrUnknownOutcome)
-	if c.Op == stream.OpTrim && !c.Automatic && (done || unknown) || c.Op == stream.OpPublish && (done && r.Closed || unknown) {
-		// A client may have trimmed the stream, or published a snapshot after its end.
-		p.store.outdated(g.ID, c.Name, c.ID)
-	}
 }
 
 // stamp fills in the time, whether a limit on streams is reached, and the grace period. The caller

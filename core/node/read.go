@@ -88,33 +88,28 @@ func (r *reader) viewSettled(ctx context.Context, g *replica.Group, name stream.
 // checks see the same state and time: after a renewal in between, an expiry that never happened
 // would seem settled.
 func viewOnce(g *replica.Group, name stream.Name, view func(m *stream.Machine, now int64) error) (unsettled bool, err error) {
-	if err := g.Fetch(name); err != nil {
-		return false, err
-	}
 	now := g.Now()
-	g.View(func(m *stream.Machine) {
+	failed := g.ViewStream(name, func(m *stream.Machine) {
 		err = view(m, now)
 		unsettled = err != nil && m.NeedsExpire(name, now)
 	})
-	return unsettled, err
+	return unsettled, cmp.Or(failed, err)
 }
 
 // expire expires or restores a stream if that is due by the leader's clock. It first refreshes its
 // estimate of that clock.
 func (r *reader) expire(ctx context.Context, g *replica.Group, name stream.Name) error {
 	if r.groups.Clustered() {
-		if err := g.Confirm(ctx); err != nil || !needsExpire(g, name) {
+		if err := g.Confirm(ctx); err != nil {
+			return err
+		}
+		now, needs := g.Now(), false
+		if err := g.ViewStream(name, func(m *stream.Machine) { needs = m.NeedsExpire(name, now) }); !needs {
 			return err
 		}
 	}
 	buggify.Delay("node: between finding a stream expired and proposing that")
 	return r.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpExpire, Name: name})
-}
-
-func needsExpire(g *replica.Group, name stream.Name) (needs bool) {
-	now := g.Now()
-	g.View(func(m *stream.Machine) { needs = m.NeedsExpire(name, now) })
-	return needs
 }
 
 // Read implements store.Reader.
@@ -220,10 +215,10 @@ func (r *reader) openPage(ctx context.Context, g *replica.Group, plan *stream.Pl
 // checkPinned returns an error if a stream was trimmed or deleted between planning and pinning. The
 // response has not begun yet, and would break after its first piece.
 func checkPinned(g *replica.Group, plan *stream.Plan) (err error) {
-	g.View(func(m *stream.Machine) {
+	failed := g.ViewStream(plan.Info.Name, func(m *stream.Machine) {
 		_, err = m.InheritedPlan(plan.Info.Name, plan.Info.ID, plan.From, plan.From)
 	})
-	return err
+	return cmp.Or(failed, err)
 }
 
 // begin plans the first piece of a page, and renews the stream's TTL if that is due.

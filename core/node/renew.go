@@ -61,7 +61,7 @@ func (r *reader) touch(ctx context.Context, g *replica.Group, info *stream.Info,
 	defer close(mine.done)
 	defer r.renewals.leave(incarnation{g, info.ID})
 	now, due := g.Now(), false
-	g.View(func(m *stream.Machine) {
+	mine.err = g.ViewStream(info.Name, func(m *stream.Machine) {
 		// A stream that is missing here was not renewed. The proposal follows it to the child of a
 		// split, or finds it gone.
 		_, err := m.Stat(info.Name, now)
@@ -78,7 +78,7 @@ func (r *reader) touch(ctx context.Context, g *replica.Group, info *stream.Info,
 func (r *reader) renewIfDue(ctx context.Context, g *replica.Group, name stream.Name, id uint64) {
 	var info stream.Info
 	due, now := false, g.Now()
-	g.View(func(m *stream.Machine) {
+	_ = g.ViewStream(name, func(m *stream.Machine) {
 		found, err := m.Stat(name, now)
 		info, due = found, err == nil && found.ID == id && m.NeedsTouch(name, now)
 	})

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,11 +44,14 @@ func (r *reader) seek(ctx context.Context, name stream.Name, id uint64, at strea
 func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
 	return retryIfTrimmed(func() (_ stream.Mark, from uint64, err error) {
 		var f stream.Found
-		view := func(m *stream.Machine) { f, err = m.Seek(name, id, at) }
-		g.View(view)
+		view := func() (err error) {
+			failed := g.ViewStream(name, func(m *stream.Machine) { f, err = m.Seek(name, id, at) })
+			return cmp.Or(failed, err)
+		}
+		err = view()
 		if errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrNotFound) {
 			if err = g.Confirm(ctx); err == nil {
-				g.View(view)
+				err = view()
 			}
 		}
 		if err != nil {

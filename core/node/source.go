@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,8 +117,8 @@ func (s *source) stat(ctx context.Context) (stream.Info, error) {
 		if g.Remote != nil {
 			return info, errOutdatedPlan
 		}
-		g.View(func(m *stream.Machine) { info, err = m.Stat(s.info.Name, g.Now()) })
-		return info, err
+		failed := g.ViewStream(s.info.Name, func(m *stream.Machine) { info, err = m.Stat(s.info.Name, g.Now()) })
+		return info, cmp.Or(failed, err)
 	})
 }
 
@@ -191,7 +192,7 @@ func (p planner) through(ctx context.Context, g *replica.Group, r *page.Range) (
 func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (plan page.Plan, err error) {
 	pin := p.objects.Pin(g.ID) // before the plan, so that no object of it is deleted
 	plan, err = locate(g, r)
-	if (err != nil || p.confirm) && !p.history && !r.Ahead {
+	if (err != nil || p.confirm) && !errors.Is(err, replica.ErrDiskStalled) && !p.history && !r.Ahead {
 		if err = g.Confirm(ctx); err == nil {
 			plan, err = locate(g, r)
 		}
@@ -226,7 +227,7 @@ func (p planner) remote(ctx context.Context, g *replica.Group, r *page.Range) (p
 }
 
 func locate(g *replica.Group, r *page.Range) (plan page.Plan, err error) {
-	g.View(func(m *stream.Machine) {
+	failed := g.ViewStream(r.Name, func(m *stream.Machine) {
 		var p stream.Plan
 		if p, err = m.InheritedPlan(r.Name, r.ID, r.From, r.To); err == nil && p.To < r.To {
 			err = errBehind
@@ -236,7 +237,7 @@ func locate(g *replica.Group, r *page.Range) (plan page.Plan, err error) {
 			plan.Ends = m.RecordEnds(r.Name, r.ID, r.From, r.To)
 		}
 	})
-	return plan, err
+	return plan, cmp.Or(failed, err)
 }
 
 const (
@@ -308,7 +309,7 @@ const fromMemory = 1 << 20
 // planCold plans the bytes from q.From on that are in cold objects.
 func planCold(g *replica.Group, q *forward.Query) (plan stream.Plan, err error) {
 	from := q.From.Position
-	g.View(func(m *stream.Machine) {
+	failed := g.ViewStream(q.Name, func(m *stream.Machine) {
 		plan, err = m.ColdPlan(q.Name, q.ID, from, from+q.Max)
 		if err == nil && plan.Info.Tail-from <= fromMemory {
 			plan, err = m.InheritedPlan(q.Name, q.ID, from, from+q.Max)
@@ -318,5 +319,5 @@ func planCold(g *replica.Group, q *forward.Query) (plan stream.Plan, err error) 
 	if n := len(spans); n > 0 && spans[n-1].Hot != nil {
 		spans = spans[:n-1]
 	}
-	return stream.Plan{From: from, Spans: spans}, err
+	return stream.Plan{From: from, Spans: spans}, cmp.Or(failed, err)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/core/base/buggify"
+	"ursula/core/base/formats"
 	"ursula/core/base/pacer"
 	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
@@ -133,7 +134,7 @@ func (h splitHost) checkChildren() error {
 			pending := parent.Child != nil && parent.Child.Group == id && !h.slots.HasSplit(g.ID, id)
 			if h.groups.Get(id) == nil && !pending {
 				return fmt.Errorf("group %d was split from group %d, but %s is missing or has no snapshot: "+
-					"put it back, or use `ursula ctl recover`", id, g.ID, datadir.GroupPath(h.o.Dir, id))
+					"put it back, or %s", id, g.ID, datadir.GroupPath(h.o.Dir, id), formats.Remedy)
 			}
 		}
 	}

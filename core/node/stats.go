@@ -28,6 +28,7 @@ type Stats struct {
 
 	Cached  int64 // entries of streams in memory
 	State   int64 // memory of these entries and of subscriptions
+	Lists   int64 // memory of the lists of cold objects, and of the outboxes
 	Index   index.Stats
 	Repairs int64 // number of index repairs
 
@@ -77,7 +78,7 @@ func (n *Node) Stats() Stats {
 		s.JournalLimit = n.journal.currentLimit()
 		s.Journal = n.journal.logs.Stats()
 		s.Cached, _ = n.indexer.cache.Entries()
-		s.State = n.indexer.cache.Memory()
+		s.State, s.Lists = n.indexer.cache.Memory(), n.indexer.cache.ListMemory()
 		s.Index, s.Repairs = n.indexer.tables.Stats(), n.indexer.repairs.Load()
 	}
 	return s

@@ -174,6 +174,14 @@ func (r subscriptionMetadata) Memory(home string) (used, limit int64) {
 	return r.used(), r.memory.subscriptionLimit(r.groups.CurrentHome(home))
 }
 
+// Stored implements subscription.Metadata.
+func (r subscriptionMetadata) Stored(home string) int64 {
+	if g := r.groups.At(r.groups.CurrentHome(home)); g.Remote == nil {
+		return g.Engine.Replica().MetadataBytes()
+	}
+	return 0
+}
+
 func (r subscriptionMetadata) used() (used int64) {
 	for _, g := range r.groups.All() {
 		used += g.Engine.Replica().SubscriptionMemory()

@@ -232,7 +232,7 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 		// A trim also frees the fork's private copy of its inherited bytes.
 		first = s.readExtra().start.Position
 	}
-	if len(s.refs()) == 0 && (int64(next.Size) <= coveredFrom(first) || added <= coveredFrom(max(first, old.At))) {
+	if s.refCount() == 0 && (int64(next.Size) <= coveredFrom(first) || added <= coveredFrom(max(first, old.At))) {
 		return 0
 	}
 	return added

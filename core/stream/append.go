@@ -50,6 +50,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	if s.writers != nil && m.featureVersion >= feature.Identity {
 		s.producers.expire(c.Now)
 	}
+	m.local.surplus.watch(s)
 	return s.versioned(r, len(c.Data) > 0), append(events, Event{
 		Name: s.name, ID: s.currentIncarnation(), From: from, To: s.tail, Data: stored, Closed: s.closed,
 	})

@@ -113,12 +113,15 @@ func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 		return false
 	}
 	seen := 0
-	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {
-		if name.Bucket() != bucket {
+	m.streams.ascendStreams(Name(bucket+"/"), func(s *state) bool {
+		if s.name.Bucket() != bucket {
 			return false
 		}
+		if s.absent {
+			return true
+		}
 		seen++
-		found = s.pending || s.readable(now) == nil && !name.isInternal() || seen == maxExamined
+		found = s.pending || s.readable(now) == nil && !s.name.isInternal() || seen == maxExamined
 		return !found
 	})
 	return found

@@ -79,5 +79,5 @@ func (m *Machine) ListChanged(prefix string, startName Name, after uint64, limit
 	if t.check(err) && t.check(invalid) {
 		cachedThrough([]byte(end))
 	}
-	return found, next
+	return found, next.pastRefRows()
 }

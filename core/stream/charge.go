@@ -34,7 +34,7 @@ const (
 // an internal stream. For PinnedDeleted, it reads no ordinary stream from the index.
 func (m *Machine) ListCharged(which Selection, prefix string, startName Name, now int64, maxEntries int) (found []Info, next Name) {
 	next = m.streams.step(which == PinnedDeleted, prefix, startName, maxEntries, func(s *state) {
-		if which == AllCharged || len(s.refs()) > 0 && s.isGone(now) {
+		if which == AllCharged || s.refCount() > 0 && s.isGone(now) {
 			info := s.info()
 			info.Touched, info.Charge = s.touched, m.charge(s, now)
 			found = append(found, info)
@@ -61,7 +61,7 @@ func (m *Machine) charge(s *state, now int64) *Charge {
 	extra := s.readExtra()
 	c := &Charge{
 		Bytes: s.stored(), MetadataBytes: s.overhead().MetadataBytes,
-		Pending: s.pending, Deleted: s.isGone(now), ForkCount: len(extra.refs),
+		Pending: s.pending, Deleted: s.isGone(now), ForkCount: s.refCount(),
 	}
 	c.Expired = c.Deleted && !s.deleted
 	c.Pinned = c.ForkCount > 0 && (c.Deleted || extra.start != extra.first)
@@ -91,9 +91,9 @@ func (t *streamSet) step(onlyRetained bool, prefix string, startName Name, maxEn
 		return true
 	}
 	if onlyRetained {
-		t.ascendRetained(startName, examine)
+		withoutRefRows(t.ascendRetained, startName, examine)
 	} else {
-		t.ascend(startName, 0, examine)
+		t.ascendStreams(startName, examine)
 	}
 	return next
 }

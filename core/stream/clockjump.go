@@ -26,6 +26,7 @@ func (m *Machine) use(s *state, now int64) {
 		s.producers.capIdleGap(s.touched, now)
 	}
 	s.touched = max(s.touched, now)
+	m.restartProducerExpiry(s)
 }
 
 // producerTime returns the time that the producer of the append c gets as its last use.

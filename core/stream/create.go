@@ -103,7 +103,7 @@ func (m *Machine) newState(c *Command) *state {
 // replaceable reports whether a new stream may replace s under the same name. That is so if s has
 // expired, is not soft-deleted, and has no forks.
 func (s *state) replaceable(now int64) bool {
-	return len(s.refs()) == 0 && !s.deleted && (s.expiredAt != 0 || s.expired(now))
+	return s.refCount() == 0 && !s.deleted && (s.expiredAt != 0 || s.expired(now))
 }
 
 // matchExisting returns the result of an OpCreate for a name that is taken. The command succeeds if

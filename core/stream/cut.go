@@ -188,15 +188,13 @@ func (c *Cut) Refers(id uint64) bool {
 	return ok
 }
 
-// State returns the group's counters, such as its highest incarnation, and the fork references that
-// it must still release (Machine.outbox). A checkpoint needs these in addition to the streams, cold
-// objects and metadata entries. The result uses the item encoding of a Raft snapshot.
-func (c *Cut) State() []byte {
-	return items(func(e *itemWriter) {
-		c.snapshot.writeCounters(e)
-		c.snapshot.writeReleases(e)
-	})
-}
+// State returns the group's counters, such as its highest incarnation. A checkpoint needs these in
+// addition to the streams, cold objects and metadata entries. The result uses the item encoding of
+// a Raft snapshot.
+//
+// It omits the outbox, which clients can fill beyond the size of a root. Every restore derives the
+// references from the forks that it finds (see Reconcile), so it has nothing to release.
+func (c *Cut) State() []byte { return items(c.snapshot.writeCounters) }
 
 // MetadataVersion returns a number that changes whenever any metadata entry changes.
 func (c *Cut) MetadataVersion() uint64 { return c.snapshot.counters[3] }

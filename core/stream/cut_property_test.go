@@ -59,7 +59,7 @@ func (x *experiment) checkRebuilt(t *rapid.T, c *Cut) {
 	m := r.Machine(func(object uint64) int64 { return int64(len(x.cold[x.machine.key(object)])) })
 	// These come from the machine, not from the checkpoint.
 	m.garbage, m.time, m.lastObject = x.machine.garbage, x.machine.time, x.machine.lastObject
-	m.child, m.shared = x.machine.child, x.machine.shared
+	m.child, m.shared, m.outbox = x.machine.child, x.machine.shared, copyTree(&x.machine.outbox)
 	for _, l := range m.shared {
 		for _, id := range l.objects {
 			if !m.Refers(id) {

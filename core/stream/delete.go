@@ -24,7 +24,7 @@ func (m *Machine) delete(c *Command, events []Event) (Result, []Event) {
 // retire removes a stream if no fork reads it, and otherwise soft-deletes it.
 func (m *Machine) retire(s *state) {
 	switch {
-	case len(s.refs()) == 0:
+	case s.refCount() == 0:
 		m.remove(s)
 	case !s.deleted:
 		m.dropFold(s)
@@ -38,6 +38,7 @@ func (m *Machine) retire(s *state) {
 		s.deleted, s.expiredAt = true, 0
 		m.local.overheads.countStream(s, 1)
 		m.local.deadlines.unwatch(m, s)
+		m.local.surplus.watch(s)
 	}
 }
 

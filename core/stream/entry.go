@@ -84,7 +84,7 @@ func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	s.streams.eachRetained(func(st *state) bool {
 		switch extra := st.readExtra(); {
 		case st.name.isForkCopy():
-		case st.deleted, len(extra.refs) > 0 && extra.start != extra.first:
+		case st.deleted, st.refCount() > 0 && extra.start != extra.first:
 			visit(st.name, ForForks)
 		case st.expiredAt != 0:
 			visit(st.name, ForGrace)

@@ -18,13 +18,14 @@ import (
 const clockCorrection = 60 * 1000
 
 // expire applies OpExpire: it records whether a stream has expired, and removes it after its grace
-// period. It does nothing if neither step is due at the command's timestamp.
+// period. It also expires the producers of a closed stream. It does nothing if no step is due at
+// the command's timestamp.
 func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok {
 		return Result{}, events
 	}
-	s, events = m.recordExpiry(s, c.Now, events)
+	s, events = m.recordExpiry(m.expireProducers(s, c.Now), c.Now, events)
 	if s.expiredAt != 0 && c.Now-s.expiredAt >= s.grace(c.Grace) {
 		m.retire(m.mutable(s))
 	}
@@ -137,7 +138,7 @@ const AllOffsets = math.MaxUint64
 // cluster may have seen other bytes at the same positions.
 func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
-	m.updateAll(func(*state) bool { return true }, func(s *state) {
+	m.updateAll(func(s *state) bool { return !s.name.isRefRow() }, func(s *state) {
 		m.lastStream += MaxGroups
 		position, ok := unsureFrom[s.name]
 		if position == AllOffsets {

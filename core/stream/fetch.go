@@ -36,7 +36,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 		return nil
 	}
 	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
-		f = m.fetch(f, c.Name)
+		f = m.fetch(m.fetch(f, c.Name), m.neededRefRow(c))
 		for i := range c.Appends {
 			f = m.fetch(f, c.Appends[i].Name)
 		}
@@ -75,6 +75,7 @@ func (m *Machine) fetch(f *Fetch, name Name) *Fetch {
 		return f
 	}
 	if s, cached := tree(&m.streams.cache).Get(name); cached {
+		m.streams.large.use(name)
 		for _, internal := range s.internalStreams() {
 			f = m.fetch(f, internal)
 		}

@@ -33,25 +33,30 @@ func (m *Machine) flush(c *Command) Result {
 		for _, d := range f.Divisions {
 			m.divideRange(d)
 		}
+		var replaced replacement
 		for i := range f.Ranges {
-			if r := &f.Ranges[i]; m.flushRange(f.Object, r) {
+			if r := &f.Ranges[i]; m.flushRange(f.Object, r, &replaced) {
 				o.count(r.Name, r.To-r.From, 1)
 			}
 		}
+		replaced.finish(m)
 	}
 	m.updateObject(f.Object, o)
 	return Result{}
 }
 
 // flushRange records the location of one range, and reports whether it accepted the range.
-func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
+func (m *Machine) flushRange(object uint64, r *FlushedRange, replaced *replacement) bool {
+	if !replaced.continuesWith(r) {
+		replaced.finish(m)
+	}
 	s, ok := m.incarnation(r.Name, r.ID)
 	if !ok || r.To <= r.From || r.To > s.tail {
 		invariants.Mark("stream: a stream is removed while its bytes are being flushed")
 		return false
 	}
 	if r.From != s.flushed() {
-		return m.replaceRanges(s, object, r)
+		return m.replaceRanges(s, object, r, replaced)
 	}
 	// Use unshared instead of mutable, because a flush need not mark s as changed for the next
 	// checkpoint. Either the last checkpoint already has these bytes, or they were appended after
@@ -69,7 +74,7 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 // replaceRanges replaces consecutive flushed ranges of a stream by the single range r, after a
 // compaction. It returns false unless r starts and ends at boundaries of existing ranges. Flushed
 // bytes that are still in memory stay there.
-func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
+func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange, replaced *replacement) bool {
 	first, start := s.coldFrom(r.From)
 	last, _ := s.coldFrom(r.To - 1)
 	if first == len(s.cold) || last == len(s.cold) || start != r.From || s.cold[last].to != r.To {
@@ -77,10 +82,44 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	}
 	s = m.mutable(s)
 	m.unlink(s, first, last+1)
-	cached := s.cachedRanges()
-	s.cold = slices.Concat(s.cold[:first], []coldRange{{r.To, object, r.Offset, s.cold[last].records}}, s.cold[last+1:])
-	m.local.cached.addDead(cached-s.cachedRanges(), m.isCached)
+	if replaced.stream == nil {
+		*replaced = replacement{stream: s, ranges: make([]coldRange, 0, len(s.cold)-(last-first))}
+	}
+	replaced.ranges = append(replaced.ranges, s.cold[replaced.next:first]...)
+	replaced.ranges = append(replaced.ranges, coldRange{r.To, object, r.Offset, s.cold[last].records})
+	replaced.next = last + 1
 	return true
+}
+
+// replacement builds the new list of a stream's ranges, because Raft snapshots share the old one. A
+// compaction may replace thousands of ranges of one stream, and the list is copied once for all of
+// them.
+type replacement struct {
+	stream *state      // nil if no list is being built
+	ranges []coldRange // takes the place of stream.cold[:next]
+	next   int
+}
+
+// continuesWith reports whether r is among the stream's flushed bytes that follow those replaced so
+// far. The old list is still correct there.
+func (p *replacement) continuesWith(r *FlushedRange) bool {
+	s := p.stream
+	return s != nil && s.name == r.Name && s.cold[p.next-1].to <= r.From && r.From < s.flushed()
+}
+
+// finish gives the stream its new list, if there is one.
+func (p *replacement) finish(m *Machine) {
+	s := p.stream
+	if s == nil {
+		return
+	}
+	cached := s.cachedRanges()
+	s.cold = append(p.ranges, s.cold[p.next:]...)
+	if cap(s.cold) > len(s.cold)+len(s.cold)/4 { // the entry's footprint counts only the length
+		s.cold = slices.Clone(s.cold)
+	}
+	m.local.cached.addDead(cached-s.cachedRanges(), m.isCached)
+	*p = replacement{}
 }
 
 // divideRange divides a flushed range in two. It ignores a position that is not inside a range, and
@@ -114,9 +153,9 @@ func (m *Machine) divideRange(d Division) {
 // sweep applies OpSweep: it removes the given cold objects from the garbage list, after they were
 // deleted from the object store.
 func (m *Machine) sweep(objects []uint64) Result {
-	left := make([]uint64, 0, len(m.garbage))
+	left, swept := make([]uint64, 0, len(m.garbage)), slices.Sorted(slices.Values(objects))
 	for _, id := range m.garbage {
-		if !slices.Contains(objects, id) {
+		if _, found := slices.BinarySearch(swept, id); !found {
 			left = append(left, id)
 		}
 	}
@@ -143,15 +182,38 @@ func (s *Snapshot) ObjectSize(id uint64) int64 {
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
 func (s *Snapshot) Objects() []uint64 { return tree(&s.objects).Keys() }
 
-// Needs reports whether the state still needs a stream's bytes from the given position on. That is
+// Needs answers many questions about the bytes that a Snapshot still needs. It decodes a large
+// entry only once, although a long stream has ranges in each of many objects.
+type Needs struct {
+	*Snapshot
+	large map[Name]storedFrom
+}
+
+// storedFrom is the incarnation of a stream, and the position of its first stored byte.
+type storedFrom struct{ id, position uint64 }
+
+// From reports whether the state still needs a stream's bytes from the given position on. That is
 // so if both hold:
 //   - The stream exists with the given incarnation. A soft-deleted stream counts.
 //   - No trim has freed bytes at or after that position.
 //
-// A damaged index can also make Needs return false, so check Err after a false result.
-func (s *Snapshot) Needs(name Name, id, from uint64) bool {
-	st, ok := s.streams.Get(name)
-	return ok && st.id == id && st.readExtra().start.Position <= from
+// A damaged index can also make From return false, so check Err after a false result.
+func (n *Needs) From(name Name, id, from uint64) bool {
+	const largeBytes = 16 << 10
+	stored, known := n.large[name]
+	if !known {
+		s, ok := n.streams.Get(name)
+		if !ok {
+			return false
+		}
+		if stored = (storedFrom{s.id, s.readExtra().start.Position}); s.footprint() > largeBytes {
+			if n.large == nil {
+				n.large = make(map[Name]storedFrom)
+			}
+			n.large[name] = stored
+		}
+	}
+	return stored.id == id && stored.position <= from
 }
 
 // Live describes the part of one cold object that is still in use: the flushed ranges in it that
@@ -166,7 +228,7 @@ type Live struct {
 func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 	tree(&s.objects).Scan(func(id uint64, o object) bool {
 		if o.ranges > 0 {
-			visit(id, Live{o.ranges, o.bytes, o.names})
+			visit(id, Live{int(o.ranges), o.bytes, o.names})
 		}
 		return true
 	})
@@ -175,7 +237,7 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 // LiveIn returns the part of a cold object that this group's streams use.
 func (s *Snapshot) LiveIn(id uint64) Live {
 	o, _ := tree(&s.objects).Get(id)
-	return Live{o.ranges, o.bytes, o.names}
+	return Live{int(o.ranges), o.bytes, o.names}
 }
 
 // Flushed returns the flushed part of a stream, or nil if there is no such stream. Check Err after
@@ -225,7 +287,7 @@ func (s *Snapshot) EachFragmented(visit func(*Flushed) bool) {
 }
 
 func (f *Flushed) describe(s *state) *Flushed {
-	*f = Flushed{s.name, s.id, s.begin().Position, f.Extents[:0], s.created, s.touched}
+	*f = Flushed{s.name, s.id, s.begin().Position, slices.Grow(f.Extents[:0], len(s.cold)), s.created, s.touched}
 	for _, r := range s.cold {
 		f.Extents = append(f.Extents, Extent{To: r.to, Object: r.object, Offset: r.offset})
 	}
@@ -243,6 +305,10 @@ func (f *Flushed) describe(s *state) *Flushed {
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32
+
+// FirstRandomCounter is the lowest number at which a leader begins to count the objects of its
+// term. Lower ones may be from release 0.6 or earlier, which began at 0.
+const FirstRandomCounter = 1 << 22
 
 const (
 	foreign = 1 << 63 // set for an object of another group

@@ -45,6 +45,32 @@ func MetadataMemory(key string, value []byte) int64 {
 // SubscriptionMemory returns the sum of MetadataMemory over the group's metadata entries.
 func (m *Machine) SubscriptionMemory() int64 { return m.local.metadata }
 
+// storedMetadata is an upper bound of the size of a subscription's metadata entry in Cut.Metadata.
+// Other entries count as 0, as in MetadataMemory.
+func storedMetadata(key string, value []byte) int64 {
+	if MetadataMemory(key, value) == 0 {
+		return 0
+	}
+	const framing = 20 // the item's header, two lengths and the version
+	return int64(len(key)+len(value)) + framing
+}
+
+// MetadataBytes returns an upper bound of what subscriptions take in Cut.Metadata.
+func (m *Machine) MetadataBytes() int64 { return m.local.metadataBytes }
+
+// objectBytes is the memory of a cold object in Machine.objects. Objects arrive in ascending order,
+// which leaves the nodes of the B-tree half full.
+const objectBytes = 100
+
+// ListMemory estimates the memory of the group's lists of cold objects, and of its outbox. The
+// ranges in those objects count as parts of their streams' entries.
+//
+// It counts against no limit. A refusal would free none of it, and would stop a node that runs with
+// the same data on release 0.8.
+func (m *Machine) ListMemory() int64 {
+	return int64(tree(&m.objects).Len())*objectBytes + int64(cap(m.garbage))*8 + m.local.outbox
+}
+
 // stateMemory estimates the memory of the cached stream entries and of the subscriptions.
 func (m *Machine) stateMemory() int64 {
 	t := &m.streams
@@ -55,6 +81,7 @@ func (m *Machine) stateMemory() int64 {
 func (l *local) countEntry(key string, value []byte, sign int64) {
 	l.overheads.countEntry(key, value, sign)
 	l.metadata += sign * MetadataMemory(key, value)
+	l.metadataBytes += sign * storedMetadata(key, value)
 }
 
 // ExcessLimit returns a cache's memory budget for unusually large stream entries, in bytes. Only
@@ -68,21 +95,35 @@ type Excess struct {
 	// Pinned is the excess of streams with unflushed bytes, and of forks being created; these must
 	// stay cached.
 	Pinned int64
+	Kept   int64 // excess of the entries that spills leave in the cache (see LargeEntry)
 }
 
 // Excess returns the memory that large stream entries in the cache take beyond the ordinary size.
-func (m *Machine) Excess() Excess { return m.streams.excess }
+func (m *Machine) Excess() Excess {
+	e := m.streams.excess // counts kept entries as idle
+	e.Idle, e.Kept = e.Idle-m.streams.large.kept, m.streams.large.kept
+	return e
+}
+
+// excess returns the memory that a stream entry takes beyond ordinaryBytes; it may be negative.
+func (s *state) excess() int64 { return int64(s.footprint() - ordinaryBytes) }
+
+// addExcess adds a cached entry to the totals.
+func (t *streamSet) addExcess(s *state) {
+	t.large.largest = max(t.large.largest, t.excess.add(s, 1))
+}
 
 // add adds the memory that a stream entry takes beyond ordinaryBytes, or subtracts it if sign is
-// -1.
-func (e *Excess) add(s *state, sign int64) {
-	switch bytes := int64(s.footprint() - ordinaryBytes); {
+// -1. It returns state.excess.
+func (e *Excess) add(s *state, sign int64) (bytes int64) {
+	switch bytes = s.excess(); {
 	case bytes <= 0:
 	case s.mustStayCached():
 		e.Pinned += sign * bytes
 	default:
 		e.Idle += sign * bytes
 	}
+	return bytes
 }
 
 // footprint estimates the memory of a stream entry in bytes, without the stream's data. It takes
@@ -152,7 +193,8 @@ func (t *streamSet) set(s *state) *state {
 	default:
 		t.excess.add(old, -1)
 	}
-	t.excess.add(s, 1)
+	t.large.forget(s.name)
+	t.addExcess(s)
 	return old
 }
 
@@ -174,18 +216,18 @@ func (t *streamSet) endCommand() {
 	for _, s := range t.changing {
 		if s.changing {
 			s.changing = false
-			t.excess.add(s, 1)
+			t.addExcess(s)
 		}
 	}
 	clear(t.changing)
 	t.changing, t.inCommand = t.changing[:0], false
 }
 
-// countExcess recomputes the Excess memory from all cached entries.
-func (t *streamSet) countExcess() (e Excess) {
+// recountExcess recomputes the totals of addExcess from all cached entries.
+func (t *streamSet) recountExcess() {
+	t.excess, t.large.largest = Excess{}, 0
 	tree(&t.cache).Scan(func(_ Name, s *state) bool {
-		e.add(s, 1)
+		t.addExcess(s)
 		return true
 	})
-	return e
 }

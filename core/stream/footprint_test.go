@@ -5,7 +5,18 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ursula/core/base/feature"
 )
+
+// countExcess computes the Excess memory from all cached entries.
+func (t *streamSet) countExcess() (e Excess) {
+	tree(&t.cache).Scan(func(_ Name, s *state) bool {
+		e.add(s, 1)
+		return true
+	})
+	return e
+}
 
 func TestExcessFollowsWhatMakesAnEntryLarge(t *testing.T) {
 	const name, parts, least = "v1/s", 100, 100 * 32
@@ -25,6 +36,7 @@ func TestExcessFollowsWhatMakesAnEntryLarge(t *testing.T) {
 		},
 	} {
 		m := NewMachine(0)
+		m.featureVersion = feature.ReferenceRows - 1 // references are still inline
 		m.UseIndex(newIndex(1))
 		apply := func(c *Command) Result {
 			r, _ := m.Apply(c, nil)
@@ -66,5 +78,23 @@ func TestReadingASnapshotKeepsFewLargeEntries(t *testing.T) {
 	}
 	if cached, _ := m.Cached(); m.Streams() != 200 || cached > minExcess/MaxAttributes+2 {
 		t.Errorf("%d of %d entries are in memory", cached, m.Streams())
+	}
+}
+
+func TestTheLargestExcessIsKnownAfterASplit(t *testing.T) {
+	m := NewMachine(0)
+	m.UseIndex(newIndex(100))
+	for i := range 20 {
+		m.Apply(&Command{Op: OpCreate, Name: Name(fmt.Sprint("v1/", i)), Attributes: make([]byte, 4000), Expiry: Forever()}, nil)
+	}
+	if r, _ := m.Apply(&Command{Op: OpSplit, Group: 1}, nil); r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	child, err := m.Child().Machine()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m.LargestExcess() < 3000 || child.LargestExcess() < 3000 {
+		t.Errorf("the largest excess is %d in the parent, and %d in the child", m.LargestExcess(), child.LargestExcess())
 	}
 }

@@ -2,7 +2,6 @@ package stream
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"ursula/core/base/feature"
@@ -31,7 +30,7 @@ import (
 // answer.
 func (m *Machine) retain(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
-	if ok && slices.Contains(s.refs(), c.Ref) {
+	if ok && m.hasRef(s, c.Ref) {
 		invariants.Mark("stream: a fork asks again for a reference that it has")
 		return Result{Info: s.infoPointer()}
 	}
@@ -48,8 +47,7 @@ func (m *Machine) retain(c *Command) Result {
 	case c.First.Position < s.readExtra().start.Position:
 		return Result{Err: ErrTrimmed}
 	}
-	extra := s.editExtra()
-	extra.refs = append(extra.refs, strings.Clone(c.Ref))
+	m.addRef(s, c.Ref)
 	return Result{Info: s.infoPointer()}
 }
 
@@ -62,8 +60,7 @@ func (m *Machine) release(c *Command) Result {
 		return Result{}
 	}
 	s = m.mutable(s)
-	extra := s.editExtra()
-	extra.refs = slices.DeleteFunc(extra.refs, func(ref string) bool { return ref == c.Ref })
+	m.removeRef(s, c.Ref)
 	if s.deleted {
 		invariants.Mark("stream: a fork releases a deleted source")
 		m.retire(s)
@@ -136,9 +133,9 @@ func (f *Fork) clone() *Fork {
 // becomes an ordinary stream that starts with those bytes, and their offsets stay valid.
 // DetachForks returns the names of the rescued streams, except soft-deleted ones.
 //
-// Call it before Reconcile, with the same groups.
+// Call it between SeverForks and Reconcile, with the same groups.
 func DetachForks(groups []*Machine, groupOf func(Name) int) []Name {
-	d := &detachment{reconciliation: reconciliation{groups: groups, groupOf: groupOf}}
+	d := &detachment{reconciliation: newReconciliation(groups, groupOf)}
 	for _, m := range groups {
 		m.adoptCopies()
 	}
@@ -149,8 +146,16 @@ func DetachForks(groups []*Machine, groupOf func(Name) int) []Name {
 }
 
 type detachment struct {
-	reconciliation
+	*reconciliation
 	detached []Name
+}
+
+// rescueSource is rescue for the source of a fork. A second rescue would have the same result.
+func (d *detachment) rescueSource(o *outline) bool {
+	if !o.known {
+		o.known, o.survives = true, d.rescue(o.name)
+	}
+	return o.survives
 }
 
 // rescue rescues the named stream if that is needed and possible, and reports whether the stream
@@ -170,13 +175,14 @@ func (d *detachment) rescue(name Name) bool {
 	if s.pending || s.fork == nil {
 		return !s.pending
 	}
-	if source := d.source(s); source != nil && d.rescue(source.name) && d.source(s) != nil {
+	if source := d.source(s); source != nil && d.rescueSource(source) && d.source(s) != nil {
 		return true
 	}
 	if s.tail == s.base() {
 		return false
 	}
 	m.detach(m.mutable(s))
+	d.forget(name)
 	if !s.deleted {
 		d.detached = append(d.detached, s.name)
 	}

@@ -221,11 +221,6 @@ func (m *Machine) leaveSource(s *state) {
 	}
 }
 
-func (m *Machine) queueRelease(f *Fork) {
-	m.lastOutbox++
-	tree(&m.outbox).Set(m.lastOutbox, f)
-}
-
 // Chunk builds the next OpCopy for a fork that is copying its inherited bytes. The command's data
 // ends at a record boundary, so that the copy has the same records as the source.
 type Chunk struct {
@@ -285,7 +280,7 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 // soft-deleted stream, which is enough to tell the caller that forks still read from the bucket.
 func (s *Snapshot) Leftovers(bucket string, now int64, limit int, more func() bool) (found []Info) {
 	pinned := false
-	s.streams.ascend(Name(bucket+"/"), 0, func(st *state) bool {
+	s.streams.ascendStreams(Name(bucket+"/"), func(st *state) bool {
 		switch {
 		case st.name.Bucket() != bucket, !more():
 			return false

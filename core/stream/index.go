@@ -36,6 +36,9 @@ type Index struct {
 	// Fits, if not nil, is called while a snapshot is read, with its unflushed bytes so far, and
 	// the memory of its stream entries and subscriptions. Its error ends the reading.
 	Fits func(unflushed, state int64) error
+	// Unfetched, if not nil, is called when a machine has to look a stream up itself, and so
+	// blocks, because no Fetch has loaded it. Tests use it.
+	Unfetched func(Name)
 }
 
 // Tables stores index tables. Both methods give the caller a counted reference to the table, and
@@ -146,7 +149,7 @@ func (s *state) secondaryKeys() (keys [][]byte) {
 
 func (s *state) isFragmented() bool { return len(s.cold) > FewRanges }
 
-func (s *state) isRetained() bool { return s.fork != nil || len(s.refs()) > 0 || !s.isLive() }
+func (s *state) isRetained() bool { return s.fork != nil || s.refCount() > 0 || !s.isLive() }
 
 // appendRow encodes the value that the index stores for a stream: the log indexes of its last
 // change and last flush, followed by its state. A tombstone has no state.

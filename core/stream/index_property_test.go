@@ -114,6 +114,9 @@ func (c *memoryCursor) Close() error { return c.table.err }
 func (x *experiment) spill(t *rapid.T) {
 	if x.spilling == nil {
 		o := x.spillOptions(t)
+		o.KeepAbove = rapid.SampledFrom([]int{0, 1, 400}).Draw(t, "keep above")
+		release := rapid.Bool().Draw(t, "release")
+		x.machine.EachLarge(func(e *LargeEntry, used bool) { x.machine.Keep(e, used || !release) })
 		switch {
 		case x.merging != nil && rapid.IntRange(0, 3).Draw(t, "leave") > 0:
 			o.Leave = x.merging.Newest()
@@ -178,7 +181,19 @@ func (m *Machine) countOverheads() (all overheads) {
 
 // checkTotals counts anew what spares the machine a scan of its index.
 func checkTotals(t *rapid.T, m *Machine) {
-	if counted := m.streams.countExcess(); counted != m.Excess() {
+	counted := m.streams.countExcess()
+	m.EachLarge(func(e *LargeEntry, _ bool) {
+		if s, _ := m.streams.cached(e.Name()); s != e.state || s.generation != 0 {
+			t.Fatalf("the large entry of %s is not the cached one", e.Name())
+		}
+		if e.kept {
+			counted.Idle, counted.Kept = counted.Idle-e.Excess(), counted.Kept+e.Excess()
+		}
+	})
+	if outbox := m.countOutbox(); outbox != m.local.outbox {
+		t.Fatalf("the outbox takes %d bytes, counted %d", m.local.outbox, outbox)
+	}
+	if counted != m.Excess() {
 		t.Fatalf("the excess is %+v, counted %+v", m.Excess(), counted)
 	}
 	if p := m.streams.prepared; p != nil && p.ready {

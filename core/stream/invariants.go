@@ -68,7 +68,7 @@ func (r *remainder) add(m *Machine) {
 		return true
 	})
 	tree(&m.objects).Scan(func(_ uint64, o object) bool {
-		r.ranges, r.rangeBytes = r.ranges+o.ranges, r.rangeBytes+o.bytes
+		r.ranges, r.rangeBytes = r.ranges+int(o.ranges), r.rangeBytes+o.bytes
 		return true
 	})
 	m.streams.eachCached(func(s *state) {
@@ -163,10 +163,12 @@ func (m *Machine) checkSubscriptionMemory() {
 	if tree(&m.metadata).Len() > maxRecounted {
 		return
 	}
-	var sum int64
+	var sum, stored int64
 	tree(&m.metadata).Scan(func(key string, e metadataEntry) bool {
 		sum += MetadataMemory(key, e.value)
+		stored += storedMetadata(key, e.value)
 		return true
 	})
 	invariants.Check(sum == m.local.metadata, "the memory of subscriptions is the sum over their metadata entries")
+	invariants.Check(stored == m.local.metadataBytes, "the stored size of metadata is the sum over its entries")
 }

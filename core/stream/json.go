@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -47,6 +48,17 @@ func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 // CutJSON takes JSON in stored form, and returns its length up to the end of the last complete
 // message. The result is 0 if no message ends in it.
 func CutJSON(stored []byte) int { return bytes.LastIndexByte(stored, '\n') + 1 }
+
+// MaxProvenMessage is the size of the largest message that BeginsWithMessage recognizes.
+const MaxProvenMessage = 1 << 20
+
+// BeginsWithMessage reports whether some JSON in stored form provably begins with a whole message,
+// whatever precedes it. Only an object or an array is proof: the rest of a message never is a valid
+// one, because its brackets or its quotes are unbalanced.
+func BeginsWithMessage(stored []byte) bool {
+	message, _, ends := bytes.Cut(stored[:min(len(stored), MaxProvenMessage)], []byte(messageEnd))
+	return ends && len(message) > 0 && (message[0] == '{' || message[0] == '[') && json.Valid(message)
+}
 
 // AppendMessageEnds appends to dst the stream position at which each message in the given bytes
 // ends. The argument at is the stream position of the first byte.

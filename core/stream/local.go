@@ -11,16 +11,19 @@ type local struct {
 	dirty     lazyQueue[dirtyStream]
 	cached    lazyQueue[cachedRange]
 	deadlines deadlines
+	surplus   surplusQueue
 	expired   int // expired streams in their grace period
 	// internal counts the internal streams, which hold stream snapshots and forks' copies of
 	// inherited bytes.
-	internal   int
-	overheads  overheads
-	metadata   int64 // sum of MetadataMemory
-	pins       map[uint64]*pin
-	media      mediaTypes
-	lastTicket uint64
-	scanned    scanned
+	internal      int
+	overheads     overheads
+	metadata      int64 // sum of MetadataMemory
+	metadataBytes int64 // sum of storedMetadata
+	outbox        int64 // sum of releaseMemory
+	pins          map[uint64]*pin
+	media         mediaTypes
+	lastTicket    uint64
+	scanned       scanned
 	// unspilled is the number of entries left in the cache when spillBatch last moved idle ones to
 	// disk.
 	unspilled   int
@@ -105,6 +108,7 @@ func (l *local) forget(m *Machine, s *state) {
 	if s.name.isInternal() {
 		l.internal--
 	}
+	l.surplus.unwatch(s.name)
 	l.memory -= int64(s.hot.Size())
 	l.unflushed -= s.unflushed()
 	if s.ticket != 0 {
@@ -173,9 +177,11 @@ func (l *local) rebuildVisiting(m *Machine, visit func(*state)) {
 // queue goes through the cached streams. It adds them to the totals of memory and unflushed bytes,
 // and puts them into the flush queue and the deadline queue as needed.
 func (l *local) queue(m *Machine) {
-	m.streams.excess = m.streams.countExcess()
+	m.streams.recountExcess()
+	l.outbox = m.countOutbox()
 	m.streams.eachCached(func(s *state) {
 		l.memory += int64(s.hot.Size())
+		l.surplus.watch(s)
 		if n := s.unflushed(); n > 0 {
 			l.grew(s, int(n), 0)
 		}

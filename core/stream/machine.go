@@ -61,10 +61,10 @@ type Machine struct {
 	local local // derived, never replicated
 }
 
-// object is a cold object that the group's state references.
+// object is a cold object that the group's state references. Its size determines objectBytes.
 type object struct {
-	ranges  int // number of flushed ranges in it that streams still reference
-	sharers int // number of child groups that also reference it
+	ranges  int32 // number of flushed ranges in it that streams still reference
+	sharers int32 // number of child groups that also reference it
 	size    int64
 
 	// The following fields can be recomputed from the streams. Compaction of cold objects uses
@@ -79,7 +79,7 @@ type object struct {
 // count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the
 // range's stream, and bytes is the range's length.
 func (o *object) count(name Name, bytes uint64, sign int64) {
-	o.ranges += int(sign)
+	o.ranges += int32(sign)
 	o.bytes += sign * int64(bytes)
 	o.names += sign * int64(len(name))
 }
@@ -235,7 +235,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	case OpAbandon:
 		return m.abandon(c), events
 	case OpSettle:
-		tree(&m.outbox).Delete(c.Outbox)
+		m.settle(c.Outbox)
 		return Result{}, events
 	case OpFlush:
 		return m.flush(c), events

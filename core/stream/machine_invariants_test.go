@@ -301,8 +301,8 @@ func (x *experiment) checkObjects(t *rapid.T, m *Machine) {
 	}
 	known := map[uint64]int{}
 	tree(&m.objects).Scan(func(id uint64, o object) bool {
-		known[id] = o.ranges + o.sharers
-		if o.ranges != ranges[id] || o.sharers != shared[id] || known[id] == 0 {
+		known[id] = int(o.ranges + o.sharers)
+		if int(o.ranges) != ranges[id] || int(o.sharers) != shared[id] || known[id] == 0 {
 			t.Fatalf("object %d has %d ranges and is lent %d times, the state says %+v", id, ranges[id], shared[id], o)
 		}
 		return true

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"ursula/integration/lib/testtier"
 )
 
 // TestMachineBehavesLikeItsModel runs random commands against a machine, a twin
@@ -17,6 +19,7 @@ import (
 // The twin is replaced by a restored snapshot now and then; the machine evicts
 // memory and has an index, and the twin does not: none of that may make a difference.
 func TestMachineBehavesLikeItsModel(t *testing.T) {
+	testtier.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
 		x := newExperiment(rapid.SampledFrom([]string{"text/plain", "application/json"}).Draw(t, "type"))
 		for range 5 { // long histories: an object needs many steps to become garbage
@@ -246,9 +249,17 @@ func (x *experiment) modelled(t *rapid.T, c *Command) (*modelStream, error) {
 	return x.model.create(c)
 }
 
-// fork plays a whole saga, in which any step may come twice.
+// fork forks a stream once, or often enough to give it reference rows.
 func (x *experiment) fork(t *rapid.T) {
-	from, err := x.model.find(drawName(t, "source"), x.now)
+	source := drawName(t, "source")
+	for range rapid.SampledFrom([]int{1, 1, 4 * maxInlineRefs}).Draw(t, "forks") {
+		x.forkOnce(t, source)
+	}
+}
+
+// forkOnce plays a whole saga, in which any step may come twice.
+func (x *experiment) forkOnce(t *rapid.T, source Name) {
+	from, err := x.model.find(source, x.now)
 	if err != nil {
 		return
 	}

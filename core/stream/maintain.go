@@ -12,12 +12,13 @@ const dueAgain = 1000
 // Due returns up to limit streams for which the leader should propose an OpExpire at time now. A
 // stream needs one when it expires, and when its grace period (the delay before its removal) ends.
 // It also needs one if the clock was set back after it expired, because that may undo the expiry.
+// Due also returns closed streams whose producers have expired, but next ignores those.
 //
 // grace is the upper limit on a stream's grace period, in milliseconds. next is the time at which
 // to call Due again, because another stream may be due then. next is 0 if no stream has a deadline.
 //
-// Due sees only cached streams. If the machine has an index, first load the due streams with
-// FetchDue and Admit.
+// Due sees only the deadlines of cached streams. If the machine has an index, first load the due
+// streams with FetchDue and Admit.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	d := &m.local.deadlines
 	d.rebuildIfStale(m, now, grace)
@@ -39,7 +40,7 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	if d.Len() > 0 && (next == 0 || d.entries[0].at < next) {
 		next = d.entries[0].at
 	}
-	return due, next
+	return m.appendSurplusDue(due, now, limit), next
 }
 
 // KeepFlushed sets what happens to hot (in-memory) bytes once they are flushed. If keep is true,

@@ -103,7 +103,8 @@ func (p *slotMove) streams() {
 		tree(&to.cache).Load(s.name, p.moveCold(s))
 		return false
 	})
-	to.excess = to.countExcess()
+	to.recountExcess()
+	from.large = largeEntries{largest: from.large.largest} // its entries stay cached as idle ones
 	to.setDisk(from.disk.narrow(p.to.Group(), p.to.share))
 	from.setDisk(from.disk.narrow(p.from.Group(), p.from.share))
 	// Both groups' slots have changed, so their next checkpoints must be full.
@@ -137,6 +138,8 @@ func (p *slotMove) queued(s *state) {
 		p.watched++
 	}
 	p.cached += s.cachedRanges()
+	from.surplus.unwatch(s.name)
+	to.surplus.watch(s)
 }
 
 // usage transfers the moving streams' part of the parent group's totals to the child group's.

@@ -57,7 +57,7 @@ const snapshotSuffix = "\x00snapshot"
 // foldSuffix ends the name of the internal stream that holds the fold of a State stream.
 const foldSuffix = "\x00fold"
 
-// MaxStoredNameBytes bounds the names of all streams, including internal ones.
+// MaxStoredNameBytes bounds the names of all streams that can have bytes, including internal ones.
 const MaxStoredNameBytes = MaxNameBytes + max(len(snapshotSuffix), len(foldSuffix), len(forkCopySuffix))
 
 // Snapshot returns the name of the internal stream that holds the content of this stream's
@@ -86,14 +86,42 @@ func (n Name) forkCopy() Name { return n + forkCopySuffix }
 
 func (n Name) isForkCopy() bool { return strings.HasSuffix(string(n), forkCopySuffix) }
 
+// refRowInfix separates a source's name from a reference in the name of a reference row
+// (references.go). afterRefRows is the first text that sorts after all that begin with it.
+const (
+	refRowInfix  = "\x00ref"
+	afterRefRows = "\x00reg"
+)
+
+func (n Name) refRow(ref string) Name { return n + refRowInfix + Name(ref) }
+
+// cutRefRow reverses refRow. For any other name, source is n.
+func (n Name) cutRefRow() (source Name, ref string, ok bool) {
+	before, ref, ok := strings.Cut(string(n), refRowInfix)
+	return Name(before), ref, ok
+}
+
+func (n Name) isRefRow() bool { return strings.Contains(string(n), refRowInfix) }
+
+// pastRefRows returns the first name from n on that is not that of a reference row.
+func (n Name) pastRefRows() Name {
+	if source, _, ok := n.cutRefRow(); ok {
+		return source + afterRefRows
+	}
+	return n
+}
+
 // isInternal reports whether n names an internal stream. Such a stream holds a stream snapshot, a
-// fold, or a fork's copy of its inherited bytes. Internal streams do not count toward the number of
-// streams in a bucket or group.
-func (n Name) isInternal() bool { return n.IsSnapshot() || n.IsFold() || n.isForkCopy() }
+// fold, or a fork's copy of its inherited bytes, or is a reference row. Internal streams do not
+// count toward the number of streams in a bucket or group.
+func (n Name) isInternal() bool {
+	return n.IsSnapshot() || n.IsFold() || n.isForkCopy() || n.isRefRow()
+}
 
 // owner returns the name of the stream that an internal stream belongs to. For any other stream it
 // returns n.
 func (n Name) owner() Name {
+	n, _, _ = n.cutRefRow()
 	name := strings.TrimSuffix(strings.TrimSuffix(string(n), snapshotSuffix), foldSuffix)
 	return Name(strings.TrimSuffix(name, forkCopySuffix))
 }

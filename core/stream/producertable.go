@@ -115,6 +115,14 @@ func (t *producerTable) lastUse() (used int64) {
 	return used
 }
 
+// setLastUse replaces the time that lastUse returns. The table must have more than fewProducers.
+func (t *producerTable) setLastUse(used int64) {
+	newest, _ := ordered(t.many).Max()
+	p := *newest
+	p.used = used
+	t.many.put(&p)
+}
+
 // forget removes a producer of the table.
 func (t *producerTable) forget(p *producer) {
 	if t.many != nil {

@@ -1,8 +1,6 @@
 package stream
 
 import (
-	"cmp"
-	"maps"
 	"runtime"
 	"slices"
 	"sync"
@@ -27,17 +25,16 @@ type Lost struct {
 //
 // Afterwards, call Renew and check Err on each group, before the group accepts appends.
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
-	r := &reconciliation{groups: groups, groupOf: groupOf}
+	r := newReconciliation(groups, groupOf)
 	for _, m := range groups {
 		// No client has seen a pending fork.
 		m.updateRetained(func(s *state) bool { return s.pending }, m.drop)
 		m.adoptCopies()
-		m.updateRetained(func(s *state) bool { return len(s.refs()) > 0 }, func(s *state) { s.editExtra().refs = nil })
+		m.forgetReferences()
 	}
 	for r.dropForks(&lost) && !slices.ContainsFunc(groups, func(m *Machine) bool { return m.Err() != nil }) {
 	}
-	r.addReferences()
-	r.dropHidden()
+	r.rebuildReferences()
 	InParallel(groups, func(_ int, m *Machine) { m.resumeAll(now) })
 	rebuildShared(groups)
 	InParallel(groups, func(_ int, m *Machine) {
@@ -70,8 +67,13 @@ func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 //     Machine.Renew.
 //   - Only one of the two groups has been through a restore, and the source was written again after
 //     it.
+//
+// It also removes the references of all sources, which only Reconcile rebuilds.
 func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]uint64) {
-	r := &reconciliation{groups: groups, groupOf: groupOf}
+	for _, m := range groups {
+		m.forgetReferences()
+	}
+	r := newReconciliation(groups, groupOf)
 	for _, m := range groups {
 		m.updateRetained(func(s *state) bool {
 			f := s.fork
@@ -84,10 +86,12 @@ func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]u
 			// Offsets alone prove nothing: a recovery may have given the source new ones for the
 			// same bytes.
 			source := r.source(s)
-			return source != nil && source.at(f.At) != s.at(f.At) && onlyOneRestored(m, groups[groupOf(f.Source)])
+			return source != nil && source.history.incarnation(source.id, f.At) != s.at(f.At).Incarnation &&
+				onlyOneRestored(m, groups[groupOf(f.Source)])
 		}, func(s *state) {
 			s.fork = s.fork.clone()
 			s.fork.SourceID = 0
+			r.forget(s.name)
 		})
 	}
 }
@@ -98,121 +102,27 @@ func onlyOneRestored(a, b *Machine) bool {
 	return max(a.lastStream, b.lastStream)-min(a.lastStream, b.lastStream) > incarnationGap/2*MaxGroups
 }
 
-type reconciliation struct {
-	groups  []*Machine
-	groupOf func(Name) int
-}
-
-// source returns a fork's source, or nil if the source is missing or lacks bytes that the fork
-// inherits.
-func (r *reconciliation) source(fork *state) *state {
-	return r.sourceFrom(fork.fork, fork.readExtra().first.Position)
-}
-
-// sourceFrom is like source, but requires only the inherited bytes from position first on.
-func (r *reconciliation) sourceFrom(f *Fork, first uint64) *state {
-	s, ok := r.groups[r.groupOf(f.Source)].incarnation(f.Source, f.SourceID)
-	if !ok || s.tail < f.At || s.readExtra().start.Position > first {
-		return nil
-	}
-	// If the source is a trimmed fork, its own check does not cover the bytes that it only passes
-	// on.
-	if first < min(f.At, s.base(), s.readExtra().first.Position) && r.sourceFrom(s.fork, first) == nil {
-		return nil
-	}
-	return s
-}
-
-// dropForks removes each fork whose source is missing or lacks the inherited bytes. It reports
-// whether it removed any.
+// dropForks removes each fork whose source is missing or lacks the inherited bytes, and the forks
+// of those. It reports whether it removed any.
 func (r *reconciliation) dropForks(lost *Lost) bool {
 	before := len(lost.Forks)
 	for _, m := range r.groups {
-		m.updateRetained(func(s *state) bool { return s.fork != nil && r.source(s) == nil }, func(s *state) {
+		m.updateRetained(func(s *state) bool { return s.fork != nil && !r.survives(r.source(s)) }, func(s *state) {
 			lost.Forks = append(lost.Forks, s.name)
 			m.drop(s)
+			r.forget(s.name)
 		})
 	}
 	return len(lost.Forks) > before
 }
 
-// referenceBatch is how many fork references addReferences collects in memory before it adds them
-// to the source streams.
-const referenceBatch = 1 << 12
-
-// addReferences records the reference of every fork in the fork's source.
-func (r *reconciliation) addReferences() {
-	batch, size := make(map[Name][]string), 0
-	flush := func() {
-		for _, name := range slices.Sorted(maps.Keys(batch)) {
-			m := r.groups[r.groupOf(name)]
-			if s, ok := m.streams.Get(name); ok {
-				extra := m.mutable(s).editExtra()
-				extra.refs = slices.Concat(extra.refs, batch[name])
-				slices.Sort(extra.refs)
-			}
-			_ = m.spillBatch() // the caller checks Err
-		}
-		clear(batch)
+// survives reports whether a source exists, and dropForks keeps it.
+func (r *reconciliation) survives(o *outline) bool {
+	if o != nil && !o.known {
+		o.known, o.survives = true, true // ends a cycle in a damaged state
+		o.survives = o.fork == nil || r.survives(r.sourceFrom(o.fork, o.first))
 	}
-	for _, m := range r.groups {
-		// Iterate over a frozen copy, because the flush function above changes m.
-		frozen := m.Freeze()
-		frozen.streams.eachRetained(func(s *state) bool {
-			if s.isFork() {
-				batch[s.fork.Source] = append(batch[s.fork.Source], s.fork.Ref)
-				size++
-				if size%referenceBatch == 0 {
-					flush()
-				}
-			}
-			return true
-		})
-		// Copy a read error from frozen to m. spillBatch may have replaced m's damaged index table,
-		// hiding the error.
-		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err())
-		frozen.Release()
-	}
-	flush()
-}
-
-// dropHidden removes the soft-deleted streams that no fork reads any more. A removed stream may
-// itself be a fork, and may have been the last reader of a soft-deleted source. dropHidden then
-// removes that source too, and so on along the chain.
-func (r *reconciliation) dropHidden() {
-	unread := func(s *state) bool { return s.deleted && len(s.refs()) == 0 }
-	for _, m := range r.groups {
-		m.updateRetained(unread, func(s *state) {
-			for of := m; s != nil && unread(s); {
-				of.drop(s)
-				_ = of.spillBatch() // the caller checks Err
-				of, s = r.release(s.fork)
-			}
-		})
-	}
-}
-
-// release is called after a stream was removed. If that stream was a fork, f describes its source,
-// and release deletes the fork's reference from the source. It returns the machine of the source's
-// group, and the source.
-//
-// Both results are nil if f is nil, or if the source no longer exists. The latter is normal if the
-// source was the fork's private copy of its inherited bytes, because that copy is removed together
-// with the fork.
-func (r *reconciliation) release(f *Fork) (*Machine, *state) {
-	if f == nil {
-		return nil, nil
-	}
-	m := r.groups[r.groupOf(f.Source)]
-	_ = m.spillBatch() // the caller checks Err
-	s, ok := m.incarnation(f.Source, f.SourceID)
-	if !ok {
-		return nil, nil
-	}
-	s = m.mutable(s)
-	extra := s.editExtra()
-	extra.refs = slices.DeleteFunc(extra.refs, func(ref string) bool { return ref == f.Ref })
-	return m, s
+	return o != nil && o.survives
 }
 
 func (s *state) isFork() bool { return s.fork != nil }

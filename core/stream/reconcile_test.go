@@ -236,7 +236,7 @@ func checkReferences(t *testing.T, groups []*Machine, m *Machine) {
 	t.Helper()
 	refs := 0
 	for _, s := range m.retained() {
-		if refs += len(s.refs()); s.deleted && len(s.refs()) == 0 {
+		if refs += s.refCount(); s.deleted && s.refCount() == 0 {
 			t.Errorf("%s is hidden, and no fork reads it", s.name)
 		}
 	}
@@ -244,6 +244,9 @@ func checkReferences(t *testing.T, groups []*Machine, m *Machine) {
 		for _, f := range other.forks() {
 			if groups[placeOf(f.fork.Source)] == m {
 				refs--
+				if s, ok := m.incarnation(f.fork.Source, f.fork.SourceID); !ok || !m.hasRef(s, f.fork.Ref) {
+					t.Errorf("%s lacks the reference of %s", f.fork.Source, f.name)
+				}
 			}
 		}
 	}

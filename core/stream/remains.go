@@ -165,7 +165,13 @@ func (d *damagedIndex) corrected() bool {
 
 // mayLack reports whether the newest entry of the named stream may have been in a damaged part of
 // the index, and so may be lost.
+//
+// Reference rows count as lost with their source. Its substitute counts the rows of its own moment,
+// which the intact rows may predate.
 func (d *damagedIndex) mayLack(name Name) bool {
+	if source, _, ok := name.cutRefRow(); ok && d.mayLack(source) {
+		return true
+	}
 	key := entryKey(name)
 	first := slices.IndexFunc(d.remains, func(r *Remains) bool { return r.mayLack(key) })
 	if _, cached := tree(&d.streams.cache).Get(name); cached || first < 0 || d.streams.disk.hides(&d.streams.disk.stack[first], name) {
@@ -218,7 +224,7 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	if err != nil {
 		return err
 	}
-	m.streams.cache = copyTree(&d.streams.cache)
+	m.streams.cache, m.streams.large = copyTree(&d.streams.cache), largeEntries{}
 	m.streams.setDisk(fresh.streams.disk)
 	// If f is another replica, it can supply streams with unflushed bytes, which stay in memory.
 	fresh.streams.eachCached(func(s *state) {

@@ -39,6 +39,9 @@ type Event struct {
 	Gone bool
 
 	Attributes bool // only the attributes have changed, which does not concern readers
+	// Outdated means only that the last checkpoint would mislead readers of the object store (see
+	// Machine.Outdating). ID is Info.ID.
+	Outdated bool
 }
 
 // Info is an immutable description of a stream at one point in time.

@@ -29,7 +29,8 @@ import (
 // Later commands can confirm the guesses, because some commands contain the original incarnation of
 // their stream. If the replay gave the stream that same incarnation, all guesses up to the stream's
 // creation were right. If a stream was created after a guess, and its incarnation is never
-// confirmed, the recovery gives it new offsets.
+// confirmed, the recovery gives it new offsets. That proof needs both runs to have allocated the
+// incarnation in the same command, which renumber ensures.
 type Salvage struct {
 	m *Machine
 	// repaired lists the damaged files of the index; reported as repaired only if nothing is lost.
@@ -45,7 +46,7 @@ type Salvage struct {
 	from, to uint64
 
 	// frozen is true for a stream whose commands are skipped because one was lost, and false for a
-	// stream that the replay created.
+	// stream that the replay created. For a reference row, it says whether its state is unknown.
 	frozen map[Name]bool
 	// assumed holds the incarnation of each stream whose OpCreate is only guessed to have created
 	// it.
@@ -55,6 +56,15 @@ type Salvage struct {
 	// refused holds the streams in created that refused a command naming a lower incarnation than
 	// their own.
 	refused map[Name]bool
+	// overcount holds, by incarnation, how far a source's count of references may be too high
+	// (salvagerefs.go).
+	overcount map[uint64]int
+	// starts holds the earlier trim points of such a source, at which its stored bytes may begin in
+	// the original. The values are the numbers of records before them.
+	starts map[storedFrom]uint64
+	// compacted holds, by new object, what compactions of unknown outcome have replaced
+	// (salvagecompaction.go).
+	compacted map[uint64][]compacted
 	// fenced means that a bucket was closed to new streams: it looked empty, but may have had lost
 	// ones.
 	fenced bool
@@ -76,7 +86,16 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 	if child != nil && child.salvage != nil {
 		return child.salvage.clone(m), nil
 	}
-	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
+	v := &Salvage{
+		m:         m,
+		frozen:    map[Name]bool{},
+		assumed:   map[Name]uint64{},
+		created:   map[Name]uint64{},
+		refused:   map[Name]bool{},
+		overcount: map[uint64]int{},
+		starts:    map[storedFrom]uint64{},
+		compacted: map[uint64][]compacted{},
+	}
 	if f != nil && f.Share != m.share {
 		// f is for other slots, so it may lack streams of m: use its entries, but not From and To.
 		f = &Fallback{each: f.each}
@@ -126,6 +145,8 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 func (v *Salvage) clone(m *Machine) *Salvage {
 	c := *v
 	c.m, c.frozen, c.assumed, c.created, c.refused = m, maps.Clone(v.frozen), maps.Clone(v.assumed), maps.Clone(v.created), maps.Clone(v.refused)
+	c.overcount, c.starts = maps.Clone(v.overcount), maps.Clone(v.starts)
+	c.compacted = map[uint64][]compacted{} // a child numbers the objects differently
 	return &c
 }
 
@@ -138,13 +159,21 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 		return events
 	}
 	v.confirm(c)
+	if c.Op == OpSweep {
+		v.undoCompactions(c.Objects)
+	}
 	names := v.namesOf(c)
 	doubtful := slices.ContainsFunc(names, func(name Name) bool { return v.inDoubt(name, c.Index) }) ||
 		slices.ContainsFunc(names, v.isAssumed) && slices.ContainsFunc(names, func(name Name) bool { return !v.isAssumed(name) })
-	if doubtful && !v.mayTry(c) {
+	if doubtful && !v.mayTry(c) || v.nameMayBeFree(c) {
 		v.skip(c, names)
 		return events
 	}
+	if v.absorbRefChange(c) {
+		return events
+	}
+	v.followDiscards(c.Flush)
+	v.noteCompactions(c)
 	before, child := m.lastStream, m.child
 	// Skip the invariant checks: the counters of cold objects are wrong until Settle.
 	r, events := m.applyUnchecked(c, events)
@@ -250,7 +279,27 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 		v.confirmed = lastBefore
 	}
 	v.m.lastStream = max(v.m.lastStream, lastBefore+n*MaxGroups)
+	if c.Op == OpCreate {
+		v.renumber(c.Name)
+	}
 	v.doubted = v.m.lastStream
+}
+
+// renumber is for a name under which the original may have just created a stream. If the replay's
+// counter was too high, that stream may have got the unconfirmed incarnation that the replay gave
+// to an earlier stream of the name. Its commands would then confirm the earlier stream's offsets,
+// trim it, and replace its bytes with flushed ones. So the earlier stream gets an incarnation that
+// the original cannot have reached.
+func (v *Salvage) renumber(name Name) {
+	m, id := v.m, v.created[name]
+	if id <= v.confirmed {
+		return
+	}
+	delete(v.created, name)
+	if s, ok := m.incarnation(name, id); ok {
+		m.lastStream += MaxGroups
+		m.mutable(s).id, v.created[name] = m.lastStream, m.lastStream
+	}
 }
 
 // applied is called after the replay has applied c, with the result r. If stream entries are lost,
@@ -280,6 +329,9 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	case c.ID != 0 && r.Err != nil && v.unconfirmed() && v.created[c.Name] > c.ID && c.ID > v.confirmed:
 		v.refused[c.Name] = true
 		v.useIncarnations(c, before)
+	case c.Op == OpCreate && v.refused[c.Name] && v.unconfirmed():
+		// A refused OpRetain changes the moment at which the name becomes free.
+		v.useIncarnations(c, before)
 	}
 	if created && v.unconfirmed() {
 		v.created[c.Name] = before + MaxGroups
@@ -293,7 +345,7 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 //
 // If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that
 // came from the Fallback may be recent enough to include this flush already. confirm removes the
-// ranges of such streams from c.
+// ranges of such streams from c. It also removes those for which mayBeOtherContent holds.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -306,8 +358,19 @@ func (v *Salvage) confirm(c *Command) {
 	}
 	c.Flush.Ranges = slices.DeleteFunc(c.Flush.Ranges, func(r FlushedRange) bool {
 		see(r.Name, r.ID)
-		return c.Index <= v.from && v.index.mayLack(r.Name)
+		return c.Index <= v.from && v.index.mayLack(r.Name) || v.mayBeOtherContent(r)
 	})
+}
+
+// mayBeOtherContent reports whether r names an internal stream by an unconfirmed incarnation. The
+// original may have given it to a later snapshot or fold, which the replay left out. The stream's
+// bytes then stay in memory.
+func (v *Salvage) mayBeOtherContent(r FlushedRange) bool {
+	if !v.unconfirmed() || r.ID <= v.confirmed || !r.Name.isInternal() {
+		return false
+	}
+	s, ok := v.m.incarnation(r.Name, r.ID)
+	return ok && len(s.cold) == 0
 }
 
 // Salvaged reports the outcome of a Salvage.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // lossyTables is a Salvager whose damaged tables have lost some adjacent rows.
@@ -58,7 +58,11 @@ func historyName(i int) Name { return Name(fmt.Sprintf("work/run/%02d", i)) }
 func (h *history) apply(c *Command) {
 	h.now += h.random.Int64N(300)
 	c.Now = h.now
-	h.log = append(h.log, AppendToBatch(BeginBatch(nil), c))
+	batch := BeginBatch(nil)
+	if c.Op == OpImport {
+		batch = BeginMigratedBatch(nil)
+	}
+	h.log = append(h.log, AppendToBatch(batch, c))
 	c.Index = uint64(len(h.log))
 	_, events := h.m.Apply(c, nil)
 	for _, e := range events {
@@ -97,6 +101,11 @@ func (h *history) step() {
 		c = Command{Op: OpTransaction, Name: name, Data: slices.Concat(c.Data, other.Data), Appends: []Command{c, other}}
 	case n == 11:
 		c = Command{Op: []Op{OpRetain, OpRelease, OpRelease}[h.random.IntN(3)], Name: name, ID: s.id, Ref: "fork", First: s.readExtra().first}
+		for i := range maxInlineRefs + 1 { // so that some references are rows
+			sibling := c
+			sibling.Ref = fmt.Sprint(i)
+			h.apply(&sibling)
+		}
 	case n == 12:
 		c = Command{Op: OpAttributes, Name: name, Attributes: c.Data}
 	case n < 15:
@@ -171,7 +180,8 @@ func isListed(losses []error, name Name) bool {
 // A table loses some rows, and the log is replayed with no checkpoint, or with one from any moment.
 // Each stream is then as it was, or listed, and no offset names other bytes.
 func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	var whole, renumbered, all int
 	for seed := range uint64(600) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -230,6 +240,7 @@ func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		m.Settle(m.share, nil)
+		var kept []Name // deleted sources that only references of unknown state keep
 		for i := range historyNames {
 			name := historyName(i)
 			got, found := h.read(m, name)
@@ -240,11 +251,19 @@ func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 			}
 			if all++; reflect.DeepEqual(got, want[name]) {
 				whole++
+			} else if got.Deleted && want[name].ID == 0 && salvage.overcount[got.ID] > 0 {
+				kept = append(kept, name)
 			} else if !isListed(out.Losses, name) {
 				t.Fatalf("seed %d: got %+v, want %+v; listed are %q", seed, got, want[name], out.Losses)
 			}
 		}
 		h.checkOffsets(t, seed, m, out)
+		Reconcile([]*Machine{m}, func(Name) int { return 0 }, h.now)
+		for _, name := range kept {
+			if _, found := h.read(m, name); found {
+				t.Fatalf("seed %d: the restore keeps %s, which was removed", seed, name)
+			}
+		}
 	}
 	if renumbered == 0 {
 		t.Error("no stream got another incarnation")
@@ -269,5 +288,58 @@ func (h *history) checkOffsets(t *testing.T, seed uint64, m *Machine, out *Salva
 		if found && known && (uint64(len(before)) < got.Tail || string(before[got.First:got.Tail]) != got.Bytes) {
 			t.Fatalf("seed %d: the offsets of %s named %q, and now name %q", seed, name, before, got.Bytes)
 		}
+	}
+}
+
+// After a wrong guess, the replay gives a stream the incarnation that the original gave to a later
+// stream of the same name. The commands of the later stream must not reach the earlier one.
+func TestASalvageDoesNotMistakeALaterStreamOfTheSameName(t *testing.T) {
+	const late = templateDeadline + 1
+	assumed, again := createUntil(0, "old"), atTime(late, createUntil(0, "new"))
+	for name, c := range map[string]struct {
+		lost     Name
+		commands []Command
+		id       uint64 // incarnation of the original's last stream
+	}{
+		"the create finds an assumed stream": {template, []Command{assumed, again}, 2 * MaxGroups},
+		"the create is skipped":              {template, []Command{assumed, appendToBoth(), again}, 2 * MaxGroups},
+		"a retain was refused": {neighbor, []Command{
+			{Op: OpDelete}, {Op: OpCreate, Name: neighbor, Expiry: Forever()},
+			createTemplate(), retainNth(3*MaxGroups, 0), {Op: OpDelete}, assumed, releaseNth(3*MaxGroups, 0),
+			createTemplate(), again,
+		}, 5 * MaxGroups},
+	} {
+		t.Run(name, func(t *testing.T) {
+			commands := slices.Concat(releaseAll(), c.commands, []Command{flushTemplate(c.id, 0, 3), trimTemplate(c.id, 1)})
+			got, want, losses := salvageLosing(t, c.lost, nil, commands, true)
+			if want.ID != c.id || want.Bytes != "ew" {
+				t.Fatalf("the original has the incarnation %d with %q", want.ID, want.Bytes)
+			}
+			if got.ID <= want.ID || got.Bytes != "old" || !strings.Contains(fmt.Sprint(losses), fmt.Sprintf("stream %q: its offsets", template)) {
+				t.Errorf("got incarnation %d with %q; listed are %q", got.ID, got.Bytes, losses)
+			}
+		})
+	}
+}
+
+// appendToBoth is a transaction, which the replay skips if it has assumed one stream to be new.
+func appendToBoth() Command {
+	add := func(name Name) Command {
+		return Command{Op: OpAppend, Name: name, ContentType: DefaultContentType, Data: []byte("d")}
+	}
+	return Command{Op: OpTransaction, Data: []byte("dd"), Appends: []Command{add(template), add(neighbor)}}
+}
+
+func TestASalvageDoesNotMistakeALaterSnapshot(t *testing.T) {
+	publish := func(at uint64, data string) Command {
+		return Command{Op: OpPublish, ID: MaxGroups, Data: []byte(data), Snapshot: &Published{At: at, Digest: data, Size: 3}}
+	}
+	flush := flushTemplate(4*MaxGroups, 0, 3)
+	flush.Flush.Ranges[0].Name, flush.Data = template.Snapshot(), []byte("new")
+	got, want, _ := salvageLosing(t, neighbor, nil, []Command{
+		{Op: OpCreate, Name: neighbor, Expiry: Forever()}, publish(2, "old"), appendToBoth(), publish(3, "new"), flush,
+	}, true)
+	if want.SnapshotBytes != "new" || got.Snapshot.At != 2 || got.SnapshotBytes != "old" {
+		t.Errorf("the snapshot at %d has %q, and the original's has %q", got.Snapshot.At, got.SnapshotBytes, want.SnapshotBytes)
 	}
 }

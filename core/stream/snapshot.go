@@ -427,7 +427,7 @@ func (m *Machine) restore(kind byte, d *Decoder) {
 	case itemGarbage:
 		m.garbage = d.uints()
 	case itemRelease:
-		tree(&m.outbox).Set(d.Uvarint(), d.fork().clone())
+		m.addRelease(d.Uvarint(), d.fork().clone())
 	case itemObject:
 		tree(&m.objects).Set(d.Uvarint(), d.object())
 	case itemMetadata:
@@ -435,6 +435,7 @@ func (m *Machine) restore(kind byte, d *Decoder) {
 		value := bytes.Clone(d.Bytes())
 		tree(&m.metadata).Set(key, metadataEntry{version: version, value: value})
 		m.local.metadata += MetadataMemory(key, value)
+		m.local.metadataBytes += storedMetadata(key, value)
 	default:
 		d.Fail()
 	}

@@ -55,6 +55,9 @@ type SpillOptions struct {
 	// If Leave is a table of the index, a spill merges neither it nor any older one. With Rewrite
 	// it then only hides their outdated entries, and a Merge with Rewrite removes them.
 	Leave Table
+	// If KeepAbove is not 0, a spill leaves entries of more bytes in the cache too (see
+	// LargeEntry).
+	KeepAbove int
 }
 
 // idleEntry is the entry that an idle stream had in the cache when a spill began. EndSpill drops
@@ -304,6 +307,7 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		return false
 	}
 	idle := p.idle
+	var large []*LargeEntry
 	t.keepCached(func(s *state) bool {
 		if !p.written {
 			return s.generation != 0
@@ -319,8 +323,14 @@ func (m *Machine) EndSpill(p *Spill) bool {
 			t.countIdle(s, 1)
 		}
 		l.memory -= int64(s.hot.Size())
+		if p.KeepAbove > 0 {
+			if e := t.large.afterSpill(s, p.KeepAbove); e != nil {
+				large = append(large, e)
+			}
+		}
 		return false
 	})
+	t.restore(large)
 	if p.written {
 		t.setDisk(p.next)
 		t.stampFloor = max(t.stampFloor, p.stampFloor)

@@ -164,7 +164,7 @@ func (s *state) readable(now int64) error {
 	case s.pending:
 		return ErrIncompleteFork
 	case s.expiredAt != 0 || s.expired(now):
-		if len(s.refs()) > 0 {
+		if s.refCount() > 0 {
 			return ErrGone
 		}
 		return ErrNotFound
@@ -207,9 +207,10 @@ func (s *state) info() Info {
 
 // extraFields holds the optional fields of a stream. It is nil for most streams, to save memory.
 type extraFields struct {
-	refs   []string // the Fork.Ref of each fork that reads this stream
-	before uint64   // number of records that a fork inherits
-	first  Mark     // the first byte that clients may read
+	refs    []string // the inline references: the Fork.Ref of forks that read this stream
+	refRows int      // number of further references (references.go)
+	before  uint64   // number of records that a fork inherits
+	first   Mark     // the first byte that clients may read
 	// start is the first byte still stored; less than the field first while forks keep trimmed
 	// bytes.
 	start    Mark
@@ -248,10 +249,6 @@ func (s *state) readExtra() extraFields {
 	}
 	return *s.extra
 }
-
-// refs returns the Fork.Ref of each fork that holds a reference to this stream. The caller must not
-// modify the result.
-func (s *state) refs() []string { return s.readExtra().refs }
 
 // A stream's attributes are a small JSON object in which an application can store, for example, a
 // title. The machine does not parse the JSON. It receives it in a normalized form, in which equal

@@ -1,6 +1,10 @@
 package stream
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+)
 
 // Flags of an encoded state.
 const (
@@ -20,8 +24,9 @@ const (
 	flagDates      = 1024
 	flagIdentity   = 2048
 	flagFold       = 4096
+	flagRefRows    = 8192
 
-	knownFlags = 2*flagFold - 1
+	knownFlags = 2*flagRefRows - 1
 )
 
 func (s *state) flags() (f uint64) {
@@ -31,7 +36,7 @@ func (s *state) flags() (f uint64) {
 	extra := s.readExtra()
 	f |= flagIf(extra.first.Position > 0, flagTrimmed) | flagIf(extra.snapshot != nil, flagPublished)
 	f |= flagIf(len(extra.dates) > 0, flagDates) | flagIf(extra.identity != "", flagIdentity)
-	f |= flagIf(extra.fold != nil, flagFold)
+	f |= flagIf(extra.fold != nil, flagFold) | flagIf(extra.refRows > 0, flagRefRows)
 	return f | flagIf(s.pending, flagPending) | flagIf(s.fork != nil, flagFork)
 }
 
@@ -88,6 +93,7 @@ func (s *state) appendLists(dst []byte) []byte {
 	})
 	dst = s.appendRefs(dst)
 	dst = binary.AppendUvarint(dst, uint64(len(s.cold)))
+	dst = slices.Grow(dst, 16*len(s.cold)) // growing in steps would allocate five times that
 	for _, r := range s.cold {
 		dst = binary.AppendUvarint(dst, r.to)
 		dst = binary.AppendUvarint(dst, r.object)
@@ -96,18 +102,21 @@ func (s *state) appendLists(dst []byte) []byte {
 	return dst
 }
 
-// appendRefs encodes the list of references that forks hold to the stream. If the stream stores an
-// identity, appendRefs also encodes the identity, as the first element of that list.
+// appendRefs encodes the list of the stream's inline references. Two optional elements precede
+// them: the stream's identity, and the number of its reference rows.
 //
-// The identity is unrelated to forks, and is in this list only for compatibility. Edge servers and
-// Lambda functions up to release 0.3 also decode the stream entries of checkpoints, and would
-// refuse an entry with a new field. They ignore the elements of this list, so an extra element does
-// no harm.
+// These are in the list for compatibility. Edge servers and Lambda functions of earlier releases
+// also decode the stream entries of checkpoints, and would refuse an entry with a new field. They
+// take the number for a reference, and so still know that the stream has forks.
 func (s *state) appendRefs(dst []byte) []byte {
-	if identity := s.storedIdentity(); identity != "" {
-		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
-	} else {
-		dst = binary.AppendUvarint(dst, uint64(len(s.refs())))
+	identity, rows := s.storedIdentity(), s.readExtra().refRows
+	dst = binary.AppendUvarint(dst, uint64(len(s.refs()))+flagIf(identity != "", 1)+flagIf(rows > 0, 1))
+	if identity != "" {
+		dst = appendBytes(dst, identity)
+	}
+	if rows > 0 {
+		var number [binary.MaxVarintLen64]byte
+		dst = appendBytes(dst, binary.AppendUvarint(number[:0], uint64(rows)))
 	}
 	for _, ref := range s.refs() {
 		dst = appendBytes(dst, ref)
@@ -123,6 +132,16 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 			return
 		}
 		s.editExtra().identity = string(d.Bytes())
+		n--
+	}
+	if flags&flagRefRows != 0 {
+		number := Decoder{buf: d.Bytes()}
+		rows := number.Uvarint()
+		if n == 0 || number.end() != nil || rows == 0 || rows > math.MaxInt/2 {
+			d.Fail()
+			return
+		}
+		s.editExtra().refRows = int(rows)
 		n--
 	}
 	for range n {
@@ -246,7 +265,9 @@ func (s *state) valid() bool {
 }
 
 func (s *state) decodeCold(d *Decoder) {
-	for range d.Count(3) {
+	n := d.Count(3)
+	s.cold = slices.Grow(s.cold, n)
+	for range n {
 		s.cold = append(s.cold, coldRange{to: d.Uvarint(), object: d.Uvarint(), offset: d.Uvarint()})
 	}
 }
@@ -270,7 +291,7 @@ func (o object) append(dst []byte) []byte {
 }
 
 func (d *Decoder) object() object {
-	return object{ranges: int(d.Uvarint()), size: d.Varint()}
+	return object{ranges: int32(d.Uvarint()), size: d.Varint()}
 }
 
 // Encoders and decoders for the parts of a command.

@@ -43,6 +43,8 @@ type streamSet struct {
 	excess    Excess
 	changing  []*state // entries that the current command is changing; see beginChange
 	inCommand bool
+	large     largeEntries
+	isFrozen  bool // it is read without the lock of its machine
 
 	// applying points to Machine.local during Apply, if there are index tables; otherwise nil.
 	applying *local
@@ -63,6 +65,7 @@ type indexFailure struct{ err error }
 func (t *streamSet) frozen() *streamSet {
 	c := *t
 	c.cache, c.refs, c.applying, c.prepared = copyTree(&t.cache), t.disk.retain(), nil, nil
+	c.large, c.isFrozen = largeEntries{}, true
 	return &c
 }
 
@@ -92,6 +95,9 @@ func (t *streamSet) Len() int { return t.count }
 func (t *streamSet) Get(name Name) (*state, bool) {
 	s, ok := tree(&t.cache).Get(name)
 	if !ok && t.disk != nil {
+		if !t.isFrozen && t.index != nil && t.index.Unfetched != nil {
+			t.index.Unfetched(name)
+		}
 		var err error
 		s, err = t.disk.get(name)
 		if ok = t.check(err); ok && t.applying != nil {
@@ -118,6 +124,7 @@ func (t *streamSet) admit(l *local, s *state) {
 		return
 	}
 	s.media = l.media.of(s.media.contentType)
+	l.surplus.watch(s)
 	if !s.deleted {
 		l.deadlines.watch(s)
 		l.deadlines.newest = max(l.deadlines.newest, s.expiredAt)
@@ -161,13 +168,15 @@ func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 // from the remaining entries, because that is faster than many deletions.
 func (t *streamSet) keepCached(keep func(*state) bool) {
 	var kept sortedMap[Name, *state]
-	t.excess = Excess{}
+	t.excess, t.large.largest = Excess{}, 0
 	tree(&t.cache).Scan(func(name Name, s *state) bool {
-		if keep(s) {
-			tree(&kept).Load(name, s)
-			if !s.changing {
-				t.excess.add(s, 1)
-			}
+		if !keep(s) {
+			t.large.forget(name)
+			return true
+		}
+		tree(&kept).Load(name, s)
+		if !s.changing {
+			t.addExcess(s)
 		}
 		return true
 	})

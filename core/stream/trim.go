@@ -66,7 +66,7 @@ func (m *Machine) discard(s *state) {
 // discardable reports whether the stream stores trimmed bytes that no fork reads.
 func (s *state) discardable() bool {
 	extra := s.readExtra()
-	return len(extra.refs) == 0 && extra.start != extra.first
+	return s.refCount() == 0 && extra.start != extra.first
 }
 
 // discardTrimmed frees a stream's trimmed bytes: it drops them from memory, and drops their

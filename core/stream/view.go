@@ -187,7 +187,7 @@ func (m *Machine) Each(startName Name, now int64, fn func(Info) bool) {
 
 // EachEntry is like Each, but also passes the stream's entry, which is valid until fn returns.
 func (m *Machine) EachEntry(startName Name, now int64, fn func(Info, Entry) bool) {
-	m.streams.Ascend(startName, func(_ Name, s *state) bool {
+	m.streams.ascendStreams(startName, func(s *state) bool {
 		info, visible := s.listed(now)
 		return !visible || fn(info, Entry{state: s})
 	})
@@ -200,7 +200,7 @@ func (m *Machine) EachEntry(startName Name, now int64, fn func(Info, Entry) bool
 // List examines at most maxEntries streams. Streams that clients cannot see count toward this
 // limit, so a short result does not mean that the listing is complete.
 func (m *Machine) List(prefix string, startName Name, now int64, maxEntries int) (found []Info, next Name) {
-	m.streams.ascend(startName, 0, func(s *state) bool {
+	m.streams.ascendStreams(startName, func(s *state) bool {
 		switch {
 		case !strings.HasPrefix(string(s.name), prefix):
 			return false
@@ -239,6 +239,17 @@ func (m *Machine) First(name Name) Mark {
 	return s.readExtra().first
 }
 
+// PendingFork returns the named fork if it is still being created, and otherwise nil.
+func (m *Machine) PendingFork(name Name) *Fork {
+	if s, ok := m.streams.cached(name); ok && s.pending {
+		return s.fork
+	}
+	return nil
+}
+
+// HasPendingForks reports whether any fork is still being created.
+func (m *Machine) HasPendingForks() bool { return tree(&m.pending).Len() > 0 }
+
 // PendingForks returns the forks that are still being created, keyed by the fork's name.
 func (m *Machine) PendingForks() map[Name]*Fork {
 	forks := make(map[Name]*Fork, tree(&m.pending).Len())
@@ -251,20 +262,6 @@ func (m *Machine) PendingForks() map[Name]*Fork {
 	return forks
 }
 
-// Releases returns the outbox, keyed by the number of each outbox entry. Each entry is a reference
-// that a fork no longer needs, and that must still be released in the group of the fork's source.
-func (m *Machine) Releases() map[uint64]*Fork {
-	releases := make(map[uint64]*Fork, tree(&m.outbox).Len())
-	tree(&m.outbox).Scan(func(id uint64, f *Fork) bool {
-		releases[id] = f
-		return true
-	})
-	return releases
-}
-
 // Unsettled reports whether the group has a pending fork, or a removed fork whose reference to its
 // source is not yet released.
-func (m *Machine) Unsettled() bool { return tree(&m.pending).Len() > 0 || tree(&m.outbox).Len() > 0 }
-
-// HasReleases reports whether a removed fork's reference to its source must still be released.
-func (m *Machine) HasReleases() bool { return tree(&m.outbox).Len() > 0 }
+func (m *Machine) Unsettled() bool { return m.HasPendingForks() || m.HasReleases() }

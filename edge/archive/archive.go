@@ -79,7 +79,7 @@ func (r *Reader) FeatureVersion() uint64 {
 
 // Head implements store.Reader, as of the last checkpoint.
 func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
-	_, info, err := r.find(ctx, name)
+	_, info, err := r.find(ctx, name, nil)
 	return info, err
 }
 
@@ -109,7 +109,8 @@ type unfolded struct {
 // Read implements store.Reader.
 func (w unfolded) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
 	r := w.Reader
-	f, info, err := r.find(ctx, name)
+	earlier, _ := request.CatchUp.Last().(*source)
+	f, info, err := r.find(ctx, name, earlier)
 	if err != nil {
 		return nil, err
 	}
@@ -130,13 +131,24 @@ func (w unfolded) Read(ctx context.Context, name stream.Name, request store.Read
 	s.pages = page.Reader{Planner: s, PieceBytes: r.options.PieceBytes}
 	answer, err := page.New(ctx, &first, request, func() store.Source {
 		from := origin{r, f.root.Store, f.root.Epoch, info.Tail}
-		return request.CatchUp.Source(from, &first.Info, first.From, func() store.Source {
+		opened := request.CatchUp.Source(from, &first.Info, first.From, func() store.Source {
 			s.pages.ReadAhead(r.objects, &first, request)
 			return s
 		})
+		if earlier != nil && request.CatchUp.Last() == store.Source(earlier) {
+			// It serves this page too.
+			s, earlier.known[name] = earlier, f
+		}
+		return opened
 	})
 	if err == nil && info.Fork != nil { // otherwise the entry has everything
-		err = unavailable(s.checkStored(ctx, page.Range{Name: name, ID: info.ID, From: answer.From, To: answer.Next}))
+		of := page.Range{Name: name, ID: info.ID, From: answer.From, To: answer.Next}
+		if err = s.checkStored(ctx, of); err != nil && s == earlier {
+			// Its ancestors may be outdated.
+			s.known = map[stream.Name]found{name: f}
+			err = s.checkStored(ctx, of)
+		}
+		err = unavailable(err)
 	}
 	if err != nil {
 		answer.Release()
@@ -206,7 +218,7 @@ func (s *source) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 	f, ok := s.known[r.Name]
 	if !ok {
 		var err error
-		if f, err = s.reader.lookUp(ctx, r.Name); errors.Is(err, stream.ErrNotFound) {
+		if f, err = s.reader.lookUp(ctx, r.Name, nil); errors.Is(err, stream.ErrNotFound) {
 			return page.Plan{}, errNotYet
 		} else if err != nil {
 			return page.Plan{}, err

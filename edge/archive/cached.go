@@ -34,12 +34,12 @@ func IsOrigin(of any) bool {
 // Load brings into the cache the parts of the manifest that reads of a stream need, including those
 // of its fold and its ancestors. It fetches none of their bytes. Errors are left to those reads.
 func (r *Reader) Load(ctx context.Context, name stream.Name) {
-	f, info, err := r.find(ctx, name)
+	f, info, err := r.find(ctx, name, nil)
 	if err != nil {
 		return
 	}
 	if info.Fold.HasContent() {
-		_, _ = r.lookUp(ctx, name.Fold())
+		_, _ = r.lookUp(ctx, name.Fold(), nil)
 	}
 	if info.Fork != nil {
 		s := &source{reader: r, info: info, began: f.root, known: map[stream.Name]found{name: f}}

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"sync"
@@ -74,9 +75,10 @@ func (r *Reader) Confirmed(ctx context.Context, name stream.Name) (at time.Time,
 
 func (r *Reader) tooOld(c *confirmed) bool { return c.stale() && r.options.StaleReads != Serve }
 
-// find returns a stream that was visible to clients at its leader's last confirmation.
-func (r *Reader) find(ctx context.Context, name stream.Name) (f found, info stream.Info, err error) {
-	f, err = r.lookUp(ctx, name)
+// find returns a stream that was visible to clients at its leader's last confirmation. earlier is
+// as in lookUp.
+func (r *Reader) find(ctx context.Context, name stream.Name, earlier *source) (f found, info stream.Info, err error) {
+	f, err = r.lookUp(ctx, name, earlier)
 	if f.heartbeat != nil && r.tooOld(&f.confirmed) {
 		return f, info, errStale
 	}
@@ -160,12 +162,20 @@ func unavailable(err error) error {
 type found struct {
 	confirmed
 	entry stream.Entry
+	sum   [sha256.Size]byte // hash of the encoded entry
 }
 
 // lookUp finds a stream in the root of its group. If the stream's slot has moved since the cached
 // heartbeat, a newer heartbeat exists: a group writes no root without a slot before the heartbeat
 // names the slot's new owner.
-func (r *Reader) lookUp(ctx context.Context, name stream.Name) (f found, err error) {
+//
+// earlier is the source of a response's previous page, or nil. An entry that it knows is not read
+// again from the same root, and not decoded again if a newer root has it unchanged.
+func (r *Reader) lookUp(ctx context.Context, name stream.Name, earlier *source) (f found, err error) {
+	if earlier != nil {
+		f = earlier.known[name]
+	}
+	knownIn := f.root
 	ctx = forManifest(ctx)
 	of := slot.Of(name.Affinity(), uint32(r.store.Groups))
 	h, err := r.heartbeatWithRoot(ctx, of)
@@ -173,10 +183,18 @@ func (r *Reader) lookUp(ctx context.Context, name stream.Name) (f found, err err
 		if f.confirmed, err = r.confirm(ctx, h, of); err != nil {
 			return f, err
 		}
+		if f.root == knownIn {
+			return f, nil
+		}
 		var encoded []byte
 		encoded, f.root, err = r.entries.Lookup(ctx, f.group, of, string(name))
 		switch {
 		case err == nil:
+			sum := sha256.Sum256(encoded)
+			if sum == f.sum {
+				return f, nil
+			}
+			f.sum = sum
 			if f.entry, err = stream.DecodeEntry(encoded); err != nil {
 				err = cmp.Or(formats.Check("the cluster's feature set", h.FeatureVersion, feature.Newest), err)
 			}

@@ -61,6 +61,14 @@ const (
 	// data. Release 0.8 decodes such a command, but ignores the producer.
 	CreateProducer = 8
 
+	// ProducerExpiry, which is part of the same version, lets stream.OpExpire remove the temporary
+	// producers of a closed stream.
+	ProducerExpiry = 8
+
+	// ReferenceRows, the same version, stores all but the first references of forks outside their
+	// source's entry. Release 0.8 would take these rows for streams.
+	ReferenceRows = 8
+
 	// Newest is the highest feature version that this build supports.
 	Newest = CreateProducer
 )

@@ -8,12 +8,13 @@
 // a hundred parts: each of its bytes is uploaded at most three times.
 //
 // The package does not access the object store and keeps no state between plans, so any leader can
-// continue where the previous one stopped.
+// continue where the previous one stopped. A long stream takes thousands of plans, so a plan only
+// passes over the objects and ranges, and searches no more of them than it needs to fill an object.
 package compaction
 
 import (
 	"cmp"
-	"maps"
+	"iter"
 	"slices"
 
 	"ursula/core/stream"
@@ -61,7 +62,8 @@ type Marks struct {
 
 	// Size returns an object's uncompressed size. Plan uses it to find objects that consist mostly
 	// of unreferenced bytes, and copies the live ranges out of those even if they are not in Stale.
-	// If Size is nil, Plan does not look for such objects.
+	// If Size is nil, Plan does not look for such objects. If it looks, it asks for all readable
+	// objects even once it is full, so a cache may forget the sizes that a plan has not asked for.
 	Size func(object uint64) int64
 }
 
@@ -77,10 +79,10 @@ type Marks struct {
 //  4. Join adjacent ranges of streams that are stored in many small ranges.
 func Plan(v View, now int64, marks Marks, maxBytes int) []Copy {
 	objects := measure(v, marks.Unreadable)
-	if chosen := chooseFitting(objects, marks.Stale, maxBytes); len(chosen) > 0 {
+	if chosen := chooseFitting(objects, marks.stale, maxBytes); len(chosen) > 0 {
 		return planEmptying(v, chosen, maxBytes)
 	}
-	if chosen := chooseFitting(objects, sparse(objects, marks.Size), maxBytes); len(chosen) > 0 {
+	if chosen := chooseFitting(objects, marks.sparse, maxBytes); len(chosen) > 0 {
 		return planEmptying(v, chosen, maxBytes)
 	}
 	if chosen := small(objects, maxBytes); len(chosen) > 0 {
@@ -151,38 +153,41 @@ func (w usage) full(maxBytes int) bool {
 	return w.bytes >= maxBytes/8 || w.extentBytes >= maxExtentBytes/2
 }
 
+// usages calls visit with the usage of each of some objects.
+type usages func(visit func(usage))
+
 // measure returns the usage of each readable object that has live ranges.
-func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
-	all := make(map[uint64]usage)
-	v.EachObject(func(object uint64, live stream.Live) {
-		if !unreadable[object] {
-			all[object] = usage{object, int(live.Bytes), int(live.Names) + live.Ranges*extentOverhead}
-		}
-	})
-	return all
+func measure(v View, unreadable map[uint64]bool) usages {
+	return func(visit func(usage)) {
+		v.EachObject(func(object uint64, live stream.Live) {
+			if !unreadable[object] {
+				visit(usage{object, int(live.Bytes), int(live.Names) + live.Ranges*extentOverhead})
+			}
+		})
+	}
 }
 
 // chooseFitting chooses objects whose live bytes and ranges together fit into one new object. The
-// candidates are the keys of its second argument: Plan passes either the stale objects or the
-// sparse ones. If any candidate has live bytes, at least one is chosen, even if it is too large to
-// fit.
+// candidates are either the stale objects or the sparse ones. If any candidate has live bytes, at
+// least one is chosen, even if it is too large to fit.
 //
 // With more ranges than fit, a plan would look for all of them, copy a few out of each object, and
 // empty none.
-func chooseFitting(objects map[uint64]usage, stale map[uint64]bool, maxBytes int) map[uint64]bool {
+func chooseFitting(objects usages, candidate func(usage) bool, maxBytes int) map[uint64]bool {
 	chosen, bytes, extentBytes := map[uint64]bool{}, 0, 0
-	for object := range stale {
-		w, ok := objects[object]
-		if ok && (bytes == 0 || bytes+w.bytes <= maxBytes && extentBytes+w.extentBytes <= maxExtentBytes) {
-			chosen[object] = true
+	objects(func(w usage) {
+		if candidate(w) && (bytes == 0 || bytes+w.bytes <= maxBytes && extentBytes+w.extentBytes <= maxExtentBytes) {
+			chosen[w.object] = true
 			bytes += w.bytes
 			extentBytes += w.extentBytes
 		}
-	}
+	})
 	return chosen
 }
 
-// sparse returns the objects that consist mostly of bytes that no stream references. An object is
+func (m Marks) stale(w usage) bool { return m.Stale[w.object] }
+
+// sparse reports whether an object consists mostly of bytes that no stream references. An object is
 // sparse if it has at least 1 MiB, and less than a quarter of it is live (still referenced).
 // Compacting such an object frees at least three times as many bytes as it copies.
 //
@@ -190,17 +195,12 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool, maxBytes int
 // index could look sparse right after compaction, and be compacted again. The index's exact size is
 // not known here, so usage.extentBytes, the estimated size of a list of the live ranges, stands in
 // for it.
-func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
-	found := map[uint64]bool{}
-	if size == nil {
-		return found
+func (m Marks) sparse(w usage) bool {
+	if m.Size == nil {
+		return false
 	}
-	for object, w := range objects {
-		if n := size(object); n >= 1<<20 && 4*int64(w.bytes+w.extentBytes) < n {
-			found[object] = true
-		}
-	}
-	return found
+	n := m.Size(w.object)
+	return n >= 1<<20 && 4*int64(w.bytes+w.extentBytes) < n
 }
 
 // small chooses small objects to merge into one new object. To avoid copying the same bytes often,
@@ -211,11 +211,8 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 // Once the latter holds, it adds no objects to those that have more ranges than fit. It cannot stop
 // sooner: the objects may have the same streams, whose ranges are then joined, and the result would
 // be small and be copied again.
-func small(objects map[uint64]usage, maxBytes int) map[uint64]bool {
-	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
-		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
-	})
-	all = slices.DeleteFunc(all, func(w usage) bool { return w.full(maxBytes) })
+func small(objects usages, maxBytes int) map[uint64]bool {
+	all := smallest(objects, maxBytes)
 	enough, bytes, extentBytes := 0, 0, 0
 	for i, w := range all {
 		if bytes+w.bytes > maxBytes {
@@ -236,6 +233,34 @@ func small(objects map[uint64]usage, maxBytes int) map[uint64]bool {
 		chosen[w.object] = true
 	}
 	return chosen
+}
+
+// smallest returns the smallest objects that are not full, in ascending order of their live bytes,
+// up to the first that does not fit into maxBytes beside the others.
+func smallest(objects usages, maxBytes int) (found []usage) {
+	const batch = 256
+	order := func(a, b usage) int { return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object)) }
+	sorted, last := 0, usage{bytes: maxBytes}
+	prune := func() {
+		slices.SortFunc(found, order)
+		bytes := 0
+		for i, w := range found {
+			if bytes += w.bytes; bytes > maxBytes {
+				found, last = found[:i+1], w
+				break
+			}
+		}
+		sorted = len(found)
+	}
+	objects(func(w usage) {
+		if !w.full(maxBytes) && order(w, last) < 0 {
+			if found = append(found, w); len(found) > 2*sorted+batch {
+				prune()
+			}
+		}
+	})
+	prune()
+	return found
 }
 
 // planEmptying plans copies of the live ranges in the given objects, until the new object is full.
@@ -269,7 +294,7 @@ const (
 func planJoins(v View, now int64, unreadable map[uint64]bool, maxBytes int) []Copy {
 	p := plan{maxBytes: maxBytes}
 	v.EachFragmented(func(s *stream.Flushed) bool {
-		for _, r := range runs(s, idle(s, now), unreadable, uint64(maxBytes)) {
+		for r := range runs(s, idle(s, now), unreadable, uint64(maxBytes)) {
 			if !p.add(s, r.first, r.last) {
 				return false
 			}
@@ -298,41 +323,57 @@ type run struct {
 	bytes       uint64
 }
 
-// runs returns the sequences of adjacent ranges of a stream that are worth joining, each into one
+// window is the number of adjacent runs among which joinSmallest searches.
+const window = 256
+
+// runs yields the sequences of adjacent ranges of a stream that are worth joining, each into one
 // range.
-func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool, maxBytes uint64) []run {
-	all := make([]run, len(s.Extents))
-	total := uint64(0)
-	for i, p := range s.Extents {
-		all[i] = run{i, i + 1, p.To - start(s, i)}
-		total += all[i].bytes
-		if unreadable[p.Object] {
-			all[i].bytes = maxBytes // too large to be joined with a neighbour
+//
+// If an idle stream has too many runs, they are joined one window at a time, and only until that
+// window has one run for each oneRead bytes. A full plan thus leaves the later windows unsearched.
+func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool, maxBytes uint64) iter.Seq[run] {
+	return func(yield func(run) bool) {
+		all, least := make([]run, len(s.Extents)), maxBytes
+		for i, p := range s.Extents {
+			all[i] = run{i, i + 1, p.To - start(s, i)}
+			if unreadable[p.Object] {
+				all[i].bytes = maxBytes // too large to be joined with a neighbour
+			}
+			least = min(least, all[i].bytes)
 		}
-	}
-	for limit := uint64(1); limit < oneRead; limit *= 2 {
-		all = join(all, limit, maxBytes)
-	}
-	if most := fewReads + int(total/oneRead); idle {
-		for len(all) > most {
-			if !joinSmallest(&all, maxBytes) {
-				break
+		for limit := uint64(1); limit < oneRead; limit *= 2 {
+			if limit >= least {
+				all = join(all, limit, maxBytes)
+			}
+		}
+		excess := 0
+		if idle {
+			excess = len(all) - fewReads - fullReads(s, 0, len(s.Extents))
+		}
+		for part := range slices.Chunk(all, window) {
+			most := fullReads(s, part[0].first, part[len(part)-1].last)
+			for excess > 0 && len(part) > most && joinSmallest(&part, maxBytes) {
+				excess--
+			}
+			for _, r := range part {
+				if r.last-r.first > 1 && !yield(r) {
+					return
+				}
 			}
 		}
 	}
-	var more []run
-	for _, r := range all {
-		if r.last-r.first > 1 {
-			more = append(more, r)
-		}
-	}
-	return more
+}
+
+// fullReads returns how many times oneRead bytes the ranges s.Extents[first:last] have.
+func fullReads(s *stream.Flushed, first, last int) int {
+	return int((start(s, last) - start(s, first)) / oneRead)
 }
 
 // join merges adjacent small runs, and returns all runs, merged or not. A run is small if it has at
 // most limit bytes. To avoid copying the same bytes often, join merges a sequence of small runs
-// only if together they have at least growth*limit bytes.
-func join(all []run, limit, maxBytes uint64) (joined []run) {
+// only if together they have at least growth*limit bytes. The result overwrites all.
+func join(all []run, limit, maxBytes uint64) []run {
+	joined := all[:0]
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i
 		for j < len(all) && all[j].bytes <= limit && sum+all[j].bytes <= maxBytes {
@@ -344,9 +385,9 @@ func join(all []run, limit, maxBytes uint64) (joined []run) {
 			i = j
 			continue
 		}
-		j = max(j, i+1)
-		joined = append(joined, all[i:j]...)
-		i = j
+		for j = max(j, i+1); i < j; i++ {
+			joined = append(joined, all[i])
+		}
 	}
 	return joined
 }

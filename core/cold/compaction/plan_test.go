@@ -9,7 +9,7 @@ import (
 
 	"ursula/core/cold/compaction"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // group is the flushed part of a group, with objects that have no bytes.
@@ -86,18 +86,23 @@ func (g *group) compact(t *testing.T) {
 		if len(copies) == 0 {
 			return
 		}
-		g.objects++
-		for _, c := range copies {
-			s := g.streams[c.ID]
-			i := slices.Index(s.Extents, c.Extents[0])
-			if !slices.Equal(c.Extents, s.Extents[i:][:len(c.Extents)]) {
-				t.Fatalf("%+v is no part of %+v", c, s)
-			}
-			s.Extents = slices.Replace(s.Extents, i, i+len(c.Extents), stream.Extent{To: c.To(), Object: g.objects})
-			g.uploaded += c.To() - c.From
-		}
+		g.carryOut(t, copies)
 	}
 	t.Fatal("there is always something to copy")
+}
+
+func (g *group) carryOut(t *testing.T, copies []compaction.Copy) {
+	t.Helper()
+	g.objects++
+	for _, c := range copies {
+		s := g.streams[c.ID]
+		i := slices.Index(s.Extents, c.Extents[0])
+		if !slices.Equal(c.Extents, s.Extents[i:][:len(c.Extents)]) {
+			t.Fatalf("%+v is no part of %+v", c, s)
+		}
+		s.Extents = slices.Replace(s.Extents, i, i+len(c.Extents), stream.Extent{To: c.To(), Object: g.objects})
+		g.uploaded += c.To() - c.From
+	}
 }
 
 // writing is a way in which streams are written.
@@ -137,7 +142,8 @@ func (w writing) carryOut(t *testing.T, r *rand.Rand) *group {
 // However streams are written, a reader needs few requests for them afterwards, and their bytes
 // were not copied often.
 func TestFewReadsForFewCopies(t *testing.T) {
-	for seed := range scenario.Seeds(60) {
+	testtier.Slow(t)
+	for seed := range testtier.Seeds(60) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := anyWriting(r)
 		g := w.carryOut(t, r)
@@ -158,6 +164,7 @@ func TestFewReadsForFewCopies(t *testing.T) {
 // Ranges of so many streams that a command has no room for all of them lie in several objects, and
 // stay there.
 func TestManyTinyStreams(t *testing.T) {
+	testtier.Slow(t)
 	w := writing{flushes: 14, streams: 30_000, share: 0.5, size: 10, every: 1}
 	g := w.carryOut(t, rand.New(rand.NewPCG(1, 0)))
 	g.now += 24 * 3600_000

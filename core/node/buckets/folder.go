@@ -41,9 +41,6 @@ type FolderOptions struct {
 	Pacer    *pacer.Pacer
 	// MaxBytes is the largest fold that this node has the memory to compute. 0 means fold.MaxBytes.
 	MaxBytes int
-	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly
-	// to readers of the object store.
-	Outdated func(group uint32, name stream.Name, id uint64)
 	Logger   *slog.Logger
 }
 
@@ -103,11 +100,11 @@ func (f *Folder) SetLost(objects map[coldobject.ID]bool) {
 // isLost reports whether a stream's fold has bytes in a lost object.
 func (f *Folder) isLost(g *replica.Group, info *stream.Info) bool {
 	lost := *f.lost.Load()
-	if len(lost) == 0 || !info.Fold.HasContent() || g.Fetch(info.Name.Fold()) != nil {
+	if len(lost) == 0 || !info.Fold.HasContent() {
 		return false
 	}
 	var plan stream.Plan
-	g.View(func(m *stream.Machine) { plan, _ = m.ColdPlan(info.Name.Fold(), info.Fold.ID, 0, info.Fold.Size) })
+	_ = g.ViewStream(info.Name.Fold(), func(m *stream.Machine) { plan, _ = m.ColdPlan(info.Name.Fold(), info.Fold.ID, 0, info.Fold.Size) })
 	return slices.ContainsFunc(plan.Spans, func(s stream.Span) bool { return lost[coldobject.Of(g.ID, s.Cold.Object)] })
 }
 
@@ -166,7 +163,7 @@ type trimRequest struct {
 	id       uint64 // the stream's incarnation
 	before   uint64
 	settings namespace.Settings
-	trim     func(ctx context.Context, g *replica.Group, info *stream.Info, before uint64) error
+	trim     func(ctx context.Context, info *stream.Info, before uint64) error
 }
 
 // needsNoFold reports whether a stream has no fold, and needs none before the trim.
@@ -175,7 +172,7 @@ func (t *trimRequest) needsNoFold(info *stream.Info) bool {
 }
 
 // upTo trims a stream as far as its fold allows.
-func (t *trimRequest) upTo(ctx context.Context, g *replica.Group, info *stream.Info) error {
+func (t *trimRequest) upTo(ctx context.Context, info *stream.Info) error {
 	before := t.before
 	if info.Fold != nil {
 		before = min(before, info.Fold.At)
@@ -183,7 +180,7 @@ func (t *trimRequest) upTo(ctx context.Context, g *replica.Group, info *stream.I
 	if before <= info.First {
 		return nil
 	}
-	return t.trim(ctx, g, info, before)
+	return t.trim(ctx, info, before)
 }
 
 var errRowsLost = errors.New("the fold is lost, and has the only copy of trimmed rows; the rest of the stream is kept")
@@ -201,7 +198,7 @@ func (f *Folder) trim(ctx context.Context, g *replica.Group, info *stream.Info, 
 	case f.dueForTrim(g, info, t.before):
 		defer f.enqueue(foldJob{info.Name, t})
 	}
-	return t.upTo(ctx, g, info)
+	return t.upTo(ctx, info)
 }
 
 // enqueue reports false if the bucket has too many jobs.
@@ -294,7 +291,7 @@ func (f *Folder) prepareTrim(ctx context.Context, g *replica.Group, info *stream
 	if lost && err != nil || state && info.Fold == nil || errors.Is(err, errRowsLost) {
 		return err
 	}
-	return cmp.Or(err, t.upTo(ctx, g, info))
+	return cmp.Or(err, t.upTo(ctx, info))
 }
 
 // freedBy returns how many of a stream's own bytes precede a position. A fork in its source's
@@ -309,10 +306,9 @@ func freedBy(info *stream.Info, before uint64) int64 {
 
 // stat describes a stream as the local replica has it.
 func stat(g *replica.Group, name stream.Name) (info stream.Info, err error) {
-	if err := g.Fetch(name); err != nil {
-		return info, err
-	}
 	now := g.Now()
-	g.View(func(m *stream.Machine) { info, err = m.Stat(name, now) })
+	if failed := g.ViewStream(name, func(m *stream.Machine) { info, err = m.Stat(name, now) }); failed != nil {
+		return info, failed
+	}
 	return info, err
 }

@@ -9,7 +9,6 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/node/replica"
-	"ursula/core/replication/group"
 	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/store/page"
@@ -227,13 +226,9 @@ func (w foldWriter) read(ctx context.Context, r page.Range, before uint64, use f
 	return r.From, nil
 }
 
-// propose changes a stream's fold, and records the result in info. It notifies readers of the
-// object store as Retention.trim does.
+// propose changes a stream's fold, and records the result in info.
 func (w foldWriter) propose(ctx context.Context, g *replica.Group, info *stream.Info, next *stream.Fold, content []byte) error {
 	err := w.o.Proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpFold, Name: info.Name, ID: info.ID, Fold: next, Data: content})
-	if (err == nil || errors.Is(err, group.ErrUnknownOutcome)) && (info.Closed || !info.Fold.HasContent()) {
-		w.o.Outdated(g.ID, info.Name, info.ID)
-	}
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 
 	"ursula/core/base/pacer"
 	"ursula/core/node/replica"
-	"ursula/core/replication/group"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -39,12 +38,9 @@ type Retention struct {
 	Policy   *Policy
 	Folder   *Folder
 	// Trim trims a stream at the first message boundary that is not before a position.
-	Trim func(ctx context.Context, info *stream.Info, before uint64) error
-	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly
-	// to readers of the object store.
-	Outdated func(group uint32, name stream.Name, id uint64)
-	Pacer    *pacer.Pacer // optional
-	Logger   *slog.Logger
+	Trim   func(ctx context.Context, info *stream.Info, before uint64) error
+	Pacer  *pacer.Pacer // optional
+	Logger *slog.Logger
 }
 
 // Pass is the progress of retention through a bucket.
@@ -204,7 +200,7 @@ func (r Retention) trimStream(ctx context.Context, g *replica.Group, info *strea
 		}
 	}
 	if before, cut := s.TrimPosition(info, now); cut {
-		return r.Folder.trim(ctx, g, info, &trimRequest{info.ID, before, s, r.trim})
+		return r.Folder.trim(ctx, g, info, &trimRequest{info.ID, before, s, r.Trim})
 	}
 	return nil
 }
@@ -214,21 +210,4 @@ func (r Retention) trimStream(ctx context.Context, g *replica.Group, info *strea
 func changedMeanwhile(err error) bool {
 	return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) || errors.Is(err, stream.ErrForeignOffset) ||
 		errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrStaleFold)
-}
-
-// trim trims a stream for its bucket's settings. Readers of the object store are notified of the
-// first trim and of trims of closed streams (store.ReadRequest.StartMayMove). Announcing each trim
-// of a busy stream would send all of its readers to the nodes.
-func (r Retention) trim(ctx context.Context, g *replica.Group, info *stream.Info, before uint64) error {
-	err := r.Trim(ctx, info, before)
-	if info.First > 0 && !info.Closed {
-		return err
-	}
-	var first uint64
-	g.View(func(m *stream.Machine) { first = m.First(info.Name).Position })
-	if first > info.First || errors.Is(err, group.ErrUnknownOutcome) {
-		// The next trim may not be the first.
-		r.Outdated(g.ID, info.Name, info.ID)
-	}
-	return err
 }

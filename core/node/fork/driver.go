@@ -17,11 +17,12 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"ursula/core/base/backoff"
-	"ursula/core/base/dirty"
 	"ursula/core/base/feature"
 	"ursula/core/base/keyed"
 	"ursula/core/base/lru"
@@ -81,9 +82,9 @@ type Options struct {
 // Driver completes pending forks, for requests and in the background, and releases the references
 // of deleted forks. Its methods may be called concurrently.
 type Driver struct {
-	o         Options
-	dirty     *dirty.Set[uint32]            // groups that may have work left
-	scheduled [stream.MaxGroups]atomic.Bool // by group: wakeLater has started a timer
+	o        Options
+	pending  *agenda // groups that may have pending forks
+	outboxes *drainer
 
 	// driving lets one goroutine at a time drive a fork. Otherwise a slow one could retain the
 	// source after the fork has been completed and deleted, and nobody would release that
@@ -108,7 +109,9 @@ func (reason) Memory() int { return 1 }
 
 // NewDriver returns a driver. Its background work starts with Run.
 func NewDriver(o Options) *Driver {
-	return &Driver{o: o, dirty: dirty.NewSet[uint32](), abandoned: lru.New[string, reason](maxAbandoned)}
+	d := &Driver{o: o, pending: newAgenda(), abandoned: lru.New[string, reason](maxAbandoned)}
+	d.outboxes = &drainer{o: &d.o, release: d.release, due: newAgenda(), cursors: make(map[uint32]cursor)}
+	return d
 }
 
 // A creation waits for a leader as long as any other write does, and asks at this interval.
@@ -164,9 +167,9 @@ func (d *Driver) route(ctx context.Context, name stream.Name, f *stream.Fork, ju
 		defer d.driving.Unlock(name)
 		result, err := d.drive(ctx, g, name, f, justCreated)
 		if errors.Is(err, stream.ErrPending) {
-			d.Wake(g.ID)
+			d.pending.Mark(g.ID)
 		} else if err != nil {
-			d.wakeLater(g.ID)
+			d.pending.markLater(g.ID)
 		}
 		if why, ok := d.abandoned.Get(f.Ref); ok && errors.Is(err, stream.ErrNotFound) {
 			err = why.error
@@ -249,9 +252,11 @@ func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name,
 // findPending reports whether a replica has a fork as pending, and where the fork's data begins.
 func findPending(g *replica.Group, name stream.Name, f *stream.Fork) (first stream.Mark, pending bool, moved error) {
 	g.View(func(m *stream.Machine) {
-		found := m.PendingForks()[name]
-		first, moved = m.First(name), m.CheckName(name)
-		pending = moved == nil && found != nil && found.Ref == f.Ref
+		found := m.PendingFork(name)
+		moved = m.CheckName(name)
+		if pending = moved == nil && found != nil && found.Ref == f.Ref; pending {
+			first = m.First(name) // a pending fork is cached
+		}
 	})
 	return first, pending, moved
 }
@@ -285,13 +290,25 @@ func (d *Driver) release(ctx context.Context, f *stream.Fork) error {
 }
 
 // Wake makes Run examine a group. It does not block.
-func (d *Driver) Wake(group uint32) { d.dirty.Mark(group) }
+func (d *Driver) Wake(group uint32) {
+	d.pending.Mark(group)
+	d.outboxes.due.Mark(group)
+}
 
 // Removed is called when a stream of a group may be gone, leaving a fork's reference to release or
 // garbage objects. It does not block.
 func (d *Driver) Removed(group uint32) {
-	d.Wake(group)
+	d.outboxes.due.Mark(group)
 	d.o.Collect()
+}
+
+// Backlogged reports whether a full batch of a group's releases is waiting for its first attempt.
+// Background work that removes streams should then pause, or the outbox would grow without a bound.
+// Releases that wait for an unavailable group do not count.
+func (d *Driver) Backlogged(g *replica.Group) (full bool) {
+	seen := d.outboxes.seen[g.ID].Load()
+	g.View(func(m *stream.Machine) { full = len(m.ReleasesAfter(seen, releaseAtOnce)) == releaseAtOnce })
+	return full
 }
 
 // Applied is called after a replica has applied an entry. References are released at once. A
@@ -301,115 +318,108 @@ func (d *Driver) Applied(g *replica.Group) {
 	if !g.Leads() || !g.IsOpen() {
 		return
 	}
-	var unsettled, hasReleases bool
-	g.View(func(m *stream.Machine) { unsettled, hasReleases = m.Unsettled(), m.HasReleases() })
-	switch {
-	case hasReleases:
-		d.Wake(g.ID)
-	case unsettled:
-		d.wakeLater(g.ID)
+	var hasPending, hasReleases bool
+	g.View(func(m *stream.Machine) { hasPending, hasReleases = m.HasPendingForks(), m.HasReleases() })
+	if hasReleases {
+		d.outboxes.due.Mark(g.ID)
 	}
-}
-
-// retryPause keeps a lasting failure from being retried in a busy loop.
-const retryPause = time.Second
-
-func (d *Driver) wakeLater(group uint32) {
-	if !d.scheduled[group].Swap(true) {
-		time.AfterFunc(retryPause, func() {
-			d.scheduled[group].Store(false)
-			d.Wake(group)
-		})
+	if hasPending {
+		d.pending.markLater(g.ID)
 	}
 }
 
 // Run completes interrupted forks and empties the outboxes of the groups that this node leads,
-// until ctx ends.
+// until ctx ends. Neither job waits for the other.
 func (d *Driver) Run(ctx context.Context) {
 	for _, g := range d.o.Groups.All() { // a crash may have left work in any of them
 		d.Wake(g.ID)
 	}
-	for {
-		var again <-chan time.Time
-		for id := range d.dirty.Take() {
-			if err := d.reconcile(ctx, id); err != nil && ctx.Err() == nil {
-				d.o.Logger.Warn("cannot complete forks yet", "group", id, "error", err)
-				d.dirty.Add(id)
-				again = time.After(retryPause)
-			}
+	var draining sync.WaitGroup
+	defer draining.Wait()
+	draining.Go(func() { d.outboxes.run(ctx) })
+	d.pending.serve(ctx, func(id uint32) {
+		if err := d.resumeAll(ctx, id); err != nil && ctx.Err() == nil {
+			d.o.Logger.Warn("cannot complete forks yet", "group", id, "error", err)
+			d.pending.markLater(id)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.dirty.Kicked():
-		case <-again:
-		}
-	}
+	})
 }
 
-func (d *Driver) reconcile(ctx context.Context, id uint32) error {
+const (
+	// resumeAtOnce limits the pending forks that Run drives concurrently, so that they share
+	// commits.
+	resumeAtOnce = 64
+	// copySlice is the time after which a round begins no further turn of a copy.
+	copySlice = 100 * time.Millisecond
+)
+
+// resumeAll makes one round over the pending forks of a group.
+func (d *Driver) resumeAll(ctx context.Context, id uint32) error {
 	g := d.o.Groups.Get(id)
 	if g == nil || !g.Engine.Leads() {
 		return nil // it is woken again when it opens, and when it begins to lead
 	}
 	var pending map[stream.Name]*stream.Fork
-	var releases map[uint64]*stream.Fork
-	g.View(func(m *stream.Machine) {
-		if m.Unsettled() {
-			pending, releases = m.PendingForks(), m.Releases()
-		}
-	})
-	// A group that fails is not asked again in this round, since each attempt may wait for a
-	// timeout.
-	failed := make(map[uint32]error)
-	try := func(f *stream.Fork, step func() error) {
-		if source := d.o.Groups.GroupOf(f.Source); failed[source] == nil && g.Engine.Leads() {
-			failed[source] = step()
-		}
-	}
-	for outbox, f := range releases {
-		try(f, func() error {
-			if err := d.release(ctx, f); err != nil {
-				return err
-			}
-			return d.o.Proposer.Do(ctx, id, &stream.Command{Op: stream.OpSettle, Outbox: outbox})
-		})
-	}
+	g.View(func(m *stream.Machine) { pending = m.PendingForks() })
+	// A source's group that fails is not asked again in this round, since each attempt may wait for
+	// a timeout.
+	var failed sync.Map
+	var all errgroup.Group
+	all.SetLimit(resumeAtOnce)
 	copies := make(map[string][]stream.Name) // by bucket
 	for name, f := range pending {
 		if f.Foreign(name) {
 			copies[name.Bucket()] = append(copies[name.Bucket()], name)
-		} else {
-			try(f, func() error { return d.resume(ctx, name, f) })
+			continue
+		}
+		all.Go(func() error {
+			source := d.o.Groups.GroupOf(f.Source)
+			if _, skip := failed.Load(source); skip || !g.Engine.Leads() {
+				return nil
+			}
+			_, err := d.resume(ctx, name, f)
+			if err != nil {
+				failed.Store(source, nil)
+			}
+			return err
+		})
+	}
+	return errors.Join(all.Wait(), d.copySome(ctx, id, slices.Collect(maps.Values(copies)), pending))
+}
+
+// copySome gives turns to the forks that copy their source, which are listed by bucket. It stops
+// after copySlice or an unfinished copy, so that long copies do not delay other work. It draws a
+// bucket first, so that a tenant with many forks gets no more turns than others.
+func (d *Driver) copySome(ctx context.Context, group uint32, copies [][]stream.Name, pending map[stream.Name]*stream.Fork) error {
+	for began := time.Now(); len(copies) > 0; {
+		if time.Since(began) >= copySlice {
+			d.pending.Mark(group)
+			break
+		}
+		bucket := rand.IntN(len(copies))
+		names := copies[bucket]
+		i, last := rand.IntN(len(names)), len(names)-1
+		if done, err := d.resume(ctx, names[i], pending[names[i]]); !done {
+			return err
+		}
+		names[i], copies[bucket] = names[last], names[:last]
+		if last == 0 {
+			copies = slices.Delete(copies, bucket, bucket+1)
 		}
 	}
-	return errors.Join(append(slices.Collect(maps.Values(failed)), d.copyOne(ctx, id, copies, pending))...)
+	return nil
 }
 
-// copyOne gives a turn to one of the forks that copy their source, so that long copies do not delay
-// other work. It draws a bucket first, so that a tenant with many forks gets no more turns than
-// others.
-func (d *Driver) copyOne(ctx context.Context, group uint32, copies map[string][]stream.Name, pending map[stream.Name]*stream.Fork) error {
-	if len(copies) == 0 {
-		return nil
-	}
-	names := slices.Collect(maps.Values(copies))[rand.IntN(len(copies))]
-	name := names[rand.IntN(len(names))]
-	err := d.resume(ctx, name, pending[name])
-	if err == nil && (len(copies) > 1 || len(names) > 1) {
-		d.Wake(group)
-	}
-	return err
-}
-
-// resume drives a pending fork. It returns only errors after which the fork is still pending; an
-// unfinished copy wakes the group again.
-func (d *Driver) resume(ctx context.Context, name stream.Name, f *stream.Fork) error {
+// resume drives a pending fork, and reports whether it is done with it. It returns only errors
+// after which the fork is still pending; an unfinished copy wakes the group again.
+func (d *Driver) resume(ctx context.Context, name stream.Name, f *stream.Fork) (done bool, err error) {
 	switch _, err := d.Drive(ctx, name, f); {
 	case errors.Is(err, store.ErrUnavailable):
-		return err
-	case err != nil && !errors.Is(err, stream.ErrPending):
+		return false, err
+	case errors.Is(err, stream.ErrPending):
+		return false, nil
+	case err != nil:
 		d.o.Logger.Info("interrupted fork was taken back", "stream", name, "error", err)
 	}
-	return nil
+	return true, nil
 }

@@ -12,7 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +52,8 @@ type Group struct {
 	// behind is when the replica was last found behind its leader; nil once it is used again.
 	behind atomic.Pointer[time.Time]
 
+	loading sync.Map // the *loading of each stream whose entry is being read, by name
+
 	mu     iolock.Mutex           // held while waiting for the replica's lock
 	leases map[uint64]*time.Timer // by incarnation
 }
@@ -59,11 +61,63 @@ type Group struct {
 // View calls read with the replica's state, which it must not change or keep.
 func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read) }
 
-// Fetch reads a stream's entry from the index if it is not in memory, so that a View of it does not
-// keep others waiting. It gives up as awaitDisk does.
+// ViewStream is View for a read of one stream. If the stream's entry is not in memory, it first
+// reads that from the index without keeping others waiting. It gives up as awaitDisk does, and then
+// does not call read.
+func (g *Group) ViewStream(name stream.Name, read func(*stream.Machine)) error {
+	r := g.Engine.Replica()
+	for range maxLoads {
+		var missing *stream.Fetch
+		r.View(func(m *stream.Machine) {
+			if missing = m.Fetch(name); missing == nil {
+				read(m)
+			}
+		})
+		if missing == nil {
+			return nil
+		}
+		missing.Release()
+		if err := g.load(r, name); err != nil {
+			return err
+		}
+	}
+	r.View(read)
+	return nil
+}
+
+// maxLoads is how often ViewStream tries to load an entry before it blocks the replica to read it.
+// A spill or a merge during an attempt discards the result.
+const maxLoads = 4
+
+// Fetch reads a stream's entry from the index if it is not in memory, so that a command for it does
+// not keep others waiting. It gives up as awaitDisk does.
 func (g *Group) Fetch(name stream.Name) error {
 	r := g.Engine.Replica()
-	return g.finishFetch(r, r.BeginFetch(name))
+	if f := r.BeginFetch(name); f != nil {
+		f.Release()
+		return g.load(r, name)
+	}
+	return nil
+}
+
+// load fetches a stream's entry. If another load of it is in progress, it waits for
+// that instead, so that concurrent requests decode an entry once.
+func (g *Group) load(r *group.Replica, name stream.Name) error {
+	mine := &loading{done: make(chan struct{})}
+	if other, running := g.loading.LoadOrStore(name, mine); running {
+		<-other.(*loading).done
+		return other.(*loading).err
+	}
+	defer close(mine.done)
+	defer g.loading.Delete(name)
+	mine.err = g.finishFetch(r, r.BeginFetch(name))
+	return mine.err
+}
+
+// loading is a load in progress.
+type loading struct {
+	done chan struct{} // closed when err is set
+	err  error
 }
 
 // FetchFlush is Fetch for all streams that have a range in a flush.
@@ -327,23 +381,18 @@ func entries(m *stream.Machine, prefix string, keys []string) (found []forward.E
 // after their entries have moved to the index.
 func (g *Group) heads(names []stream.Name) ([]forward.Head, error) {
 	heads := make([]forward.Head, 0, len(names))
-	for some := range slices.Chunk(names, MaxListed) {
-		for _, name := range some {
-			if err := g.Fetch(name); err != nil {
-				return nil, err
-			}
-		}
+	for _, name := range names {
 		now := g.Now()
-		g.View(func(m *stream.Machine) {
-			for _, name := range some {
-				info, err := m.Stat(name, now)
-				if err == nil {
-					info.Touched, info.Attributes = m.Touched(name), ""
-				}
-				unsettled := m.NeedsExpire(name, now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex)
-				heads = append(heads, forward.Head{Info: info, Unsettled: unsettled})
+		if err := g.ViewStream(name, func(m *stream.Machine) {
+			info, err := m.Stat(name, now)
+			if err == nil {
+				info.Touched, info.Attributes = m.Touched(name), ""
 			}
-		})
+			unsettled := m.NeedsExpire(name, now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex)
+			heads = append(heads, forward.Head{Info: info, Unsettled: unsettled})
+		}); err != nil {
+			return nil, err
+		}
 	}
 	return heads, nil
 }

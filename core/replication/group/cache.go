@@ -21,6 +21,8 @@ type Cache struct {
 
 	entries, excess gauge
 	subscriptions   atomic.Int64 // sum of Replica.SubscriptionMemory
+	lists           atomic.Int64 // sum of stream.Machine.ListMemory
+	kept            atomic.Int64 // see stream.Excess.Kept; the node limits it
 	wake            chan struct{}
 }
 
@@ -56,17 +58,20 @@ func NewCache(index *stream.Index, limit int) *Cache {
 func (c *Cache) Entries() (entries, pinned int64) { return c.entries.total(), c.entries.pinned.Load() }
 
 // Excess returns the bytes of memory that unusually large stream entries take beyond the size of an
-// ordinary entry. The total is given separately for idle entries, which can be spilled, and for
-// pinned ones, which cannot.
+// ordinary entry. The total is given separately for idle entries, which can be spilled, for
+// pinned ones, which cannot, and for those that are kept because they are in use.
 func (c *Cache) Excess() stream.Excess {
-	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load()}
+	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load(), Kept: c.kept.Load()}
 }
 
 // Memory estimates the bytes that the replicas hold besides the data of streams: stream entries,
 // and subscriptions.
 func (c *Cache) Memory() int64 {
-	return c.entries.total()*stream.EntryBytes + c.excess.total() + c.subscriptions.Load()
+	return c.entries.total()*stream.EntryBytes + c.excess.total() + c.kept.Load() + c.subscriptions.Load()
 }
+
+// ListMemory returns the sum of stream.Machine.ListMemory, which Memory does not include.
+func (c *Cache) ListMemory() int64 { return c.lists.Load() }
 
 // Full reports whether the idle entries exceed the limit on their number or on their excess bytes.
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
@@ -112,7 +117,9 @@ type cacheShare struct {
 	entries, pinned int
 	excess          stream.Excess
 	subscriptions   int64
+	lists           int64
 	tables          atomic.Int64 // size of the machine's index tables, in bytes
+	largest         atomic.Int64 // see stream.Machine.LargestExcess
 }
 
 // count updates the replica's contribution to the cache's totals from its state machine.
@@ -121,17 +128,25 @@ func (s *cacheShare) count(m *stream.Machine) {
 		return
 	}
 	entries, pinned := m.Cached()
-	s.set(entries, pinned, m.Excess(), m.SubscriptionMemory())
+	s.set(entries, pinned, m.Excess(), m.SubscriptionMemory(), m.ListMemory())
+	publish(&s.largest, int(m.LargestExcess()))
 	if bytes := m.IndexBytes(); bytes != s.tables.Load() {
 		s.tables.Store(bytes)
 	}
 }
 
-func (s *cacheShare) set(entries, pinned int, excess stream.Excess, subscriptions int64) {
+func (s *cacheShare) set(entries, pinned int, excess stream.Excess, subscriptions, lists int64) {
 	invariants.Check(0 <= pinned && pinned <= entries, "the pinned entries are among those in memory")
 	if subscriptions != s.subscriptions {
 		s.cache.subscriptions.Add(subscriptions - s.subscriptions)
 		s.subscriptions = subscriptions
+	}
+	if lists != s.lists {
+		s.cache.lists.Add(lists - s.lists)
+		s.lists = lists
+	}
+	if excess.Kept != s.excess.Kept {
+		s.cache.kept.Add(excess.Kept - s.excess.Kept)
 	}
 	many := s.cache.entries.add(int64(entries-pinned-(s.entries-s.pinned)), int64(pinned-s.pinned))
 	large := s.cache.excess.add(excess.Idle-s.excess.Idle, excess.Pinned-s.excess.Pinned)
@@ -143,6 +158,9 @@ func (s *cacheShare) set(entries, pinned int, excess stream.Excess, subscription
 
 // IndexBytes returns the size of the replica's index tables on disk. It never blocks.
 func (r *Replica) IndexBytes() int64 { return r.cacheShare.tables.Load() }
+
+// LargestExcess returns stream.Machine.LargestExcess. It never blocks.
+func (r *Replica) LargestExcess() int64 { return r.cacheShare.largest.Load() }
 
 // UseCache attaches a new replica to a cache and its stream index. c may be nil.
 func (r *Replica) UseCache(c *Cache) {
@@ -157,7 +175,7 @@ func (r *Replica) LeaveCache() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := &r.cacheShare; s.cache != nil {
-		s.set(0, 0, stream.Excess{}, 0)
+		s.set(0, 0, stream.Excess{}, 0, 0)
 		s.cache = nil
 	}
 }

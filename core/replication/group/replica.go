@@ -49,6 +49,7 @@ type Replica struct {
 	child          atomic.Pointer[stream.Child]
 	featureVersion atomic.Int64
 	subscribed     atomic.Int64 // machine.SubscriptionMemory()
+	metadataBytes  atomic.Int64
 	unflushedAt    atomic.Int64 // machine.Time(), or 0 without unflushed bytes
 
 	// metadataSet is closed and replaced when a metadata entry may have a new version. It is
@@ -121,6 +122,9 @@ func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), 
 // SubscriptionMemory returns stream.Machine.SubscriptionMemory. It never blocks.
 func (r *Replica) SubscriptionMemory() int64 { return r.subscribed.Load() }
 
+// MetadataBytes returns stream.Machine.MetadataBytes. It never blocks.
+func (r *Replica) MetadataBytes() int64 { return r.metadataBytes.Load() }
+
 // Child returns the initial state of the group that was last split off from this one. This group
 // keeps that state only until the child's voters have stored it. Child returns nil after that, or
 // if there was no split. It never blocks.
@@ -134,6 +138,7 @@ func (r *Replica) count() {
 	publish(&r.streams, r.machine.Streams())
 	publish(&r.expired, r.machine.Expired())
 	publish(&r.subscribed, int(r.machine.SubscriptionMemory()))
+	publish(&r.metadataBytes, int(r.machine.MetadataBytes()))
 	r.cacheShare.count(r.machine)
 	publish(&r.featureVersion, int(r.machine.FeatureVersion()))
 	var unflushedAt int64
@@ -197,7 +202,9 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	err := stream.EachInBatch(entry, func(c *stream.Command) {
 		var result stream.Result
 		c.Index, c.Term, c.Deferred = index, term, &r.deferred
+		outdating := r.machine.Outdating(c)
 		result, r.events = r.machine.Apply(c, r.events)
+		r.events = outdating.AppendEvent(r.events, c, &result)
 		results = append(results, result)
 		changed = changed || changesState(c, &result)
 		if result.Err != nil && errors.Is(result.Err, stream.ErrIndex) {

@@ -34,8 +34,9 @@ type Reader struct {
 	PieceBytes uint64 // maximum size of a piece; cold blocks are read whole
 	Records    bool   // pieces say where records end
 
-	ahead  readAhead
-	window uint64 // bytes that are expected to have maxEnds records; 0 while that is a whole piece
+	ahead     readAhead
+	ancestors ancestors
+	window    uint64 // bytes that are expected to have maxEnds records; 0 for a whole piece
 }
 
 // Piece reads the first piece of a range, with at least one byte. The caller releases it.
@@ -170,21 +171,36 @@ func (p *piece) small(ctx context.Context, r Range, objects Objects, spans []str
 
 func (p *piece) span(ctx context.Context, r *Range, plan *Plan, s *stream.Span) error {
 	switch {
-	case s.Inherited != nil: // from a source that may be a fork itself
-		err := p.read(ctx, &Range{
-			Name: s.Inherited.Source, ID: s.Inherited.SourceID, From: s.From, To: s.To, Again: r.Again, Records: r.Records,
-		})
-		if r.Records && p.to == s.Inherited.At && !slices.Contains(p.Ends, p.to) {
-			// The fork may inherit only a part of its source's last record.
-			p.Ends = append(p.Ends, p.to)
-		}
-		return sourceError(err)
+	case s.Inherited != nil:
+		return p.inherited(ctx, r, s)
 	case s.Cold != nil:
 		return p.cold(ctx, r, plan.Objects, s)
 	}
 	p.Parts, p.to = append(p.Parts, s.Hot...), s.To
 	p.Blocks = append(p.Blocks, s.Blocks...)
 	p.addEnds(plan.Ends, s.From, s.To)
+	return nil
+}
+
+// inherited reads a span from the source of a fork, which may be a fork itself.
+func (p *piece) inherited(ctx context.Context, r *Range, s *stream.Span) error {
+	known := &p.reader.ancestors
+	if r.inherited {
+		known.learn(r, s.Inherited)
+	}
+	for from := s.From; from < s.To && !p.full; {
+		part, limit := known.resolve(s.Inherited, from, s.To)
+		part.Again, part.Records = r.Again, r.Records
+		if err := p.read(ctx, &part); err != nil {
+			clear(*known)
+			return sourceError(err)
+		}
+		if r.Records && p.to == limit && !slices.Contains(p.Ends, p.to) {
+			// A fork may inherit only a part of its source's last record.
+			p.Ends = append(p.Ends, p.to)
+		}
+		from = part.To
+	}
 	return nil
 }
 
@@ -242,6 +258,8 @@ type Range struct {
 	// objects, and waits for no leader.
 	Ahead bool
 	Again bool // a retry: the previous plan may have been stale
+
+	inherited bool // the stream is an ancestor of the one that is read
 }
 
 // Planner locates ranges. Plan may be called concurrently.

@@ -171,7 +171,15 @@ func (r *Reader) recordEnd(ctx context.Context, of *Range) (uint64, error) {
 func (r *Reader) ends(ctx context.Context, of *Range, plan *Plan, s *stream.Span) ([]uint64, error) {
 	switch {
 	case s.Inherited != nil:
-		end, err := r.recordEnd(ctx, &Range{Name: s.Inherited.Source, ID: s.Inherited.SourceID, From: s.From, To: s.To, Ends: true})
+		if of.inherited {
+			r.ancestors.learn(of, s.Inherited)
+		}
+		part, _ := r.ancestors.resolve(s.Inherited, s.From, s.To)
+		part.Ends = true
+		end, err := r.recordEnd(ctx, &part)
+		if err != nil {
+			clear(r.ancestors)
+		}
 		return []uint64{end}, sourceError(err)
 	case s.Cold != nil:
 		if err := store.BeginCold(ctx); err != nil {

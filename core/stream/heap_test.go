@@ -1,0 +1,69 @@
+package stream
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"runtime"
+	"testing"
+)
+
+// liveHeap collects garbage until the heap has stopped shrinking. What earlier tests have left in
+// pools, or to finalizers, takes several cycles to go.
+func liveHeap() int64 {
+	var stats runtime.MemStats
+	least := int64(math.MaxInt64)
+	for steady := 0; steady < 3; steady++ {
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		if heap := int64(stats.HeapAlloc); heap < least {
+			least, steady = heap, -1
+		}
+	}
+	return least
+}
+
+// TestEstimatesMatchTheHeap compares the growth of the estimates between two counts with that of
+// the heap.
+func TestEstimatesMatchTheHeap(t *testing.T) {
+	const name, count = "v1/s", 4000
+	create := func(i int) *Command { return &Command{Op: OpCreate, Name: numberedName(i), Expiry: Forever()} }
+	for what, c := range map[string]struct {
+		least float64 // lower bound on the heap, as a fraction of the estimate
+		add   func(m *Machine, id uint64, i int) *Command
+	}{
+		"streams": {0.5, func(_ *Machine, _ uint64, i int) *Command { return create(i) }},
+		"attributes": {0.8, func(_ *Machine, _ uint64, i int) *Command {
+			c := create(i)
+			c.Attributes = bytes.Repeat([]byte{'a'}, 3000)
+			return c
+		}},
+		"producers": {0.8, func(_ *Machine, _ uint64, i int) *Command {
+			return &Command{Op: OpAppend, Name: name, Producer: Producer{ID: fmt.Sprintf("%036d", i*7919%(2*count))}, Limits: Limits{Producers: 2 * count}}
+		}},
+		"objects with a range": {0.8, func(m *Machine, id uint64, i int) *Command {
+			return &Command{Op: OpFlush, Flush: &Flush{Object: m.lastObject + 1, Ranges: []FlushedRange{{Name: name, ID: id, From: uint64(i), To: uint64(i + 1)}}}}
+		}},
+		"links": {0.8, func(_ *Machine, _ uint64, i int) *Command {
+			return &Command{Op: OpMetadata, Metadata: &MetadataBatch{Sets: []MetadataSet{{Key: fmt.Sprintf("link/sub/%036d", i), Value: make([]byte, 24)}}}}
+		}},
+	} {
+		m := NewMachine(0)
+		r, _ := m.Apply(&Command{Op: OpCreate, Name: name, Data: make([]byte, 2*count+1), Expiry: Forever()}, nil)
+		var heap, estimate int64
+		for i := range 2 * count {
+			if i == count {
+				heap, estimate = liveHeap(), m.stateMemory()+m.ListMemory()
+			}
+			if r, _ := m.applyUnchecked(c.add(m, r.Info.ID, i), nil); r.Err != nil {
+				t.Fatalf("%s: %v", what, r.Err)
+			}
+			m.Evict(1 << 30)
+		}
+		heap, estimate = liveHeap()-heap, m.stateMemory()+m.ListMemory()-estimate
+		t.Logf("%s: %d bytes each, estimated %d", what, heap/count, estimate/count)
+		if ratio := float64(heap) / float64(estimate); ratio < c.least || ratio > 1.3 {
+			t.Errorf("%s: the heap is %.2f times the estimate", what, ratio)
+		}
+	}
+}
