@@ -164,6 +164,9 @@ func (a *allowance) release() {
 // Reserve reserves memory for metadata entries that the draft adds, provided that so many spare
 // bytes stay free. The error wraps ErrLimit.
 func (d *draft) Reserve(bytes, spare int64) error {
+	if err := d.CheckStored(); err != nil {
+		return err
+	}
 	a := d.allowance
 	// Reserve first, so that a commit which ends meanwhile is counted at least once.
 	reserved := a.memory.reserved.Add(bytes)
@@ -178,6 +181,21 @@ func (d *draft) Reserve(bytes, spare int64) error {
 		return fmt.Errorf("%w: the memory for subscriptions and their streams is used up: delete some, or give every node more memory", ErrLimit)
 	}
 	a.reserved += bytes
+	return nil
+}
+
+// MaxStored limits the stored size of a group's subscriptions. A checkpoint writes all metadata
+// entries as one object, and fails beyond 1 GiB. The rest is for other entries, for those that
+// grow, and for concurrent commits.
+const MaxStored = 896 << 20
+
+// CheckStored returns an error that wraps ErrLimit if the subscription's group takes no further
+// metadata entries.
+func (d *draft) CheckStored() error {
+	if d.store.metadata.Stored(Home(d.Head.ID))+d.allowance.reserved >= MaxStored {
+		return fmt.Errorf("%w: the subscriptions of one group and their streams may take %d MiB in a checkpoint: delete some, or split the group",
+			ErrLimit, MaxStored>>20)
+	}
 	return nil
 }
 

@@ -160,6 +160,10 @@ type Metadata interface {
 	// the other replicas of home's group can hold. It does not wait.
 	Memory(home string) (used, limit int64)
 
+	// Stored returns stream.Machine.MetadataBytes of this node's replica of home's group, or 0 if
+	// it has none. It does not wait.
+	Stored(home string) int64
+
 	// BucketCreated returns when a bucket was created, linearizably, or an error that wraps
 	// stream.ErrNoBucket.
 	BucketCreated(ctx context.Context, bucket string) (int64, error)

@@ -99,8 +99,11 @@ func (m *Machine) add(link wake.Link) (err error) {
 	case m.Head.Links >= m.node.MaxLinks:
 		err = fmt.Errorf("%w: a subscription has at most %d streams, and this one would have more", ErrLimit, m.node.MaxLinks)
 	case m.Head.Links > 0 || m.Requested:
-		// A pattern's first link always fits, so its streams can be worked off one by one.
 		err = m.reserveLink(link)
+	default:
+		// A pattern's first link always fits into memory, so its streams can be worked off one by
+		// one. But each may leave a mark, and those must not outgrow a checkpoint.
+		err = m.node.Memory.CheckStored()
 	}
 	if err != nil {
 		return err

@@ -50,8 +50,11 @@ type Node struct {
 	FeatureVersion uint64 // the feature version that all members support
 	MaxLinks       int
 	Memory         interface {
+		// Reserve returns ErrLimit, wrapped, unless spare bytes stay free and CheckStored succeeds.
 		Reserve(bytes, spare int64) error
-	} // returns ErrLimit, wrapped, unless spare bytes stay free
+		// CheckStored returns ErrLimit, wrapped, if the group's checkpoints can hold no more.
+		CheckStored() error
+	}
 	// Streams reports whether readers get a snapshot in place of trimmed bytes.
 	Streams interface{ ReplacesTrimmed(*stream.Info) bool }
 }

@@ -26,6 +26,7 @@ type Metadata struct {
 	version        uint64
 	reads          int
 	memory         int64
+	stored         int64
 	values         map[string]record
 	buckets        map[string]int64 // creation times
 
@@ -198,6 +199,20 @@ func (r *Metadata) Memory(string) (used, limit int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.memory, math.MaxInt64
+}
+
+// Stored implements subscription.Metadata. It returns what SetStored has set.
+func (r *Metadata) Stored(string) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stored
+}
+
+// SetStored sets the size of the group's metadata entries in a checkpoint.
+func (r *Metadata) SetStored(bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stored = bytes
 }
 
 // set replaces an entry, or deletes it if value is nil. The caller holds the lock.
