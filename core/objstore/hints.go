@@ -1,12 +1,16 @@
 package objstore
 
-import "context"
+import (
+	"context"
+	"sync"
+)
 
 // Copies is a Store that may serve reads from a cache. A cached copy can be damaged while the
 // object is intact.
 type Copies interface {
 	Store
-	// Forget evicts an object from the cache.
+	// Forget evicts an object from the cache, which may have its last good copy. So call it only
+	// for an object that has been deleted on purpose, or whose good copy is in the store.
 	Forget(key string)
 	// ReadAhead returns the read-ahead for a new reader, or nil if there is no cache. A paged
 	// reader stops before the end of its data, and may be followed by another that continues there.
@@ -71,10 +75,22 @@ func ReadOnce(ctx context.Context) context.Context { return context.WithValue(ct
 // IsReadOnce reports whether a context comes from ReadOnce.
 func IsReadOnce(ctx context.Context) bool { return ctx.Value(readOnce{}) != nil }
 
+type direct struct{}
+
+// Direct returns a context for checks of what the store holds. It is like ReadOnce, but also
+// bypasses cached sizes, the caches of other servers, and open files, which stay readable after
+// their removal. It evicts nothing.
+func Direct(ctx context.Context) context.Context {
+	return context.WithValue(ReadOnce(ctx), direct{}, true)
+}
+
+// IsDirect reports whether a context comes from Direct.
+func IsDirect(ctx context.Context) bool { return ctx.Value(direct{}) != nil }
+
 type reread struct{}
 
 // Reread returns a context for reads that follow a damaged response. Every cache on their way, a
-// peer's too, evicts the object and is bypassed. A member first replaces its own copy, if that is
+// peer's too, is bypassed; see WithEviction. A member first replaces its own copy, if that is
 // damaged.
 func Reread(ctx context.Context) context.Context {
 	return context.WithValue(ReadOnce(ctx), reread{}, true)
@@ -82,6 +98,40 @@ func Reread(ctx context.Context) context.Context {
 
 // IsReread reports whether a context comes from Reread.
 func IsReread(ctx context.Context) bool { return ctx.Value(reread{}) != nil }
+
+type suspectsKey struct{}
+
+// suspects are the cached copies that the rereads of one context have bypassed.
+type suspects struct {
+	mu     sync.Mutex
+	forget []func()
+}
+
+// WithEviction returns a context for rereads, and a function that evicts the copies which they have
+// bypassed in this process. Call it once a reread has passed verification. Until then, the damage
+// may be in the store, and a cache may have the last good copy of other parts of the object.
+func WithEviction(ctx context.Context) (_ context.Context, evict func()) {
+	if IsReadOnce(ctx) { // the damaged response came from no cache
+		return ctx, func() {}
+	}
+	s := new(suspects)
+	return context.WithValue(ctx, suspectsKey{}, s), func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, forget := range s.forget {
+			forget()
+		}
+	}
+}
+
+// Suspect is called by a cache that a reread bypasses, with the function that evicts its copy.
+func Suspect(ctx context.Context, forget func()) {
+	if s, ok := ctx.Value(suspectsKey{}).(*suspects); ok {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.forget = append(s.forget, forget)
+	}
+}
 
 type cachedOnly struct{}
 
@@ -102,3 +152,14 @@ func ListAll(ctx context.Context) context.Context { return context.WithValue(ctx
 
 // IsListAll reports whether a context comes from ListAll.
 func IsListAll(ctx context.Context) bool { return ctx.Value(listAll{}) != nil }
+
+type unreported struct{}
+
+// Unreported returns a context for reads whose caller decides itself whether the loss of an object
+// is recorded. The store's observers do not pass it on to the auditor.
+func Unreported(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unreported{}, true)
+}
+
+// IsUnreported reports whether a context comes from Unreported.
+func IsUnreported(ctx context.Context) bool { return ctx.Value(unreported{}) != nil }

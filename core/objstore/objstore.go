@@ -27,6 +27,13 @@ var (
 	// ErrNoCopyInReach accompanies ErrUnavailable if this node's copy is missing or damaged, no
 	// peer has delivered a good one, and some peer has failed to answer. It proves no loss.
 	ErrNoCopyInReach = errors.New("no good copy is within reach")
+	// ErrArchived accompanies ErrUnavailable if the object exists, but must be restored from an
+	// archive before it can be read, so test for it first. It is neither a loss nor an outage, and
+	// no reason to delete or overwrite anything.
+	ErrArchived = errors.New("object is archived")
+	// ErrRefused accompanies ErrUnavailable if the store has refused the request for a reason that
+	// may concern only its key, such as a policy or the key that encrypts the object.
+	ErrRefused = errors.New("request was refused")
 	// ErrNotCached says that a read with a context of CachedOnly would have had to ask the store.
 	ErrNotCached = errors.New("object is not cached")
 	// ErrTooLarge says that an object has more bytes than the caller accepts.
@@ -108,6 +115,9 @@ type Version string
 type Object struct {
 	Key  string
 	Size int64 // bytes
+	// Archived is set by a listing if the object's storage class needs a restore. Only a read is
+	// conclusive: there may be a restored copy, and some archives do not show in listings.
+	Archived bool `json:"-"`
 }
 
 // MaxKeyBytes bounds a key.

@@ -15,7 +15,7 @@
 //     displace the working set.
 //
 // The package does not verify what it reads from the disk, because its callers do: every part of a
-// cold object has a checksum. A caller that finds damage calls Forget and reads again. DESIGN.md
+// cold object has a checksum. A caller that finds damage reads again (objstore.Reread). DESIGN.md
 // has the reasons.
 package blockcache
 
@@ -165,7 +165,9 @@ func (c *Cache) Close() {
 // most of it is never read back.
 func (c *Cache) Put(ctx context.Context, key string, parts ...[]byte) error {
 	err := c.store.Put(ctx, key, parts...)
-	c.Forget(key)
+	if err == nil { // a repair that fails must not cost the last copy
+		c.Forget(key)
+	}
 	return err
 }
 
@@ -200,6 +202,9 @@ func (c *Cache) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 func (c *Cache) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	if err := ctx.Err(); err != nil {
 		return objstore.Object{}, err
+	}
+	if objstore.IsDirect(ctx) || objstore.IsReread(ctx) {
+		return c.store.Stat(ctx, key)
 	}
 	c.mu.Lock()
 	size, known := c.sizes[key]

@@ -15,7 +15,7 @@ func (c *Cache) Get(ctx context.Context, key string, dst []byte, offset int64) (
 	}
 	if len(dst) == 0 || offset < 0 || objstore.CheckKey(key) != nil || objstore.IsReadOnce(ctx) {
 		if objstore.IsReread(ctx) {
-			c.Forget(key)
+			objstore.Suspect(ctx, func() { c.Forget(key) })
 		}
 		if objstore.IsCachedOnly(ctx) {
 			return 0, objstore.ErrNotCached

@@ -97,15 +97,12 @@ func (b *Store) Get(ctx context.Context, key string, dst []byte, offset int64) (
 	if err := check(ctx, key); err != nil {
 		return 0, err
 	}
-	if objstore.IsReread(ctx) { // somebody may have put a good copy in place
-		b.handles.Forget(b.path(key))
-	}
 	var n int
-	err := b.handles.Use(b.path(key), func(f vfs.File) (err error) {
+	err := b.use(ctx, b.path(key), func(f vfs.File) (err error) {
 		if n, err = f.ReadAt(dst, offset); n == len(dst) {
 			return nil
 		}
-		if err != io.EOF {
+		if err != io.EOF && !objstore.IsDirect(ctx) {
 			// A repair replaces the file, which a cached handle would never see.
 			b.handles.Forget(b.path(key))
 		}
@@ -118,6 +115,24 @@ func (b *Store) Get(ctx context.Context, key string, dst []byte, offset int64) (
 		return 0, err
 	}
 	return n, err
+}
+
+// use calls read with an open file. A cached handle outlives its file's removal or replacement, so
+// checks and rereads open the file anew. The handle may have the last copy, so it stays unless a
+// reread finds a file, which may be a good copy that somebody has put in place.
+func (b *Store) use(ctx context.Context, name string, read func(vfs.File) error) error {
+	if !objstore.IsDirect(ctx) && !objstore.IsReread(ctx) {
+		return b.handles.Use(name, read)
+	}
+	file, err := b.fs.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if !objstore.IsDirect(ctx) {
+		b.handles.Forget(name)
+	}
+	return read(file)
 }
 
 // Stat implements objstore.Store.

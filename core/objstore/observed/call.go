@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ursula/core/base/trace"
+	"ursula/core/objstore"
 )
 
 // call is one call to the store, from the caller's request to its outcome.
@@ -57,10 +58,10 @@ func (s *Store) begin(ctx context.Context, op Operation, key string) (c call, er
 
 // end reports the outcome of a call that reached the store.
 func (c *call) end(ctx context.Context, size int, err error) {
-	o, options := classify(err), &c.store.options
+	o, options := c.narrow(classify(err), err), &c.store.options
 	c.measure(size, o.done(), err)
 	c.release(ctx, o, err)
-	if o == notFound && c.op != List && options.NotFound != nil {
+	if o == notFound && c.op != List && options.NotFound != nil && !objstore.IsUnreported(ctx) {
 		options.NotFound(c.key)
 	}
 	if o == conflict && options.Conflict != nil {

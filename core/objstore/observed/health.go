@@ -144,6 +144,13 @@ func (h *health) failure() Status {
 	return Status{}
 }
 
+// readsFail reports whether all reads have failed for failAfter.
+func (h *health) readsFail() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.streaks[reads].failing()
+}
+
 // inDoubt reports whether more outcomes are needed to tell that the store works.
 func (h *health) inDoubt() bool {
 	h.mu.Lock()

@@ -34,6 +34,7 @@ type Options struct {
 	// Breaker turns the circuit breaker on. At most 64 calls are then in flight, and after three
 	// consecutive calls without an answer, calls fail at once until the store answers again. The
 	// error of a rejected call wraps objstore.ErrUnavailable, and says since when and why.
+	// Refusals that may concern one key count only while no read at all gets another answer.
 	Breaker bool
 	// Log records when the breaker opens and closes.
 	Log *slog.Logger
@@ -41,11 +42,12 @@ type Options struct {
 
 // Store observes another store. Its methods may be called concurrently.
 type Store struct {
-	inner   objstore.Store
-	options Options
-	count   Stats
-	health  health
-	breaker *breaker // nil unless Options.Breaker is set
+	inner      objstore.Store
+	options    Options
+	count      Stats
+	health     health
+	unreadable unreadable
+	breaker    *breaker // nil unless Options.Breaker is set
 }
 
 var _ objstore.Store = (*Store)(nil)
@@ -99,7 +101,7 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 		for object, err = range s.inner.List(ctx, prefix) {
 			// The first result frees the breaker's slot, because the caller's loop may call the
 			// store too.
-			c.release(ctx, classify(err), err)
+			c.release(ctx, c.narrow(classify(err), err), err)
 			if !yield(object, err) {
 				break
 			}

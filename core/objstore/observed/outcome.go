@@ -20,6 +20,11 @@ const (
 	tooLarge                  // objstore.ErrTooLarge
 	invalidKey                // objstore.ErrKey: the adapter sent no request
 	unanswered                // objstore.ErrUnavailable, or a deadline
+	archived                  // objstore.ErrArchived
+	refused                   // objstore.ErrRefused
+	// call.narrow divides refusals further.
+	refusedAlone // other objects have been read since this one was first refused
+	refusedAll   // no read has had another answer for failAfter
 	otherError
 )
 
@@ -37,6 +42,10 @@ func classify(err error) outcome {
 		return tooLarge
 	case errors.Is(err, objstore.ErrKey):
 		return invalidKey
+	case errors.Is(err, objstore.ErrArchived):
+		return archived
+	case errors.Is(err, objstore.ErrRefused):
+		return refused
 	case errors.Is(err, objstore.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return unanswered
 	}
@@ -46,7 +55,7 @@ func classify(err error) outcome {
 // done reports whether statistics and traces show the call as carried out. A cancellation is not
 // the store's failure.
 func (o outcome) done() bool {
-	return o == succeeded || o == notFound || o == conflict || o == canceled
+	return o == succeeded || o == notFound || o == conflict || o == archived || o == canceled
 }
 
 // verdict is what a call proves about the store.
@@ -63,8 +72,10 @@ const (
 // A cancellation is no failure: the caller may have left, or have its answer from a hedge.
 func (o outcome) forBreaker(abandoned bool) verdict {
 	switch {
-	case o == invalidKey:
+	case o == invalidKey, o == refused:
 		return inconclusive
+	case o == refusedAll:
+		return failure
 	case o != canceled && o != unanswered:
 		return success
 	case abandoned:
@@ -79,9 +90,9 @@ func (o outcome) forBreaker(abandoned bool) verdict {
 // failure.
 func (o outcome) forHealth(abandoned bool) verdict {
 	switch {
-	case o == succeeded, o == notFound, o == conflict, o == tooLarge:
+	case o == succeeded, o == notFound, o == conflict, o == tooLarge, o == archived:
 		return success
-	case o == invalidKey, abandoned:
+	case o == invalidKey, o == refusedAlone, abandoned:
 		return inconclusive
 	}
 	return failure

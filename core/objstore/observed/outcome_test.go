@@ -121,3 +121,9 @@ func TestCanceledTrialsAreFew(t *testing.T) {
 		}
 	})
 }
+
+func TestAnUnreportedReadTellsNobodyOfALoss(t *testing.T) {
+	inner := newStore(func(context.Context) error { return objstore.ErrNotFound })
+	s := observed.New(inner, observed.Options{NotFound: func(key string) { t.Errorf("%s is reported", key) }})
+	_ = get(objstore.Unreported(t.Context()), s)
+}

@@ -23,7 +23,8 @@ type Probes struct {
 }
 
 // Probe calls the store while a failure is unresolved, while it recovers, and while proof is
-// wanted, until ctx ends. A store that works gets no additional requests.
+// wanted, until ctx ends. It also retries the objects that Unreadable returns. A store that works
+// gets no additional requests.
 func (s *Store) Probe(ctx context.Context, p Probes) {
 	tick := time.NewTicker(probeEvery)
 	defer tick.Stop()
@@ -33,6 +34,9 @@ func (s *Store) Probe(ctx context.Context, p Probes) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+		for _, key := range s.unreadable.due(time.Now()) {
+			_ = within(ctx, func(ctx context.Context) error { _, err := s.Stat(ctx, key); return err })
 		}
 		if !s.health.inDoubt() && !p.Wanted() {
 			continue

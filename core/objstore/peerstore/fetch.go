@@ -4,57 +4,139 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
-	"ursula/core/base/ask"
-	"ursula/core/base/formats"
 	"ursula/core/objstore"
 )
 
 // inventory caches the result of a group's last scan, so that the next scan asks the local store
 // only about new objects.
 //
-// Invariants: no key is in both maps; every missing object is queued or being fetched.
+// Invariants: only a damaged copy is in both maps; every missing object is queued or being fetched.
 type inventory struct {
-	local   map[string]bool         // objects in the local store; referenced, or not yet forgotten
-	missing map[string]missingState // referenced, but not in the local store
+	local   map[string]bool // objects in the local store; referenced, or not yet forgotten
+	missing map[string]lack // referenced, but without a good copy in the local store
 }
 
-// missingState is the state of a missing object. Zero means that it is not missing.
-type missingState byte
+// lack is the state of a missing object.
+type lack struct {
+	present bool // there is a local copy, but it has a wrong size or is damaged
+	damaged bool // it has failed a checksum, which a scan does not notice
+	lost    bool // still retried, but every peer has reported no intact copy
+	sized   bool // the copy has the right size
+}
 
-const (
-	pending missingState = iota + 1 // waiting to be fetched
-	lost                            // still retried, but every peer has reported no intact copy
-)
+// tally counts missing objects, and the lost ones among them.
+type tally struct{ missing, lost int64 }
 
-func (h *inventory) lost() (n int64) {
-	for _, l := range h.missing {
-		if l == lost {
-			n++
+func (t *tally) add(l lack, n int64) {
+	if t.missing += n; l.lost {
+		t.lost += n
+	}
+}
+
+// recount updates the counters after some lacks have replaced others.
+func (m *Mirror) recount(before, after []lack) {
+	var all, awaited tally
+	add := func(lacks []lack, n int64) {
+		for _, l := range lacks {
+			if all.add(l, n); !l.sized {
+				awaited.add(l, n)
+			}
 		}
 	}
-	return n
+	add(before, -1)
+	add(after, 1)
+	m.count.Missing.Add(all.missing)
+	m.count.Lost.Add(all.lost)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.awaited.missing += awaited.missing
+	m.awaited.lost += awaited.lost
+}
+
+// Awaited is like MirrorStats.Missing and Lost, but leaves out the damaged copies of the right
+// size. An attempt to heal those has failed, and waiting for them may never end: a dead member that
+// might have a good copy is asked until it has been removed.
+func (m *Mirror) Awaited() (missing, lost int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.awaited.missing, m.awaited.lost
 }
 
 // scan reconciles the inventories with the replicated state, if a scan is due.
-func (m *Mirror) scan(ctx context.Context) {
+func (m *Mirror) scan(ctx context.Context) (failed error) {
 	now := time.Now()
 	if !now.Before(m.fullScanAt) {
 		m.fullScanAt = now.Add(m.options.Every)
 		m.markDirty(true, m.options.Catalog.Prefixes()...)
 	} else if m.scanAt.IsZero() || now.Before(m.scanAt) {
-		return
+		return nil
 	}
 	m.scanAt = time.Time{}
 	for prefix, list := range m.takeDirty() {
 		if err := m.scanGroup(ctx, prefix, list); err != nil && ctx.Err() == nil {
 			m.log.Warn("cannot look through the local objects; trying again", "prefix", prefix, "err", err)
 			m.markDirty(list, prefix)
+			failed = err
 		}
 		m.count.Due.Add(-1)
+	}
+	return failed
+}
+
+// Scan has Run scan all groups now, as it does each hour. It returns the keys of the missing
+// objects, each with whether there is a bad local copy.
+func (m *Mirror) Scan(ctx context.Context) (map[string]bool, error) {
+	missing, done := make(map[string]bool), make(chan error, 1)
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case m.calls <- func(ctx context.Context) {
+		m.fullScanAt = time.Time{}
+		err := m.scan(ctx)
+		for _, h := range m.groups {
+			for key, l := range h.missing {
+				missing[key] = l.present
+			}
+		}
+		done <- errors.Join(err, ctx.Err())
+	}:
+	}
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case err := <-done:
+		return missing, err
+	}
+}
+
+// Checked reports the result of a check of a local copy's checksums. A damaged copy of a referenced
+// object counts as missing until it is replaced. Checked never blocks, and drops the report if too
+// many wait.
+func (m *Mirror) Checked(key string, damaged bool) {
+	select {
+	case m.calls <- func(context.Context) { m.checked(key, damaged) }:
+	default:
+	}
+}
+
+func (m *Mirror) checked(key string, damaged bool) {
+	for prefix, h := range m.groups {
+		switch l, missing := h.missing[key]; {
+		case missing && damaged:
+			l.present, l.damaged = true, true
+			h.missing[key] = l
+		case l.damaged:
+			m.queue.hasten(key)
+		case damaged && strings.HasPrefix(key, prefix) && slices.Contains(m.options.Catalog.Named(prefix), key):
+			h.missing[key] = lack{present: true, damaged: true, sized: true}
+			m.recount(nil, []lack{h.missing[key]})
+			m.queue.add(want{prefix: prefix, key: key})
+		}
 	}
 }
 
@@ -69,9 +151,9 @@ func (m *Mirror) scanGroup(ctx context.Context, prefix string, list bool) error 
 		}
 		old = &inventory{local: here, missing: old.missing}
 	}
-	fresh := &inventory{local: make(map[string]bool), missing: make(map[string]missingState)}
+	fresh := &inventory{local: make(map[string]bool), missing: make(map[string]lack)}
 	for _, key := range m.options.Catalog.Named(prefix) {
-		if err := m.classify(ctx, key, old, fresh); err != nil {
+		if err := m.classify(ctx, key, list, old, fresh); err != nil {
 			return err
 		}
 	}
@@ -84,11 +166,10 @@ func (m *Mirror) recordScan(prefix string, old, fresh *inventory) {
 	delete(m.unseen, prefix)
 	m.count.Unseen.Store(int64(len(m.unseen)))
 	m.groups[prefix] = fresh
-	m.count.Missing.Add(int64(len(fresh.missing) - len(old.missing)))
-	m.count.Lost.Add(fresh.lost() - old.lost())
+	m.recount(slices.Collect(maps.Values(old.missing)), slices.Collect(maps.Values(fresh.missing)))
 	for key := range fresh.missing {
-		if old.missing[key] == 0 {
-			m.queue.add(want{prefix, key})
+		if _, queued := old.missing[key]; !queued {
+			m.queue.add(want{prefix: prefix, key: key})
 		}
 	}
 }
@@ -122,31 +203,34 @@ func (m *Mirror) fits(key string, size int64) bool {
 	return want == 0 || want == size
 }
 
+var errWrongSize = fmt.Errorf("%w: the copy has a wrong size", objstore.ErrNotFound)
+
 // find returns objstore.ErrNotFound if the local copy is absent or has a wrong size.
 func (m *Mirror) find(ctx context.Context, key string) error {
 	object, err := m.options.Local.Stat(ctx, key)
 	if err == nil && !m.fits(key, object.Size) {
-		return objstore.ErrNotFound
+		return errWrongSize
 	}
 	return err
 }
 
 // classify records in fresh whether a referenced object is local or missing.
-func (m *Mirror) classify(ctx context.Context, key string, old, fresh *inventory) error {
-	if old.local[key] {
-		fresh.local[key] = true
-		return nil
-	}
-	if l := old.missing[key]; l != 0 {
+func (m *Mirror) classify(ctx context.Context, key string, listed bool, old, fresh *inventory) error {
+	l, missing := old.missing[key]
+	if missing && (!listed || l.damaged && old.local[key]) {
 		fresh.missing[key] = l
 		return nil
 	}
-	err := m.find(ctx, key)
+	var err error
+	if !old.local[key] {
+		err = m.find(ctx, key)
+	}
 	switch {
 	case err == nil:
 		fresh.local[key] = true
 	case errors.Is(err, objstore.ErrNotFound):
-		fresh.missing[key] = pending
+		present := errors.Is(err, errWrongSize)
+		fresh.missing[key] = lack{present: present, damaged: present && l.damaged, lost: l.lost}
 	default:
 		return err
 	}
@@ -172,12 +256,10 @@ func (m *Mirror) removeForgotten(ctx context.Context, old, fresh *inventory) err
 	return failed
 }
 
-// errDamaged says that the copy of a peer is damaged.
-var errDamaged = errors.New("verify")
-
 type fetchResult struct {
 	want
-	bytes   int64 // 0 when a push was faster
+	damaged bool  // it was to replace a damaged copy
+	bytes   int64 // 0 when a push was faster, and for a damaged copy
 	err     error
 	nowhere bool // every peer answered, and none has a good copy
 }
@@ -189,11 +271,12 @@ func (m *Mirror) startFetches(ctx context.Context) {
 		if !ok {
 			return
 		}
-		if m.inventory(w.prefix).missing[w.key] == 0 {
+		l, missing := m.inventory(w.prefix).missing[w.key]
+		if !missing {
 			continue // deleted while it waited
 		}
 		m.inFlight++
-		go func() { m.results <- m.fetch(ctx, w) }()
+		go func() { m.results <- m.fetch(ctx, w, l.damaged) }()
 	}
 }
 
@@ -202,7 +285,7 @@ func (m *Mirror) startFetches(ctx context.Context) {
 func (m *Mirror) finishFetch(r fetchResult) {
 	m.inFlight--
 	h := m.inventory(r.prefix)
-	wanted := h.missing[r.key] != 0
+	_, wanted := h.missing[r.key]
 	if r.err != nil {
 		m.count.Failures.Add(1)
 		if wanted {
@@ -217,27 +300,37 @@ func (m *Mirror) finishFetch(r fetchResult) {
 		m.Kick(r.prefix)
 		return
 	}
+	if r.damaged {
+		m.markDirty(true, r.prefix) // the copy may be gone instead of healed
+	}
 	m.clearMissing(h, r.key)
 }
 
 func (m *Mirror) clearMissing(h *inventory, key string) {
-	if h.missing[key] == lost {
-		m.count.Lost.Add(-1)
-	}
-	m.count.Missing.Add(-1)
+	m.recount([]lack{h.missing[key]}, nil)
 	delete(h.missing, key)
 }
 
 // failed requeues an object after a failed fetch. The first finding that no peer has it does not
 // count towards the backoff, because the peers did respond.
 func (m *Mirror) failed(h *inventory, r fetchResult) {
-	switch {
-	case r.nowhere && !slices.Contains(m.options.Catalog.Named(r.prefix), r.key):
+	if r.damaged && r.nowhere {
+		r.due = time.Now().Add(retryLost)
+	} else if r.damaged {
+		r.due = time.Now().Add(retryDamaged)
+	}
+	if r.nowhere && !slices.Contains(m.options.Catalog.Named(r.prefix), r.key) {
 		m.clearMissing(h, r.key) // deleted since the last scan
-	case r.nowhere && h.missing[r.key] == pending:
-		h.missing[r.key] = lost
-		m.count.Lost.Add(1)
-		if m.options.Lost != nil {
+		return
+	}
+	before := h.missing[r.key]
+	l := before
+	l.lost = l.lost || r.nowhere
+	h.missing[r.key] = l
+	m.recount([]lack{before}, []lack{l})
+	switch {
+	case l.lost && !before.lost:
+		if m.options.Lost != nil && !r.damaged {
 			m.options.Lost(r.key)
 		}
 		m.queue.add(r.want)
@@ -251,7 +344,7 @@ func (m *Mirror) failed(h *inventory, r fetchResult) {
 // MirrorOptions.Fetches. If the object is deleted meanwhile, the copy stays until a scan lists the
 // local store.
 func (m *Mirror) Fetch(ctx context.Context, key string) error {
-	r := m.fetch(ctx, want{key: key})
+	r := m.fetch(ctx, want{key: key}, false)
 	if r.err != nil {
 		m.count.Failures.Add(1)
 		return r.err
@@ -260,59 +353,18 @@ func (m *Mirror) Fetch(ctx context.Context, key string) error {
 	return nil
 }
 
-// fetch downloads an object, verifies it, and stores it locally.
-func (m *Mirror) fetch(ctx context.Context, w want) fetchResult {
-	if err := m.find(ctx, w.key); !errors.Is(err, objstore.ErrNotFound) {
-		return fetchResult{want: w, err: err}
-	}
-	asked, replied := 0, 0
-	content, err := fromPeers(ctx, &m.sources, ask.OneAtATime, w.key, nil, func(ctx context.Context, peer string, _ []byte) ([]byte, error) {
-		content, err := m.download(ctx, peer, w.key)
-		asked++
-		if conclusive(err) {
-			replied++
+// fetch downloads an object and stores it locally, unless there is a good copy by now.
+func (m *Mirror) fetch(ctx context.Context, w want, damaged bool) fetchResult {
+	r := fetchResult{want: w, damaged: damaged}
+	if damaged {
+		r.nowhere, r.err = m.options.Replace(ctx, w.key)
+	} else if r.err = m.find(ctx, w.key); errors.Is(r.err, objstore.ErrNotFound) {
+		var got Download
+		if got, r.err = m.downloader.Get(ctx, w.key, nil); r.err == nil {
+			r.bytes, r.err = int64(len(got.Content)), m.options.Local.Put(ctx, w.key, got.Content)
 		}
-		return content, err
-	})
-	if err != nil {
-		nowhere, catchUp := asked > 0 && asked == replied, m.options.CatchUp
-		return fetchResult{want: w, err: err, nowhere: nowhere && (catchUp == nil || catchUp(ctx, w.key) == nil)}
+		r.nowhere = got.Nowhere
 	}
-	return fetchResult{want: w, bytes: int64(len(content)), err: m.options.Local.Put(ctx, w.key, content)}
-}
-
-// conclusive reports whether err means that a peer responded, and has no usable copy.
-func conclusive(err error) bool {
-	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errDamaged) || errors.Is(err, objstore.ErrTooLarge)
-}
-
-// download reads and verifies a whole object from a single peer, so that damage can be attributed
-// to that peer's copy.
-func (m *Mirror) download(ctx context.Context, peer, key string) ([]byte, error) {
-	object, err := m.options.Remote.Stat(ctx, peer, key)
-	if err != nil {
-		return nil, err
-	}
-	if object.Size > m.options.MaxObject {
-		return nil, fmt.Errorf("%w: %d bytes", objstore.ErrTooLarge, object.Size)
-	}
-	content := make([]byte, object.Size)
-	err = objstore.Confirm(key, func() ([]byte, bool, error) {
-		if n, err := m.options.Remote.Get(ctx, peer, key, content, 0); n < len(content) {
-			if err == io.EOF {
-				err = io.ErrUnexpectedEOF
-			}
-			return nil, false, err
-		}
-		err := m.options.Catalog.Verify(key, content)
-		if err == nil || errors.Is(err, formats.ErrNewer) {
-			return nil, false, err
-		}
-		ctx = objstore.Reread(ctx)
-		return content, true, fmt.Errorf("%w: %w", errDamaged, err)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return content, nil
+	r.nowhere = r.nowhere && (m.options.CatchUp == nil || m.options.CatchUp(ctx, w.key) == nil)
+	return r
 }

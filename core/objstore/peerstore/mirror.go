@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,16 @@ const (
 
 // maxFetches is the default of MirrorOptions.Fetches.
 const maxFetches = 2
+
+// maxCalls limits the calls of Checked and Scan that wait for Run.
+const maxCalls = 1024
+
+// Pauses between two fetches for a damaged copy, each of which may read all members' copies. A lost
+// object can still come back, on a member that returns or is repaired.
+const (
+	retryDamaged = time.Minute
+	retryLost    = time.Hour
+)
 
 // MirrorOptions configure a Mirror. Local, Remote, Peers and Catalog are required; the first three
 // are as in Options.
@@ -54,8 +65,11 @@ type MirrorOptions struct {
 	// Fetches limits concurrent fetches, and together with MaxObject their memory. 0 means 2.
 	Fetches int
 
-	// Lost is called when no member has a good copy of a referenced object. It must not block, and
-	// may be nil.
+	// Replace writes a download over a local copy, if that is still damaged. With an error, it
+	// reports Download.Nowhere. It is required for Checked.
+	Replace func(ctx context.Context, key string) (nowhere bool, err error)
+	// Lost is called when no member has a good copy of a referenced object, unless Replace has
+	// found that. It must not block, and may be nil.
 	Lost func(key string)
 }
 
@@ -63,17 +77,19 @@ type MirrorOptions struct {
 // peers, and deletes those that the state has forgotten. Run does the work; the other methods may
 // be called concurrently with it.
 type Mirror struct {
-	options MirrorOptions
-	sources sources
-	log     *slog.Logger
-	kick    chan struct{}
-	retry   chan struct{}
-	results chan fetchResult
-	count   MirrorStats
-	initial []string // the prefixes that existed at the start
+	options    MirrorOptions
+	downloader *Downloader
+	calls      chan func(context.Context) // for Run's goroutine
+	log        *slog.Logger
+	kick       chan struct{}
+	retry      chan struct{}
+	results    chan fetchResult
+	count      MirrorStats
+	initial    []string // the prefixes that existed at the start
 
-	mu    sync.Mutex
-	dirty map[string]bool // prefixes to scan; true if the scan must list the local store
+	mu      sync.Mutex
+	dirty   map[string]bool // prefixes to scan; true if the scan must list the local store
+	awaited tally
 
 	// The rest belongs to Run's goroutine.
 	groups     map[string]*inventory // by prefix
@@ -94,15 +110,16 @@ func NewMirror(o MirrorOptions) *Mirror {
 	o.MaxObject = cmp.Or(o.MaxObject, DefaultMaxObject)
 	o.Fetches = cmp.Or(o.Fetches, maxFetches)
 	m := &Mirror{
-		options: o,
-		sources: sources{peers: o.Peers},
-		log:     cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
-		kick:    make(chan struct{}, 1),
-		retry:   make(chan struct{}, 1),
-		results: make(chan fetchResult, o.Fetches),
-		dirty:   make(map[string]bool),
-		groups:  make(map[string]*inventory),
-		unseen:  make(map[string]bool),
+		options:    o,
+		downloader: NewDownloader(o.Remote, o.Peers, o.MaxObject, o.Catalog.Verify, nil),
+		calls:      make(chan func(context.Context), maxCalls),
+		log:        cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
+		kick:       make(chan struct{}, 1),
+		retry:      make(chan struct{}, 1),
+		results:    make(chan fetchResult, o.Fetches),
+		dirty:      make(map[string]bool),
+		groups:     make(map[string]*inventory),
+		unseen:     make(map[string]bool),
 	}
 	m.initial = o.Catalog.Prefixes()
 	for _, prefix := range m.initial {
@@ -121,10 +138,6 @@ func (m *Mirror) Kick(prefix string) { m.markDirty(false, prefix) }
 func (m *Mirror) KickAll() {
 	m.markDirty(false, slices.Concat(m.initial, m.options.Catalog.Prefixes())...)
 }
-
-// Rescan schedules a scan of every group that lists the local store, as the hourly one does. It
-// never blocks.
-func (m *Mirror) Rescan() { m.markDirty(true, m.options.Catalog.Prefixes()...) }
 
 // markDirty schedules scans of the given groups. See scanGroup for list.
 func (m *Mirror) markDirty(list bool, prefixes ...string) {
@@ -148,14 +161,14 @@ func (m *Mirror) takeDirty() map[string]bool {
 	return marked
 }
 
-// Retry ends the backoff after failed fetches. Call it when a peer is reachable again. It never
+// Retry ends the pauses after failed fetches. Call it when a peer is reachable again. It never
 // blocks.
 func (m *Mirror) Retry() { notify(m.retry) }
 
 // Run works until ctx is done. It may be called once.
 func (m *Mirror) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		m.scan(ctx)
+		_ = m.scan(ctx) // it is repeated
 		m.startFetches(ctx)
 		m.wait(ctx)
 	}
@@ -176,6 +189,9 @@ func (m *Mirror) wait(ctx context.Context) {
 		}
 	case <-m.retry:
 		m.queue.pause.Resume()
+		m.queue.hasten("")
+	case call := <-m.calls:
+		call(ctx)
 	case l := <-m.results:
 		m.finishFetch(l)
 	case <-timer.C:
@@ -192,14 +208,14 @@ func (m *Mirror) scanDelay() time.Duration {
 	return minScanDelay
 }
 
-// nextTimer returns the time of the next scan or the end of the backoff, whichever is earlier.
+// nextTimer returns the time of the next scan or the end of a pause, whichever is earlier.
 func (m *Mirror) nextTimer() time.Time {
 	next := m.fullScanAt
 	if !m.scanAt.IsZero() && m.scanAt.Before(next) {
 		next = m.scanAt
 	}
-	if rest := &m.queue.pause; rest.Paused(time.Now()) && rest.Until.Before(next) {
-		next = rest.Until
+	if wake := m.queue.wake; m.inFlight < m.options.Fetches && !wake.IsZero() && wake.Before(next) {
+		next = wake
 	}
 	return next
 }
@@ -237,7 +253,7 @@ type Catalog interface {
 type MirrorStats struct {
 	Unseen  stats.Counter // groups that have never been scanned
 	Due     stats.Counter // groups that have changed since their last scan
-	Missing stats.Counter // objects that were referenced at the last scan, and are not local
+	Missing stats.Counter // objects referenced at the last scan, without a good local copy
 	Lost    stats.Counter // missing objects of which no peer has an intact copy
 
 	Fetched      stats.Counter // objects, cumulative
@@ -257,7 +273,10 @@ func (c *MirrorStats) fetch(bytes int64) {
 }
 
 // want is an object to be fetched.
-type want struct{ prefix, key string }
+type want struct {
+	prefix, key string
+	due         time.Time // it is not fetched earlier
+}
 
 // failuresBeforePause is the number of consecutive failures after which all fetches back off.
 const failuresBeforePause = 8
@@ -269,18 +288,36 @@ type queue struct {
 	waiting []want
 	streak  int // failures since the last success
 	pause   backoff.Cooldown
+	wake    time.Time // when the last call of next could have succeeded; zero if never
 }
 
 func (q *queue) add(w want) { q.waiting = append(q.waiting, w) }
 
-// next returns the next object to fetch, if no pause is under way.
+// next returns the next object that is due, if no pause is under way.
 func (q *queue) next(now time.Time) (want, bool) {
-	if len(q.waiting) == 0 || q.pause.Paused(now) {
+	if q.wake = (time.Time{}); q.pause.Paused(now) {
+		q.wake = q.pause.Until
 		return want{}, false
 	}
-	w := q.waiting[0]
-	q.waiting = q.waiting[1:]
-	return w, true
+	for range len(q.waiting) {
+		w := q.waiting[0]
+		if q.waiting = q.waiting[1:]; !now.Before(w.due) {
+			return w, true
+		}
+		if q.add(w); q.wake.IsZero() || w.due.Before(q.wake) {
+			q.wake = w.due
+		}
+	}
+	return want{}, false
+}
+
+// hasten makes the objects with a prefix due.
+func (q *queue) hasten(prefix string) {
+	for i, w := range q.waiting {
+		if strings.HasPrefix(w.key, prefix) {
+			q.waiting[i].due = time.Time{}
+		}
+	}
 }
 
 // failed puts an object back and reports whether a pause begins with it.

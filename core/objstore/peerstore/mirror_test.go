@@ -193,8 +193,9 @@ func TestACopyOfAWrongSizeIsMissing(t *testing.T) {
 		mustPut(t, c.local, key, content(key)[:10])
 		release := make(chan struct{})
 		c.set(held("stat", release), "2")
-		c.mirror.Rescan()
-		after(peerstore.DefaultSettle)
+		if missing, err := c.mirror.Scan(t.Context()); err != nil || !missing[key] {
+			t.Errorf("the scan finds %v, %v", missing, err)
+		}
 		if got := c.mirror.Stats(); got.Whole() {
 			t.Errorf("whole with a short copy: %+v", got)
 		}

@@ -163,10 +163,15 @@ type Remote interface {
 	// Put stores size bytes, read from r, in the store of a peer, atomically.
 	// When it returns nil they are durable there.
 	Put(ctx context.Context, peer, key string, size int64, r io.Reader) error
-	// Get, Stat and Delete call the objstore.Store method of the same name on a peer.
+	// Delete, Get and Stat call the objstore.Store method of the same name on a peer.
+	Delete(ctx context.Context, peer, key string) error
+	RemoteReader
+}
+
+// RemoteReader is the part of Remote that reads.
+type RemoteReader interface {
 	Get(ctx context.Context, peer, key string, dst []byte, offset int64) (int, error)
 	Stat(ctx context.Context, peer, key string) (objstore.Object, error)
-	Delete(ctx context.Context, peer, key string) error
 }
 
 // fromPeers calls read with the peers in turn (see ask.Fill) until one has the object, and

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -24,6 +25,7 @@ const (
 	noSuchVersion      = "NoSuchVersion"
 	preconditionFailed = "PreconditionFailed"
 	conflicting        = "ConditionalRequestConflict"
+	notRestored        = "InvalidObjectState"
 	outOfRange         = "InvalidRange"
 	timedOut           = "RequestTimeout" // the body came too slowly (status 400)
 )
@@ -68,13 +70,36 @@ func translateError(ctx context.Context, op, key string, err error) error {
 		return fmt.Errorf("%s %s: %w", op, key, objstore.ErrNotFound)
 	case preconditionFailed, conflicting:
 		return fmt.Errorf("%s %s: %w", op, key, objstore.ErrConflict)
+	case notRestored:
+		text := fmt.Sprintf("%v (%s): restore it, and move it to a storage class that needs no restore; "+
+			"see docs/operate/lost-objects.md#archived-objects", objstore.ErrArchived, code)
+		return fmt.Errorf("%s %s: %w", op, key, &keyError{text, objstore.ErrArchived, objstore.Unavailable(err)})
 	default:
 		if hint := advice[code]; hint != "" {
 			err = fmt.Errorf("%s: %w", hint, err)
 		}
-		return fmt.Errorf("%s %s: %w", op, key, objstore.Unavailable(err))
+		if err = objstore.Unavailable(err); mayConcernOneKey(code) {
+			err = &keyError{err.Error(), objstore.ErrRefused, err}
+		}
+		return fmt.Errorf("%s %s: %w", op, key, err)
 	}
 }
+
+// mayConcernOneKey reports whether an object's own policy, owner or encryption can cause an error.
+// InvalidRequest is the answer for an object that is encrypted with a customer's key.
+func mayConcernOneKey(code string) bool {
+	return code == "AccessDenied" || code == "InvalidRequest" || code == noSuchVersion ||
+		strings.HasPrefix(code, "KMS.") && code != "KMS.ThrottlingException"
+}
+
+// keyError is a failure that also matches kind.
+type keyError struct {
+	text          string
+	kind, failure error
+}
+
+func (e *keyError) Error() string   { return e.text }
+func (e *keyError) Unwrap() []error { return []error{e.kind, e.failure} }
 
 // Temporary reports whether a call that failed is worth repeating: it got no complete response, the
 // store got no complete request, or it was overloaded or broken. A refusal, such as of the

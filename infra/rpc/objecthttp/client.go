@@ -180,6 +180,9 @@ func (call call) request(ctx context.Context, w *watchdog) (*http.Request, error
 		if err == nil && objstore.IsReread(ctx) {
 			r.Header.Set("Cache-Control", "no-cache")
 		}
+		if err == nil && objstore.IsUnreported(ctx) {
+			r.Header.Set(unreportedHeader, "true")
+		}
 		return r, err
 	}
 	call.body.watchdog = w

@@ -18,6 +18,9 @@ import (
 	"ursula/core/objstore/peerstore"
 )
 
+// unreportedHeader carries objstore.Unreported. Releases up to 0.8 ignore it.
+const unreportedHeader = "Ursula-Unreported"
+
 // DefaultReceivers is how many objects a server receives at a time by default.
 const DefaultReceivers = 4
 
@@ -130,6 +133,9 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Header.Get("Cache-Control") == "no-cache" {
 		r = r.WithContext(objstore.Reread(r.Context()))
+	}
+	if r.Header.Get(unreportedHeader) != "" {
+		r = r.WithContext(objstore.Unreported(r.Context()))
 	}
 	object, err := s.store.Stat(r.Context(), r.PathValue("key"))
 	switch {
