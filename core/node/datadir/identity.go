@@ -143,8 +143,7 @@ func Inspect(files vfs.FS, dir string) (id NodeIdentity, err error) {
 }
 
 func damaged(name, why string) error {
-	return fmt.Errorf("%w: %s: %s; it holds what the directory was created with: restore it from a backup",
-		ErrDamaged, name, why)
+	return fmt.Errorf("%w: %s: %s; it holds what the directory was created with: %s", ErrDamaged, name, why, formats.SettingsRemedy)
 }
 
 // checkJournal refuses a directory that has only one of identity and journal. Without the identity,
@@ -162,9 +161,8 @@ func checkJournal(files vfs.FS, dir string, begun bool) error {
 	case !begun && len(names) > 0:
 		return damaged(path.Join(dir, identityFile), "it is missing although there is a journal")
 	case begun && (len(names) == 0 || lacking):
-		return fmt.Errorf("%w: %s is missing or empty although the node has written to it: put it back; "+
-			"or, where other nodes have the data, start with an empty --data and have this node replaced: "+
-			"ursula ctl cluster replace", ErrDamaged, path.Join(dir, journalDir))
+		return fmt.Errorf("%w: %s is missing or empty although the node has written to it: put it back, or %s",
+			ErrDamaged, path.Join(dir, journalDir), formats.Remedy)
 	}
 	return nil
 }

@@ -14,10 +14,12 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/buggify"
+	"ursula/core/base/formats"
 	"ursula/core/base/invariants"
 	"ursula/core/base/iolock"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftnode"
+	"ursula/core/storage/raftsnap"
 	"ursula/core/stream"
 )
 
@@ -152,6 +154,9 @@ func (m *machine) Restore(content io.ReadCloser, decoded raftnode.Decoder) error
 	applied, restored, err := m.decode(content, decoded)
 	if err != nil {
 		m.broken = fmt.Errorf("restore snapshot: %w", err)
+		if errors.Is(err, stream.ErrCodec) && !errors.Is(err, raftsnap.ErrCorrupt) && !errors.Is(err, formats.ErrNewer) {
+			m.broken = fmt.Errorf("%w: %s", m.broken, formats.Remedy)
+		}
 		return m.broken
 	}
 	m.see(applied)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ursula/core/base/buggify"
+	"ursula/core/base/formats"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -157,7 +158,7 @@ func (m *machine) repair(cause error, index uint64) bool {
 		m.drop(index)
 		return false
 	}
-	problem, remedy := "is damaged", "ursula ctl recover keeps all intact entries, see docs/operate/recovery.md"
+	problem, remedy := "is damaged", formats.Remedy
 	if errno, ok := errors.AsType[syscall.Errno](cause); ok && !errors.Is(errno, fs.ErrNotExist) {
 		problem, remedy = "cannot be read", "a failed read proves no damage, so check the disk and start the node again"
 	}

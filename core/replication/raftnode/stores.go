@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"ursula/core/base/formats"
 )
 
 // End identifies the last entry of a log.
@@ -172,7 +174,7 @@ func LogBase(logs raft.LogStore, store raft.SnapshotStore) (base raft.Log, err e
 	}
 	if first > base.Index+1 {
 		return base, fmt.Errorf("%w: it begins at index %d and the newest snapshot ends at %d: "+
-			"put the missing snapshot file back", ErrGap, first, base.Index)
+			"put the missing snapshot file back, or %s", ErrGap, first, base.Index, formats.Remedy)
 	}
 	return base, nil
 }

@@ -45,7 +45,7 @@ func expectCorruption(t *testing.T, fsys *faultfs.FS, name string, offset int64)
 	if !errors.As(err, &damage) {
 		t.Fatalf("bit flipped at %s:%d: Open gave %v", name, offset, err)
 	}
-	if damage.File != name || damage.Offset > offset || !strings.Contains(err.Error(), "restore") {
+	if damage.File != name || damage.Offset > offset || !strings.Contains(err.Error(), "ursula ctl recover") {
 		t.Fatalf("bit flipped at %s:%d: reported %v", name, offset, err)
 	}
 }

@@ -36,6 +36,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/formats"
 	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
 )
@@ -323,8 +324,7 @@ type CorruptionError struct {
 // Error describes the damage and its remedies.
 func (e *CorruptionError) Error() string {
 	return fmt.Sprintf("journal: %s is damaged at offset %d: %v; records after it were acknowledged, "+
-		"so it is not cut off: restore the data directory from a backup, "+
-		"or remove this node from its cluster and let it join again empty", e.File, e.Offset, e.Err)
+		"so it is not cut off: %s", e.File, e.Offset, e.Err, formats.Remedy)
 }
 
 // Unwrap returns the cause.

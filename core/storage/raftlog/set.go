@@ -29,6 +29,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/formats"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/vfs"
 )
@@ -50,7 +51,11 @@ type Set struct {
 func Open(o journal.Options) (*Set, error) {
 	s := &Set{shards: o.Shards, logs: make(map[uint32]*Log)}
 	j, err := journal.Open(o, func(r journal.Record, p journal.Position) ([]journal.Position, error) {
-		return s.log(r.Group).replay(r, p)
+		obsolete, err := s.log(r.Group).replay(r, p)
+		if err != nil && r.Kind == kindEntry { // a segment is missing
+			err = fmt.Errorf("%w: %s", err, formats.Remedy)
+		}
+		return obsolete, err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
@@ -59,7 +64,7 @@ func Open(o journal.Options) (*Set, error) {
 	for _, l := range s.logs {
 		if err := l.index.endReplay(); err != nil {
 			j.Close()
-			return nil, fmt.Errorf("wal: group %d: %w", l.group, err)
+			return nil, fmt.Errorf("wal: group %d: %w: %s", l.group, err, formats.Remedy)
 		}
 		s.attach(l)
 	}

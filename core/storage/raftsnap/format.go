@@ -44,8 +44,7 @@ type CorruptionError struct {
 }
 
 func (e *CorruptionError) Error() string {
-	return fmt.Sprintf("%v: %s at offset %d: keep the data directory, and restore the file from a backup or run "+
-		"\"ursula ctl recover\" (docs/operate/recovery.md); a member of a cluster can also be replaced", ErrCorrupt, e.File, e.Offset)
+	return fmt.Sprintf("%v: %s at offset %d: %s", ErrCorrupt, e.File, e.Offset, formats.Remedy)
 }
 
 // Unwrap returns ErrCorrupt.
