@@ -208,6 +208,12 @@ func HealthProblems(h placement.Health) (problems []string) {
 	if d := h.MissingObjects; d.Count > 0 {
 		add("missing or damaged objects: %s", damage(d))
 	}
+	if d := h.ArchivedObjects; d.Count > 0 {
+		add("archived objects: %s; restore them, and move them to a storage class that needs no restore", damage(d))
+	}
+	if d := h.RefusedObjects; d.Count > 0 && h.Store != placement.StoreFailing {
+		add("objects that the store refuses to deliver: %s; check their policies and encryption keys", damage(d))
+	}
 	if d := h.DamagedRoots; d.Count > 0 {
 		add("missing or damaged manifest roots: %s", damage(d))
 	}

@@ -28,7 +28,7 @@ func (c *Console) servers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.render(w, r, http.StatusOK, "Servers", h.Div(h.Class("heading"), h.H1(g.Text("Servers"))),
-		g.El("live-region", h.ID("live"), c.health(s), totals(s), nodes(s), c.appends(r.Context(), s), groups(s),
+		g.El("live-region", h.ID("live"), c.health(s), warnings(s), totals(s), nodes(s), c.appends(r.Context(), s), groups(s),
 			remarks("Not split", s.Dominated()), remarks("In progress", s.Moves)))
 }
 
@@ -71,6 +71,10 @@ func (c *Console) health(s placement.Status) g.Node {
 		return h.P(h.Class("health good"), g.Text("Healthy"))
 	}
 	return g.Map(problems, func(why string) g.Node { return h.P(h.Class("health bad"), g.Text("Not healthy: "+why)) })
+}
+
+func warnings(s placement.Status) g.Node {
+	return g.Map(admin.Warnings(admin.Status{Status: s}), func(why string) g.Node { return h.P(h.Class("health bad"), g.Text("Warning: "+why)) })
 }
 
 // totals shows statistics of the whole cluster.

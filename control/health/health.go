@@ -3,7 +3,9 @@
 package health
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -16,6 +18,7 @@ import (
 	"ursula/control/stores"
 	"ursula/core/cold/audit"
 	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/objstore/observed"
 	"ursula/infra/otel"
 )
@@ -56,6 +59,8 @@ type Node struct {
 
 	AutomaticBackups func() int64 // counts automatic backups in groups that the node leads
 	HeartbeatFailing func() bool  // see heartbeat.Reporter.Failing
+
+	Backups func() placement.BackupSchedule // describes scheduled backups; optional
 }
 
 // Monitor reports the health of one server. Its methods may be called concurrently.
@@ -92,7 +97,7 @@ func Start(o Options) *Monitor {
 	if audited.Roots != nil {
 		m.lag = &storeLag{replicas: n.Replicas, leaders: n.Leaders, store: s, limit: max(lagIntervals*n.Interval, minLagLimit), status: o.Status}
 	}
-	file := &healthFile{directory: n.Directory, lag: m.lag, auditor: &s.Auditor, log: o.Log}
+	file := &healthFile{directory: n.Directory, lag: m.lag, report: s.Auditor.Report, log: o.Log}
 	file.load()
 	m.running.Go(func() { s.Auditor.Run(ctx, audited) })
 	m.running.Go(func() { file.run(ctx) })
@@ -113,11 +118,15 @@ func (m *Monitor) Health() placement.Health {
 	if n := m.options.Node; n != nil {
 		h = n.Health()
 		h.AutomaticBackups, h.HeartbeatFailing = n.AutomaticBackups(), n.HeartbeatFailing()
+		if n.Backups != nil {
+			h.Backups = n.Backups()
+		}
 	}
 	h.Store, h.Certificate = placement.StoreOK, m.options.Certificate(time.Now())
 	h.UnusableFiles = strings.Join(slices.Concat(m.options.UnusableFiles(), m.obstacles()), "; ")
 	if s.Monitor != nil {
 		m.describeStore(&h, s.Monitor.Status())
+		describeUnreadable(&h, s.Monitor.Unreadable())
 	}
 	if m.lag != nil {
 		h.Lag, h.LagLimit = int64(m.lag.age(m.options.Now()).Seconds()), int64(m.lag.limit.Seconds())
@@ -171,6 +180,16 @@ func (m *Monitor) describeStore(h *placement.Health, s observed.Status) {
 	}
 }
 
+func describeUnreadable(h *placement.Health, objects []observed.Unreadable) {
+	for _, o := range objects {
+		d := &h.RefusedObjects
+		if errors.Is(o.Err, objstore.ErrArchived) {
+			d = &h.ArchivedObjects
+		}
+		d.Count, d.First = d.Count+1, cmp.Or(d.First, o.Key)
+	}
+}
+
 // Metrics returns Health as metrics.
 func (m *Monitor) Metrics() otel.Health {
 	h := m.Health()
@@ -187,6 +206,9 @@ func (m *Monitor) Metrics() otel.Health {
 	}
 	for _, flag := range h.Flags() {
 		metrics.Conditions = append(metrics.Conditions, otel.Condition(flag))
+	}
+	if h.Backups.Overdue {
+		metrics.BackupOverdue = 1
 	}
 	if h.UnusableFiles != "" {
 		metrics.FilesUnusable = 1

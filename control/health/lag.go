@@ -11,7 +11,6 @@ import (
 	"ursula/control/placement"
 	"ursula/control/stores"
 	"ursula/core/cold"
-	"ursula/core/cold/audit"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
 )
@@ -134,12 +133,12 @@ type Directory interface {
 	Load(file string) ([]byte, error)
 }
 
-// healthFile keeps the age of unstored changes and the list of lost objects over a restart. Only
+// healthFile keeps the age of unstored changes over a restart. Only
 // reports depend on it, so a file that cannot be read or written is no reason to stop.
 type healthFile struct {
 	directory Directory
 	lag       *storeLag // nil without checkpoints
-	auditor   *audit.Auditor
+	report    func(cold.Damage)
 	log       *slog.Logger
 
 	saved  []byte
@@ -148,8 +147,9 @@ type healthFile struct {
 
 // savedHealth is the content of the file (docs/internals/formats/node.md).
 type savedHealth struct {
-	Groups  map[uint32]group.StorePosition `json:"groups,omitempty"`
-	Objects []cold.Damage                  `json:"objects,omitempty"`
+	Groups map[uint32]group.StorePosition `json:"groups,omitempty"`
+	// Objects is only read. Releases up to 0.6 have no other record of damage.
+	Objects []cold.Damage `json:"objects,omitempty"`
 }
 
 func (f *healthFile) load() {
@@ -163,7 +163,9 @@ func (f *healthFile) load() {
 		f.log.Warn("ignoring "+healthFileName, "error", err)
 		return
 	}
-	f.auditor.Resume(h.Objects)
+	for _, d := range h.Objects {
+		f.report(d)
+	}
 	if f.lag != nil {
 		f.lag.resume(h.Groups)
 	}
@@ -189,7 +191,7 @@ func (f *healthFile) run(ctx context.Context) {
 }
 
 func (f *healthFile) save() {
-	h := savedHealth{Objects: f.auditor.Objects()}
+	var h savedHealth
 	if f.lag != nil {
 		h.Groups = f.lag.groups()
 	}

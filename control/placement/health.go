@@ -31,8 +31,12 @@ type Health struct {
 	Lag      int64 `json:"store_lag_seconds"`
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
-	// MissingObjects describes the cold objects that streams need but are missing or damaged.
+	// MissingObjects describes the cold objects that are needed but are missing or damaged.
 	MissingObjects Damage `json:"missing_objects,omitzero"`
+	// ArchivedObjects and RefusedObjects describe the objects that exist, but that the member has
+	// failed to read although its store works.
+	ArchivedObjects Damage `json:"archived_objects,omitzero"`
+	RefusedObjects  Damage `json:"refused_objects,omitzero"`
 	// DamagedRoots covers the damaged or missing objects that describe checkpoints.
 	DamagedRoots Damage `json:"damaged_roots,omitzero"`
 	// Certificate is the certificate that needs attention first.
@@ -41,6 +45,8 @@ type Health struct {
 	// AutomaticBackups counts the backups that a loss or a restore has left in the groups that this
 	// member leads.
 	AutomaticBackups int64 `json:"automatic_backups,omitempty"`
+	// Backups is zero unless this member has a schedule for backups.
+	Backups BackupSchedule `json:"backup_schedule,omitzero"`
 	// HeartbeatFailing means that this member should write the store's heartbeat, and keeps failing
 	// to.
 	HeartbeatFailing bool `json:"heartbeat_failing,omitempty"`
@@ -87,6 +93,14 @@ const (
 type Damage struct {
 	Count int64  `json:"count"`
 	First string `json:"first,omitempty"` // key of one of them, if it is known
+}
+
+// BackupSchedule is a member's settings for scheduled backups, and what it knows of the last one.
+type BackupSchedule struct {
+	Interval int64     `json:"interval_seconds"`
+	Keep     int       `json:"keep"`
+	Last     time.Time `json:"last,omitzero"`     // when the last one was completed
+	Overdue  bool      `json:"overdue,omitempty"` // also if none was ever completed
 }
 
 // Certificate is a certificate that a server depends on.

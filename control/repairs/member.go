@@ -24,6 +24,17 @@ type Member struct {
 
 // NewMember returns the member with an id.
 func NewMember(id string, directory datadir.NodeIdentity, o leader.Options, s *stores.Manager) *Member {
+	if s.Monitor != nil { // a volatile store has no audit
+		o.Record = s.Auditor.Record
+		o.Archived = func() (keys []string) {
+			for _, u := range s.Monitor.Unreadable() {
+				if errors.Is(u.Err, objstore.ErrArchived) {
+					keys = append(keys, u.Key)
+				}
+			}
+			return keys
+		}
+	}
 	return &Member{leader.New(o), id, directory, s}
 }
 
@@ -44,6 +55,9 @@ func (m *Member) Describe(ctx context.Context) (repair.Description, error) {
 	d.Cluster, d.Disks = m.directory.Cluster, []string{m.directory.Disk}
 	if d.Store = m.stores.Location(); m.stores.Peers != nil && !d.Store.Shared() {
 		d.Copies = append(d.Copies, repair.Copy{Node: m.id, Store: d.Store})
+	}
+	if m.stores.Cache != nil {
+		d.Caches = []string{m.id}
 	}
 	for _, former := range m.stores.Former() {
 		d.Copies = append(d.Copies, repair.Copy{Node: m.id, Store: former, Former: true})
@@ -69,13 +83,10 @@ func (m *Member) Read(ctx context.Context, r repair.Read) (part repair.Part, err
 	if r.Copy == nil {
 		return m.Node.Read(ctx, r)
 	}
-	err = m.stores.ReadCopy(ctx, r.Copy.Store.URL, func(store objstore.Store) (err error) {
+	err = m.readCopy(ctx, r.Copy, func(store objstore.Store) (err error) {
 		part, err = leader.ReadFrom(ctx, store, r)
 		return err
 	})
-	if errors.Is(err, admin.ErrNoFormerStore) {
-		err = fmt.Errorf("%w: %w", repair.ErrRefused, err)
-	}
 	return part, err
 }
 
@@ -84,14 +95,22 @@ func (m *Member) List(ctx context.Context, l repair.Listing) (page repair.Listin
 	if l.Copy == nil {
 		return m.Node.List(ctx, l)
 	}
-	err = m.stores.ReadCopy(ctx, l.Copy.Store.URL, func(store objstore.Store) (err error) {
+	err = m.readCopy(ctx, l.Copy, func(store objstore.Store) (err error) {
 		page, err = leader.ListFrom(ctx, store, l)
 		return err
 	})
+	return page, err
+}
+
+func (m *Member) readCopy(ctx context.Context, c *repair.Copy, read func(objstore.Store) error) error {
+	if c.Store.URL == repair.CacheURL && m.stores.Cache != nil {
+		return read(m.stores.Cache.Contents())
+	}
+	err := m.stores.ReadCopy(ctx, c.Store.URL, read)
 	if errors.Is(err, admin.ErrNoFormerStore) {
 		err = fmt.Errorf("%w: %w", repair.ErrRefused, err)
 	}
-	return page, err
+	return err
 }
 
 // Recheck implements admin.RepairMember.

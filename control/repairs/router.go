@@ -142,9 +142,12 @@ func (r *Router) Describe(ctx context.Context) (repair.Description, error) {
 		theirs[i], err = m.Describe(ctx)
 		return err
 	})
-	for _, other := range theirs {
+	for i, other := range theirs {
 		d.Groups, d.Copies = max(d.Groups, other.Groups), append(d.Copies, other.Copies...)
-		d.Disks = append(d.Disks, other.Disks...)
+		d.Disks, d.Caches = append(d.Disks, other.Disks...), append(d.Caches, other.Caches...)
+		if other.Store.Shared() && len(other.Caches) == 0 {
+			d.HiddenCaches = append(d.HiddenCaches, others[i].ID)
+		}
 	}
 	return d, nil
 }

@@ -3,10 +3,11 @@ package stores
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"ursula/core/cold/repair"
-	"ursula/core/objstore"
 )
 
 // healSizesFor is how long a comparison of sizes heals copies. It then only lists them, and leaves
@@ -23,9 +24,10 @@ func (m *Manager) CheckCopies(ctx context.Context, c repair.Check) *repair.Check
 	if c.Run == "" {
 		checked.Done, err = true, m.checkSizes(ctx, &checked)
 	} else {
-		pass := m.patrol.CheckNow(c.Run, m.node.Needs, func(ctx context.Context, found func(string, bool)) error {
+		pass := m.checksumScan.CheckNow(c.Run, m.node.Needs, func(ctx context.Context, found func(string, bool)) error {
 			m.ForgetDirectories() // they may have been removed with the copies
-			return m.refill(ctx, ctx, found)
+			// The pass has dealt with the copies that exist.
+			return m.refill(ctx, ctx, func(bad bool) bool { return !bad }, func(key string, _, fetched bool) { found(key, fetched) })
 		})
 		checked = repair.Checked{Done: pass.Done, Read: pass.Read, Of: pass.Of, Healed: pass.Healed, Unhealed: pass.Unhealed}
 		err = pass.Err
@@ -33,64 +35,65 @@ func (m *Manager) CheckCopies(ctx context.Context, c repair.Check) *repair.Check
 	if err != nil {
 		checked.Error = err.Error()
 	}
-	if m.Peers != nil && checked.Done {
-		m.Peers.Mirror().Rescan() // for copies that have disappeared
-	}
 	return &checked
 }
 
 func (m *Manager) checkSizes(ctx context.Context, checked *repair.Checked) error {
 	healing, cancel := context.WithTimeout(ctx, healSizesFor)
 	defer cancel()
+	found := func(key string, bad, fetched bool) {
+		switch {
+		case fetched:
+			checked.Healed++
+		case bad && len(checked.Unhealed) < repair.MaxSuspects:
+			checked.Unhealed = append(checked.Unhealed, key)
+		case !bad && len(checked.Missing) < repair.MaxSuspects:
+			checked.Missing = append(checked.Missing, key)
+		}
+	}
+	if m.Peers != nil {
+		// A joining member is known to lack copies.
+		return m.refill(ctx, healing, func(bad bool) bool { return bad || !m.Peers.joining() }, found)
+	}
 	for object, err := range m.current.List(ctx, "") {
 		if err != nil {
 			return err
 		}
-		switch size := m.node.Size(object.Key); {
-		case size == 0 || size == object.Size:
-		case healing.Err() == nil && m.healer.Restore(healing, object.Key):
-			checked.Healed++
-		case len(checked.Unhealed) < repair.MaxSuspects:
-			checked.Unhealed = append(checked.Unhealed, object.Key)
+		if size := m.node.Size(object.Key); size != 0 && size != object.Size {
+			// There is no other copy, but the attempt reports the damage.
+			found(object.Key, true, healing.Err() == nil && m.healer.Restore(healing, object.Key))
 		}
 	}
-	if m.Peers == nil || m.Peers.joining() { // a joining member is known to lack copies
-		return nil
-	}
-	return m.refill(ctx, healing, func(key string, fetched bool) {
-		if fetched {
-			checked.Healed++
-		} else if len(checked.Missing) < repair.MaxSuspects {
-			checked.Missing = append(checked.Missing, key)
-		}
-	})
+	return nil
 }
 
-// refill looks for the objects that this member's replicas refer to, and calls found for each that
-// it lacked. It fetches them until fetching ends. A standalone node has no peers, and the repair
-// itself finds what it lacks.
-func (m *Manager) refill(ctx, fetching context.Context, found func(key string, fetched bool)) error {
+// refill has the mirror scan now, fetches the included copies until fetching ends, and calls found
+// for each. A copy is either bad or absent. A standalone node has no mirror, and the repair itself
+// finds what it lacks.
+func (m *Manager) refill(ctx, fetching context.Context, include func(bad bool) bool, found func(key string, bad, fetched bool)) error {
 	if m.Peers == nil {
 		return nil
 	}
-	for _, prefix := range m.node.Catalog.Prefixes() {
-		for _, key := range m.node.Catalog.Named(prefix) {
-			if _, err := m.Peers.own.Stat(ctx, key); err == nil {
-				continue
-			} else if !errors.Is(err, objstore.ErrNotFound) {
-				return err
-			}
-			err := fetching.Err()
-			if err == nil {
-				if err = m.Peers.Mirror().Fetch(fetching, key); err != nil {
-					// The object may have been deleted. If that stays unknown, it counts as needed.
-					err = errors.Join(err, m.node.CatchUp(fetching, key))
-				}
-			}
-			if err == nil || m.node.Needs(key) {
-				found(key, err == nil)
+	mirror := m.Peers.Mirror()
+	missing, err := mirror.Scan(ctx)
+	defer mirror.Retry()
+	for _, key := range slices.Sorted(maps.Keys(missing)) {
+		bad, fetched := missing[key], false
+		switch {
+		case !include(bad):
+			continue
+		case fetching.Err() != nil:
+		case bad:
+			fetched = m.healer.Restore(fetching, key)
+		default:
+			if fetched = mirror.Fetch(fetching, key) == nil; !fetched {
+				// The object may have been deleted. If that stays unknown, it counts as needed.
+				_ = m.node.CatchUp(fetching, key)
 			}
 		}
+		if fetched || bad || m.node.Needs(key) {
+			found(key, bad, fetched)
+		}
 	}
-	return ctx.Err()
+	return errors.Join(err, ctx.Err())
 }

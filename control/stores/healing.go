@@ -3,16 +3,18 @@ package stores
 import (
 	"context"
 	"path/filepath"
+	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/cold"
 	"ursula/core/cold/heal"
 	"ursula/core/objstore"
 	"ursula/core/objstore/peerstore"
 )
 
-// patrolFile is the file in the data directory that says how far the local objects have been
+// checksumScanFile is the file in the data directory that says how far the local objects have been
 // checked.
-const patrolFile = "patrol.json"
+const checksumScanFile = "patrol.json"
 
 // openHealing prepares the checks and repairs of a store on this node's disk. It returns the store
 // for a member's reads.
@@ -26,11 +28,11 @@ func (m *Manager) openHealing(local objstore.Store) objstore.Store {
 		options.Remote, options.Peers = m.Peers.client, m.Peers.Holders
 	}
 	m.healer = heal.New(options)
-	m.patrol = heal.NewPatrol(heal.PatrolOptions{
+	m.checksumScan = heal.NewChecksumScan(heal.ChecksumScanOptions{
 		Objects: m.current,
 		Healer:  m.healer,
 		FS:      o.FS,
-		File:    filepath.Join(o.Data, patrolFile),
+		File:    filepath.Join(o.Data, checksumScanFile),
 		Pacer:   o.Pacer,
 		Log:     o.Log,
 	})
@@ -41,9 +43,9 @@ func (m *Manager) startHealing(ctx context.Context) {
 	if m.healer == nil {
 		return
 	}
-	m.healing.Go(func() { m.patrol.Run(ctx) })
+	m.healing.Go(func() { m.checksumScan.Run(ctx) })
 	if m.Peers != nil {
-		m.healing.Go(func() { m.healer.Retry(ctx, m.damagedCopies) })
+		m.healing.Go(func() { m.queueListedCopies(ctx) })
 	}
 }
 
@@ -53,20 +55,24 @@ func (m *Manager) reportCopy(key string, found heal.Finding) {
 	if found != heal.Intact {
 		m.Auditor.Report(cold.Damage{Key: key, Anywhere: true})
 	}
+	if m.Peers != nil && m.Peers.Mirror() != nil {
+		m.Peers.Mirror().Checked(key, found != heal.Intact)
+	}
 }
 
-// damagedCopies returns the keys of the local copies that are on the list of damage. The mirror
-// fetches the missing ones.
-func (m *Manager) damagedCopies() (keys []string) {
-	for _, d := range m.Auditor.Objects() {
-		if !d.Missing() {
-			keys = append(keys, d.Key)
+// queueListedCopies gives the mirror the damaged copies on the list of damage, which may have been
+// found before a restart.
+func (m *Manager) queueListedCopies(ctx context.Context) {
+	for pause := 10 * time.Second; backoff.Sleep(ctx, pause) == nil; pause = time.Minute {
+		for _, d := range m.Auditor.Objects() {
+			if !d.Missing() {
+				m.Peers.Mirror().Checked(d.Key, true)
+			}
 		}
 	}
-	return keys
 }
 
-// stopHealing waits for the patrol and the retries, whose context must have ended, and ends the
+// stopHealing waits for the goroutines of startHealing, whose context must have ended, and ends the
 // repairs.
 func (m *Manager) stopHealing() {
 	m.healing.Wait()
@@ -75,11 +81,11 @@ func (m *Manager) stopHealing() {
 	}
 }
 
-// HealStats returns the statistics of repairs and of the patrol, which are zero with S3. Call it
-// after Open.
-func (m *Manager) HealStats() (heal.Stats, heal.PatrolStats) {
+// HealStats returns the statistics of repairs and of the checksum scan, which are zero with S3.
+// Call it after Open.
+func (m *Manager) HealStats() (heal.Stats, heal.ChecksumScanStats) {
 	if m.healer == nil {
-		return heal.Stats{}, heal.PatrolStats{}
+		return heal.Stats{}, heal.ChecksumScanStats{}
 	}
-	return m.healer.Stats(), m.patrol.Stats()
+	return m.healer.Stats(), m.checksumScan.Stats()
 }

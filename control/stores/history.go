@@ -200,10 +200,10 @@ func decode(encoded []byte) (s historyState, err error) {
 		return s, err
 	}
 	if err != nil {
-		return s, fmt.Errorf("%w: %w: restore it from a backup", ErrDamaged, err)
+		return s, fmt.Errorf("%w: %w: %s", ErrDamaged, err, formats.SettingsRemedy)
 	}
 	if d.Checksum != checksum(d.Content) {
-		return s, fmt.Errorf("%w: its checksum does not match: restore it from a backup", ErrDamaged)
+		return s, fmt.Errorf("%w: its checksum does not match: %s", ErrDamaged, formats.SettingsRemedy)
 	}
 	if d.Version != historyVersion {
 		return s, fmt.Errorf("it has version %d; this build reads %d", d.Version, historyVersion)

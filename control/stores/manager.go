@@ -74,9 +74,9 @@ type Manager struct {
 	// written.
 	leftover *leftover
 
-	healer  *heal.Store  // nil unless the current store is on this node's disk
-	patrol  *heal.Patrol // nil unless the current store is on this node's disk
-	healing sync.WaitGroup
+	healer       *heal.Store        // nil unless the current store is on this node's disk
+	checksumScan *heal.ChecksumScan // nil unless the current store is on this node's disk
+	healing      sync.WaitGroup
 
 	node      Node
 	purging   chan struct{}               // semaphore held during a purge

@@ -155,6 +155,7 @@ func (p *Peers) start(ctx context.Context, n Node) {
 		Fetches: p.stores.options.Receivers / 2,
 		Lost:    p.stores.Auditor.NotFound,
 		Size:    n.Size,
+		Replace: p.stores.healer.Replace, // not called without a healer
 	})
 	p.mirror.Store(mirror)
 	p.running.Go(func() { mirror.Run(ctx) })
@@ -271,7 +272,8 @@ func (p *Peers) Report() (cold placement.Cold) {
 		p.Mirror().KickAll()
 	}
 	if s := p.Mirror().Stats(); !p.Shares() {
-		cold = placement.Cold{Unseen: int64(s.Unseen), Missing: int64(s.Missing), Lost: int64(s.Lost)}
+		cold.Unseen = int64(s.Unseen)
+		cold.Missing, cold.Lost = p.Mirror().Awaited()
 		if p.joining() {
 			cold.Unseen = int64(max(s.Unseen, s.Due))
 		}

@@ -311,7 +311,7 @@ func checkOwner(ctx context.Context, l objstore.Location, store objstore.Conditi
 // its backups needs. The groups' states do not name such objects. moving.Purge refuses backups that
 // were not copied at all. The last two arguments are the Manager's fields of those names.
 func checkBackups(ctx context.Context, former, documents objstore.Conditional, current objstore.Store) error {
-	inventory := cold.NewInventory(current)
+	checker := cold.NewRootChecker(current)
 	for object, err := range current.List(objstore.ListAll(ctx), manifest.BackupsPrefix) {
 		if err != nil {
 			return err
@@ -330,7 +330,7 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 		}
 		var missing []string
 		if err == nil {
-			missing, err = inventory.Missing(ctx, &part.Root)
+			missing, err = checker.Missing(ctx, &part.Root)
 		}
 		if err != nil {
 			return fmt.Errorf("%w: cannot check the backup %s (copy any damaged part again; --with-backups skips the check, and may lose the backup): %w", moving.ErrNeeded, id.Name, err)
@@ -346,10 +346,10 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 	return nil
 }
 
-// refuseForBackup returns the refusal for a key of Inventory.Missing. If that object exists, it is
-// empty, or one of the backup's tables is damaged.
+// refuseForBackup returns the refusal for a key of RootChecker.Missing. If that object exists, it
+// is empty, or one of the backup's tables is damaged.
 func refuseForBackup(ctx context.Context, current objstore.Store, backup, key string) error {
-	if _, err := current.Stat(ctx, key); err == nil {
+	if _, err := current.Stat(objstore.Direct(ctx), key); err == nil {
 		return fmt.Errorf("%w: the backup %s is damaged in the current store: run ursula ctl cold repair first", moving.ErrNeeded, backup)
 	} else if !errors.Is(err, objstore.ErrNotFound) {
 		return err

@@ -235,6 +235,9 @@ func (f *fallback) ReadAhead(paged bool) objstore.ReadAhead {
 // readWithFallback returns the answer of the store or of the peers, whichever comes first, or else
 // the store's error.
 func readWithFallback[T any](ctx context.Context, f *fallback, dst []byte, read func(context.Context, objstore.Store, []byte) (T, error)) (T, error) {
+	if objstore.IsDirect(ctx) { // the peers would answer from their caches
+		return read(ctx, f.Store, dst)
+	}
 	var own, theirs T
 	var other error
 	err := context.Canceled // stays if ctx ends before the store is asked

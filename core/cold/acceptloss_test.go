@@ -69,7 +69,7 @@ func TestGateAcceptsNoLossForAnAbandonedScrub(t *testing.T) {
 	})
 }
 
-// A follower inspects nothing, so it does not see the object come back.
+// A follower checks nothing, so it does not see the object come back.
 func TestGateForgetsAnAcceptedLossWithItsTerm(t *testing.T) {
 	inWorlds(t, []string{"lost again"}, func(t *testing.T, w *world, _ string) {
 		key, goBack := w.outdateCopy(t, false)

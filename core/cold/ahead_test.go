@@ -15,18 +15,21 @@ import (
 )
 
 // A range of an object that the reader has never seen is in the block cache before it is read. The
-// block table and the first bytes have requests of their own.
+// block table, the first bytes and the rest take one request each. At offset 0, the first bytes
+// come with the block table.
 func TestRangesAreReadAheadInBothVersions(t *testing.T) {
-	random := make([]byte, 2<<20)
+	// The first request for a range has 512 KiB, so a shorter range would need no second one. About
+	// a quarter of the data is random, so this length exceeds that however well it is compressed.
+	const length = 3 << 20
+	random := make([]byte, length/2)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	var data []byte
-	for line := range len(random) / 32 {
-		data = append(hex.AppendEncode(data, random[line*32:][:16]), `","type":"delta","index":0,"id":"`...)
+	for line := range len(random) / 16 {
+		data = append(hex.AppendEncode(data, random[line*16:][:16]), `","type":"delta","index":0,"id":"`...)
 	}
 	for _, compress := range []bool{false, true} {
-		for offset, requests := range map[uint64]int64{0: 2, 3 << 20: 3} {
+		for offset, requests := range map[uint64]int64{0: 2, length: 3} {
 			synctest.Test(t, func(t *testing.T) {
-				const length = 1 << 20
 				store, id := newNode(t, faultfs.New()).store, coldobject.ID{Group: 1, Object: 1}
 				o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/s", To: uint64(len(data)), Parts: [][]byte{data}}})
 				if err != nil {
@@ -58,8 +61,8 @@ func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 				if err != nil || !bytes.Equal(bytes.Join(got.Parts, nil), data[offset:][:length]) {
 					t.Fatalf("compressed %v, at %d: %v, or other bytes", compress, offset, err)
 				}
-				if after := cache.Stats(); int64(before.Requests) > requests || after.Requests != before.Requests {
-					t.Errorf("compressed %v, at %d: %d requests before the read and %d after it, want at most %d",
+				if after := cache.Stats(); int64(before.Requests) != requests || int64(after.Requests) != requests {
+					t.Errorf("compressed %v, at %d: %d requests before the read and %d after it, want %d",
 						compress, offset, before.Requests, after.Requests, requests)
 				}
 			})

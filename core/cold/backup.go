@@ -159,12 +159,12 @@ func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missi
 	if !w.checkpoints.checkpoint(ctx, r) {
 		return nil, false
 	}
-	root, damage, inventory := r.published.root, r.Damage(), NewInventory(w.store)
+	root, damage, checker := r.published.root, r.Damage(), NewRootChecker(w.store)
 	err := r.jobs.call(func() (err error) {
-		if err = inventory.exclude(ctx, damage); err == nil {
-			missing, err = inventory.Missing(ctx, &root)
+		if err = checker.exclude(ctx, damage); err == nil {
+			missing, err = checker.Missing(ctx, &root)
 		}
-		w.checkpoints.options.Reader.report(inventory.corrupt)
+		w.checkpoints.options.Reader.report(checker.corrupt)
 		return err
 	})
 	if err != nil {

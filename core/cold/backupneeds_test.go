@@ -34,7 +34,7 @@ func (emptyListing) List(context.Context, string) iter.Seq2[objstore.Object, err
 	return func(func(objstore.Object, error) bool) {}
 }
 
-func TestInventoryFindsObjectsDuringAMove(t *testing.T) {
+func TestRootCheckerFindsObjectsDuringAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("v1/a", marker)
@@ -53,7 +53,7 @@ func TestInventoryFindsObjectsDuringAMove(t *testing.T) {
 		both := &countedStats{Store: moving.New(moving.Options{Current: present, Former: w.store, Backups: manifest.BackupsPrefix})}
 		check := func(b objstore.Store, want ...string) {
 			t.Helper()
-			if missing, err := cold.NewInventory(b).Missing(t.Context(), root); err != nil || !slices.Equal(missing, want) {
+			if missing, err := cold.NewRootChecker(b).Missing(t.Context(), root); err != nil || !slices.Equal(missing, want) {
 				t.Errorf("%T: missing %v, %v; want %v", b, missing, err, want)
 			}
 		}

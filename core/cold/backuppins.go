@@ -125,7 +125,7 @@ type backupLoader struct {
 	manifest *Manifest // nil if the store has no manifest; no backups are read then
 	claim    *atomic.Pointer[claim]
 	replicas *replicaSet
-	tasks    *taskRunner
+	slots    *jobSlots // shared with the compactor and the scrubber
 	log      *slog.Logger
 	pacer    *pacer.Pacer
 	tables   *deletion.TableCache
@@ -133,14 +133,13 @@ type backupLoader struct {
 }
 
 // nextDue returns when the loader should next read a backup to learn which objects it needs. It
-// returns the zero time if no backup needs reading, or if l.tasks is busy: a read cannot start
-// until the running task has finished.
+// returns the zero time if no backup needs reading, or if no slot is free.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
 			continue
 		}
-		if _, pin := l.nextUnread(r, now); pin != nil && !l.tasks.busy() {
+		if _, pin := l.nextUnread(r, now); pin != nil && !l.slots.full() {
 			next = earlier(next, pin.readAt)
 		}
 	}
@@ -183,33 +182,34 @@ func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, n
 	return note, next
 }
 
-// readBackups starts a task that reads a backup, if one is due, and reports whether it did.
-func (l *backupLoader) readBackups(ctx context.Context) bool {
+// startDue starts the read of a backup, if one is due and a slot is free.
+func (l *backupLoader) startDue(ctx context.Context) {
 	now := time.Now()
 	for _, r := range l.replicas.all {
-		if r.published == nil {
+		if r.published == nil || l.slots.full() {
 			continue
 		}
-		n, pin := l.nextUnread(r, now)
-		if pin == nil || now.Before(pin.readAt) {
-			continue
+		if n, pin := l.nextUnread(r, now); pin != nil && !now.Before(pin.readAt) {
+			l.slots.start(func() { l.read(ctx, r, n, pin) })
 		}
-		var keys *deletion.ObjectSet
-		l.tasks.start(func() (err error) {
-			job := l.pacer.Begin(pacer.Deletion, 0, nil)
-			defer job.End()
-			keys, err = l.parts.neededOf(pacer.With(ctx, job), l.claim.Load(), l.store, l.tables, n, r.ID())
-			return err
-		}, func(err error) {
-			reported := errors.Is(err, errIncomplete) && errors.Is(pin.err, errIncomplete)
-			pin.keys, pin.err, pin.readAt = keys, err, time.Now().Add(l.manifest.Interval)
-			if err != nil && ctx.Err() == nil && !reported {
-				l.log.Warn("cannot read a backup; it keeps all older objects for now", "backup", n.Name, "group", r.ID(), "err", err)
-			}
-		})
-		return true
 	}
-	return false
+}
+
+// read is the job that learns which of a group's objects a backup needs. The pin belongs to one
+// claim on the root, so the result has no effect if that claim has ended.
+func (l *backupLoader) read(ctx context.Context, r *replica, n BackupNote, pin *backupPin) {
+	var keys *deletion.ObjectSet
+	err := r.jobs.call(func() (err error) {
+		job := l.pacer.Begin(pacer.Deletion, 0, nil)
+		defer job.End()
+		keys, err = l.parts.neededOf(pacer.With(ctx, job), l.claim.Load(), l.store, l.tables, n, r.ID())
+		return err
+	})
+	reported := errors.Is(err, errIncomplete) && errors.Is(pin.err, errIncomplete)
+	pin.keys, pin.err, pin.readAt = keys, err, time.Now().Add(l.manifest.Interval)
+	if err != nil && ctx.Err() == nil && !reported {
+		l.log.Warn("cannot read a backup; it keeps all older objects for now", "backup", n.Name, "group", r.ID(), "err", err)
+	}
 }
 
 // hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted
@@ -249,8 +249,8 @@ func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, gro
 var errIncomplete = errors.New("the store does not have all parts of the backup")
 
 // backupParts caches the parts of the most recently read backup. Each group that this node leads
-// needs the same parts, and the groups are handled one after another. Only the current background
-// task uses the cache.
+// needs the same parts, and the groups are handled one after another. Only the job in
+// backupLoader.slots uses the cache.
 type backupParts struct {
 	id    manifest.BackupID
 	parts []*manifest.BackupPart

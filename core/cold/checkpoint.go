@@ -105,7 +105,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 		r.log.Error("a checkpoint has a damaged table; the next one writes all tables anew", "group", r.ID())
 		r.dropTables()
 	}
-	if r.jobs.call(func() error { return r.storing.await(ctx) }) != nil {
+	if r.beginStoring(ctx) != nil {
 		p.retry()
 		return false
 	}
@@ -265,7 +265,7 @@ func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cu
 		return err
 	}
 	r.log.Error("the store lacks objects that a group needs; its last checkpoint is saved as a backup", "group", r.ID(), "backup", id.Name)
-	r.inspection.saved = true
+	r.gateCheck.saved = true
 	return nil
 }
 

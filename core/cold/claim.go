@@ -68,7 +68,8 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 	if last := r.lastClaim; last != nil && last.term == term && p.root.Applied >= last.root.Applied {
 		p.unneeded, p.kept = last.unneeded, last.kept
 	}
-	r.published, r.lastClaim, r.sweep.scanned, r.sweep.scans = p, nil, false, 0
+	r.published, r.lastClaim, r.sweep.scans = p, nil, 0
+	r.sweep.requestScan()
 	r.Claimed(ctx, term, p.writer.Replaced())
 	r.Listed(p.root.Listing())
 	return nil

@@ -57,12 +57,11 @@ type compactor struct {
 	reader      *Reader
 	replicas    *replicaSet
 	uploads     *uploader
-	tasks       *taskRunner
+	slots       *jobSlots              // shared with the backupLoader and the scrubber
 	movable     func(group uint32) int // see Options.Movable
 	maxBytes    func(group uint32) int // see Options.CompactedBytes
 	log         *slog.Logger
 	count       *FlushStats
-	kick        func()
 	pace        *pace
 	now         func() time.Time // see Options.Now
 }
@@ -75,14 +74,14 @@ type compactionState struct {
 	planned     uint64
 	plannedAt   time.Time
 	joinsAt     time.Time // plans before this time do not search for ranges to join
-	examination examination
+	erasureScan erasureScan
 	plainSizes  plainSizes
 }
 
-// nextDue returns when the next compaction is due, or the zero time if there is none or a task is
-// running.
+// nextDue returns when the next compaction is due, or the zero time if there is none or no slot is
+// free.
 func (c *compactor) nextDue(now time.Time) (at time.Time) {
-	if r := c.nextToCompact(now); r != nil && !c.tasks.busy() {
+	if r := c.nextToCompact(now); r != nil && !c.slots.full() {
 		at = r.compaction.due
 	}
 	return at
@@ -95,12 +94,16 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 		return nil
 	}
 	for _, r := range c.replicas.all {
-		if c.mayStore(r) && !r.backoff.Closed(now) && !c.uploads.putsBlocked(r, now) &&
-			(next == nil || r.compaction.due.Before(next.compaction.due)) {
+		if c.mayBegin(r, now) && (next == nil || r.compaction.due.Before(next.compaction.due)) {
 			next = r
 		}
 	}
 	return next
+}
+
+// mayBegin reports whether a group can upload and commit an object now.
+func (c *compactor) mayBegin(r *replica, now time.Time) bool {
+	return c.mayStore(r) && !r.backoff.Closed(now) && !c.uploads.putsBlocked(r, now)
 }
 
 // mayStore reports whether this node leads a group, and has claimed its root in this term if there
@@ -109,8 +112,8 @@ func (c *compactor) mayStore(r *replica) bool {
 	return r.inClaimedTerm() || !c.hasManifest && r.Leads()
 }
 
-// frozenGroup is an immutable view of a group's state, for use by a background task. It includes a
-// Pin, so that the objects which this state references are not deleted while the task reads them.
+// frozenGroup is an immutable view of a group's state, for use without the lock. It includes a
+// Pin, so that the objects which this state references are not deleted while the job reads them.
 type frozenGroup struct {
 	at      time.Time
 	applied uint64 // the state includes at least the commands up to this log index
@@ -118,77 +121,86 @@ type frozenGroup struct {
 	state   *stream.Snapshot
 }
 
-// beginCompaction starts a background task for the group whose compaction is most overdue, if there
-// is one. A group's objects are searched for deleted bytes before they are compacted. So if objects
-// are still waiting for that search, the task searches them. Otherwise the task compacts.
-func (c *compactor) beginCompaction(ctx context.Context) {
+// startDue starts a job for the group whose compaction is most overdue, if a slot is free.
+func (c *compactor) startDue(ctx context.Context) {
 	now := time.Now()
 	r := c.nextToCompact(now)
-	if r == nil || now.Before(r.compaction.due) {
+	if r == nil || now.Before(r.compaction.due) || c.slots.full() {
 		return
 	}
-	switch {
-	case r.compaction.examination.due(c.now()):
-		c.whenFree(ctx, r, func() { c.fence(ctx, r) })
-	case r.compaction.planned != 0 && r.Applied() == r.compaction.planned && now.Before(r.compaction.plannedAt.Add(idlePlanInterval)):
-		r.compaction.due = now.Add(c.settings.Interval)
-	default:
-		c.beginTask(ctx, r)
-	}
-}
-
-// whenFree locks r.storing, and then calls a function that must release it. If it has to wait, it
-// does so as the current task. Merely trying again later would not do, because a busy group is
-// always flushing.
-func (c *compactor) whenFree(ctx context.Context, r *replica, then func()) {
-	if r.storing.tryLock() {
-		then()
+	s := &r.compaction
+	idle := s.planned != 0 && r.Applied() == s.planned && now.Before(s.plannedAt.Add(idlePlanInterval))
+	if idle && !s.erasureScan.due(c.now()) {
+		s.due = now.Add(c.settings.Interval)
 		return
 	}
-	c.tasks.start(func() error { return r.storing.await(ctx) }, func(err error) {
-		if err == nil {
-			then()
-		}
-	})
+	c.slots.start(func() { c.compact(ctx, r) })
 }
 
-// fence commits the fence that precedes a day's search, releases r.storing, and begins the search.
-func (c *compactor) fence(ctx context.Context, r *replica) {
-	err := r.fence(ctx)
-	r.endStoring()
-	if err != nil {
-		r.commitFailed(err)
+// compact is the job that writes a group's next compacted object. A group's objects are searched
+// for deleted bytes before they are compacted. So if objects are still waiting for that search, the
+// job searches a batch of them instead.
+func (c *compactor) compact(ctx context.Context, r *replica) {
+	if !c.mayBegin(r, time.Now()) {
 		return
 	}
-	c.beginTask(ctx, r)
-}
-
-// beginTask starts the task for beginCompaction.
-func (c *compactor) beginTask(ctx context.Context, r *replica) {
+	// The claim may end during the fence, and the search would then miss the root's tables.
+	if r.compaction.erasureScan.due(c.now()) && (!c.fence(ctx, r) || !c.mayStore(r)) {
+		return
+	}
 	l := frozenGroup{time.Now(), r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
-	r.beginExamination(c.schedule, c.now(), l.state)
-	if len(r.compaction.examination.left) > 0 {
-		c.examine(ctx, r, l)
+	r.beginErasureScan(c.schedule, c.now(), l.state)
+	if len(r.compaction.erasureScan.left) > 0 {
+		c.scanBatch(ctx, r, l)
 		return
 	}
-	c.copyRanges(ctx, r, l)
+	term := r.Term()
+	ranges, sources, err := c.readRanges(ctx, r, l)
+	if err != nil || len(ranges) == 0 {
+		c.pauseCompaction(ctx, r, err)
+		return
+	}
+	if r.beginStoring(ctx) != nil {
+		return
+	}
+	defer r.endStoring()
+	if r.Term() != term || !c.mayStore(r) || c.uploads.putsBlocked(r, time.Now()) {
+		c.pauseCompaction(ctx, r, nil)
+		return
+	}
+	if command, ok := c.putRanges(ctx, r, ranges, sources); ok {
+		c.keepMoved(r, sources)
+		c.commitRanges(ctx, r, command)
+	}
 }
 
-// copyRanges starts a background task that plans a group's next compacted object and reads the
-// ranges for it.
-func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
-	term, marks := r.Term(), r.compaction.examination.planning()
+// fence commits the fence that precedes a day's search, and reports whether that succeeded.
+func (c *compactor) fence(ctx context.Context, r *replica) bool {
+	if r.beginStoring(ctx) != nil {
+		return false
+	}
+	defer r.endStoring()
+	if err := r.fence(ctx); err != nil {
+		r.commitFailed(err)
+		return false
+	}
+	return true
+}
+
+// readRanges plans a group's next compacted object, reads the ranges for it, and releases l. It
+// also returns the objects that have those ranges now.
+func (c *compactor) readRanges(ctx context.Context, r *replica, l frozenGroup) (ranges []coldobject.Range, sources []uint64, err error) {
+	e := &r.compaction.erasureScan
+	marks := e.planning()
 	if !c.hasManifest {
 		// With a manifest, objects also hold checkpoint tables, which Plan would take for unused
 		// bytes.
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
-	var ranges []coldobject.Range
-	var sources []uint64
 	emptied := false // no readable stale object has live ranges
 	noJoins := time.Now().Before(r.compaction.joinsAt)
 	var pause time.Duration // delay before the next search for ranges to join
-	c.tasks.start(func() (err error) {
+	err = r.jobs.call(func() (err error) {
 		defer l.pin.Release()
 		var plan []compaction.Copy
 		if plan, pause, err = c.plan(ctx, r.ID(), l.state, marks, noJoins); err != nil {
@@ -208,28 +220,15 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		defer job.End()
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan, maxCopied)
 		return err
-	}, func(err error) {
-		e := &r.compaction.examination
-		e.clean = emptied && len(e.failed) == 0 // for scrubber.awaitCopies
-		if pause > 0 {
-			r.compaction.joinsAt = time.Now().Add(pause)
-		}
-		if err == nil && len(ranges) == 0 && !e.retry() {
-			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
-		}
-		if err != nil || len(ranges) == 0 {
-			c.pauseCompaction(ctx, r, err)
-			return
-		}
-		c.whenFree(ctx, r, func() {
-			if r.Term() != term || !c.mayStore(r) || c.uploads.putsBlocked(r, time.Now()) {
-				r.endStoring()
-				c.pauseCompaction(ctx, r, nil)
-				return
-			}
-			c.putRanges(ctx, r, ranges, sources)
-		})
 	})
+	e.clean = emptied && len(e.failed) == 0 // for scrubber.awaitCopies
+	if pause > 0 {
+		r.compaction.joinsAt = time.Now().Add(pause)
+	}
+	if err == nil && len(ranges) == 0 && !e.retry() {
+		r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
+	}
+	return ranges, sources, err
 }
 
 // plan plans a compaction, as a paced job. It also returns the result of indexedView.pause.
@@ -284,26 +283,26 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 // nextObject allocates the number of an object that is copied from the given ones.
 func (c *compactor) nextObject(r *replica, sources []uint64) uint64 {
 	for _, object := range sources {
-		if r.compaction.examination.marks.Stale[object] {
+		if r.compaction.erasureScan.marks.Stale[object] {
 			return c.schedule.successor(coldobject.Of(r.ID(), object), r.NextObject)
 		}
 	}
 	return r.NextObject()
 }
 
-// putRanges packs and uploads a compaction's object in the background, then commits it.
+// putRanges packs and uploads a compaction's object. If that succeeds, it returns the command to
+// commit.
 //
 // The group's state accepts objects only in increasing order of their numbers. It would reject this
-// object if a flush with a higher number were committed first. So the caller must hold r.storing,
-// which putRanges releases after the commit.
-func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
+// object if a flush with a higher number were committed first. So the caller must hold r.storing
+// until the commit.
+func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) (command stream.Flush, ok bool) {
 	id, size := coldobject.ID{Group: r.ID(), Object: c.nextObject(r, sources)}, int64(0)
 	for _, each := range ranges {
 		size += int64(each.To - each.From)
 	}
 	var object *coldobject.Object
-	var command stream.Flush
-	c.tasks.start(func() (err error) {
+	err := r.jobs.call(func() (err error) {
 		ctx, job := c.pace.begin(ctx, pacer.Compaction, size)
 		defer job.End()
 		if object, command, err = c.uploads.pack(ctx, id, ranges); err != nil {
@@ -311,18 +310,12 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 		}
 		ranges = nil // a compressed object does not need them
 		return c.store.Put(ctx, id.Key(), object.Parts...)
-	}, func(err error) {
-		defer r.endStoring()
-		if object == nil {
-			c.pauseCompaction(ctx, r, err)
-			return
-		}
-		if c.uploads.putEnded(ctx, r, id.Key(), err) != nil {
-			return
-		}
-		c.keepMoved(r, sources)
-		c.commitRanges(ctx, r, command)
 	})
+	if object == nil || ctx.Err() != nil { // an object that was stored all the same is an orphan
+		c.pauseCompaction(ctx, r, err)
+		return command, false
+	}
+	return command, c.uploads.putEnded(ctx, r, id.Key(), err) == nil
 }
 
 // keepMoved delays the deletion of the objects that a compaction has copied from. Other nodes may
@@ -341,8 +334,7 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	}
 }
 
-// commitRanges commits the new locations of the copied ranges. Then it wakes the flusher, so that
-// the next compaction can start.
+// commitRanges commits the new locations of the copied ranges.
 func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream.Flush) {
 	if err := r.Commit(ctx, command); err != nil {
 		r.commitFailed(err)
@@ -357,7 +349,6 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 		// The copied streams were all deleted meanwhile, so do not compact again at once.
 		r.compaction.due = time.Now().Add(c.settings.Interval)
 	}
-	c.kick()
 }
 
 // pauseCompaction postpones a group's next compaction by c.settings.Interval. There is one
@@ -371,13 +362,12 @@ func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) 
 	case errors.As(err, &bad) && IsLost(err):
 		c.log.Error("a cold object is damaged or missing, and is not compacted", "group", r.ID(), "err", err)
 		c.reader.report(err)
-		r.compaction.examination.marks.Unreadable[bad.object] = true
-		c.kick()
+		r.compaction.erasureScan.marks.Unreadable[bad.object] = true
 		return
 	default:
 		c.log.Warn("cold objects cannot be compacted now", "group", r.ID(), "err", err)
 		if bad != nil {
-			r.compaction.examination.postpone(bad.object)
+			r.compaction.erasureScan.postpone(bad.object)
 			r.compaction.plannedAt = time.Time{}
 		}
 	}

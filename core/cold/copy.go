@@ -12,6 +12,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -58,7 +59,7 @@ func (s source) index(ctx context.Context, object uint64, size int64) (*coldobje
 		if err != nil {
 			return nil, err
 		}
-		return readIndex(ctx, s.of(object), s.id(object), found.Size)
+		return objcheck.ReadIndex(ctx, s.of(object), found.Size)
 	}
 	return coldobject.ReadIndex(ctx, s.of(object), s.id(object), size)
 }

@@ -4,12 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"sync"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -49,69 +48,27 @@ func corruptKeys(notes []DamageNote) (keys []string) {
 	return keys
 }
 
-// checkStep is how many bytes Check reads at a time while it looks for the damaged part.
-const checkStep = 1 << 20
-
 // Check repeats the read that found the damage, bypassing caches. It returns the damage as it is
 // now, and the error of that read: nil if it works again, and one that IsLost accepts if it proves
 // the damage.
 func (d Damage) Check(ctx context.Context, store objstore.Store) (Damage, error) {
-	now, err := d.read(objstore.ReadOnce(ctx), objstore.Source{Store: store, Key: d.Key})
-	if d.Anywhere && errors.Is(err, objstore.ErrNotFound) {
-		now = Damage{Key: d.Key}
-	}
-	return now, err
-}
-
-func (d Damage) read(ctx context.Context, source objstore.Source) (Damage, error) {
-	id, _ := coldobject.ParseAnyKey(d.Key)
-	if d.Missing() {
-		_, err := source.Store.Get(ctx, d.Key, make([]byte, 1), 0)
-		if err == io.EOF {
-			err = fmt.Errorf("%w: %s is empty", objstore.ErrNotFound, d.Key)
-		}
+	switch {
+	case d.Missing():
+		return d, objcheck.Probe(ctx, store, d.Key)
+	case d.Index:
+		_, err := objcheck.Index(ctx, store, d.Key)
 		return d, err
+	case !d.Anywhere:
+		return d, objcheck.Range(ctx, store, d.Key, d.Offset, d.Length)
 	}
-	if !d.Index && !d.Anywhere {
-		length := min(d.Length, coldobject.MaxRead)
-		_, err := coldobject.Read(ctx, source, id, d.Offset, length, make([]byte, coldobject.Space(d.Offset, length)))
-		return d, err
+	offset, length, err := objcheck.Whole(ctx, store, d.Key)
+	switch objcheck.Of(err) {
+	case objcheck.Missing:
+		return Damage{Key: d.Key}, err
+	case objcheck.Damaged:
+		return Damage{Key: d.Key, Index: length == 0, Offset: offset, Length: length}, err
 	}
-	object, err := source.Store.Stat(ctx, d.Key)
-	if err != nil {
-		return d, err
-	}
-	index, err := readIndex(ctx, source, id, object.Size)
-	if err != nil || d.Index {
-		return Damage{Key: d.Key, Index: true}, err
-	}
-	var size uint64
-	for _, e := range index.Entries() {
-		size = max(size, e.Offset+e.To-e.From)
-	}
-	for at := uint64(0); at < size; at += checkStep {
-		part := Damage{Key: d.Key, Offset: at, Length: min(size-at, checkStep)}
-		if _, err := part.read(ctx, source); err != nil {
-			return part, err
-		}
-	}
-	return d, nil
-}
-
-// readIndex is like coldobject.ReadIndex, for a size that the store has reported. That may be the
-// size of one member's truncated copy, which proves nothing until the store has tried to heal it.
-func readIndex(ctx context.Context, source objstore.Source, id coldobject.ID, size int64) (*coldobject.Index, error) {
-	index, err := coldobject.ReadIndex(ctx, source, id, size)
-	if !coldobject.IsCorrupt(err) {
-		return index, err
-	}
-	switch now, failure := source.Store.Stat(objstore.Reread(ctx), source.Key); {
-	case failure != nil:
-		return nil, failure
-	case now.Size != size:
-		return coldobject.ReadIndex(ctx, source, id, now.Size)
-	}
-	return nil, err
+	return d, err
 }
 
 const (
@@ -133,6 +90,8 @@ type DamageNote struct {
 
 	Group   uint32 `json:"-"` // the group whose state has the note
 	Version uint64 `json:"-"` // version of the metadata entry; 0 for a new one
+	// BackupOnly is Need.BackupOnly, for a note that is not listed yet.
+	BackupOnly bool `json:"-"`
 }
 
 // EntryKey returns the key of the note's metadata entry.

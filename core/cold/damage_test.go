@@ -150,6 +150,37 @@ func TestDamageOfAChildProtectsTheCopyOfItsParent(t *testing.T) {
 	})
 }
 
+func TestAParentWaitsForDamageThatItsChildCannotRecord(t *testing.T) {
+	inWorlds(t, []string{"loss accepted", "damage gone"}, func(t *testing.T, w *world, end string) {
+		defer w.beat(t)()
+		w.create("v1/victim", marker)
+		w.create("v1/gone", "x")
+		pass(time.Minute)
+		good := w.placeOf("v1/victim")
+		w.split(w.group, true)
+		pass(time.Minute)
+		w.delete("v1/gone")
+		w.flusher.Scrub() // moves the victim to an object of the child
+		for id, _ := coldobject.ParseKey(good); w.group.Refers(id.Object); {
+			pass(100 * time.Millisecond)
+		}
+		child := w.of("v1/victim")
+		// The child may have further damage, such as that of the victim's object.
+		note := cold.DamageNote{Damage: w.rot(t, w.stored(t, "v1/other"))}
+		child.unrecorded.Add(note)
+		w.wantObject(t, good, true)
+		pass(3 * testGrace)
+		w.wantObject(t, good, true)
+		if end == "loss accepted" {
+			w.scrubReport(t, w.flusher.ScrubAcceptingLoss())
+		} else {
+			child.unrecorded.Remove(note)
+			w.scrub(t)
+		}
+		w.wantObject(t, good, false)
+	})
+}
+
 // watchedStore calls a function before each read.
 type watchedStore struct {
 	objstore.Store
@@ -185,6 +216,20 @@ func TestDamageThatIsListedWhileTheSweeperReadsProtects(t *testing.T) {
 		w.dropBackups()
 		pass(3 * testGrace)
 		w.wantObject(t, good, true)
+	})
+}
+
+func TestDeletionsWaitForUnrecordedDamage(t *testing.T) {
+	inWorlds(t, []string{"of a stream", "of a backup"}, func(t *testing.T, w *world, kind string) {
+		note := cold.DamageNote{Damage: w.rot(t, w.stored(t, "v1/victim")), BackupOnly: kind == "of a backup"}
+		unrelated := w.stored(t, "v1/gone")
+		w.group.unrecorded.Add(note)
+		w.delete("v1/gone")
+		w.scrub(t)
+		w.wantObject(t, unrelated, !note.BackupOnly)
+		w.group.unrecorded.Remove(note)
+		w.scrub(t)
+		w.wantObject(t, unrelated, false)
 	})
 }
 

@@ -17,15 +17,15 @@ const (
 
 const (
 	// reservedDays is subtracted from the deadline to give the gap between an object's windows. It
-	// covers the day of the last examination, the lifetime of a table with deleted entries
+	// covers the day of the last erasure scan, the lifetime of a table with deleted entries
 	// (DefaultRewrite), and the copying.
 	reservedDays = 5
 	// maxWindowDays is the length of a window, unless the deadline is too short for it.
 	maxWindowDays = 3
 )
 
-// erasureSchedule says on which days an object is examined for deleted bytes. Each object goes
-// through a cycle: a window in which it is examined daily, and then a gap. Its number determines
+// erasureSchedule says on which days an object is scanned for deleted bytes. Each object goes
+// through a cycle: a window in which it is scanned daily, and then a gap. Its number determines
 // its phase, so all leaders follow the same schedule without storing it.
 //
 // A window of several days lets a leader finish what its predecessor left, where the next cycle

@@ -23,7 +23,7 @@ type evictor struct {
 }
 
 // run evicts whenever the hot bytes exceed the evict watermark, until ctx is done. It has its own
-// goroutine, so eviction continues while Flusher.Run waits for the object store. Flushed bytes
+// goroutine, so eviction continues while flushes wait for the object store. Flushed bytes
 // therefore cannot use up the memory for hot bytes, and appends are rejected only if flushing falls
 // behind.
 func (e *evictor) run(ctx context.Context) {

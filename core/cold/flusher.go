@@ -126,8 +126,8 @@ func (o Options) withDefaults() Options {
 }
 
 // Flusher runs a node's jobs that change the object store, such as flushes, checkpoints, compaction
-// and deletions. Run schedules them all. Flushes and checkpoints have their own goroutines (see
-// jobRunner), and so has eviction. The Flusher's other methods may be called concurrently with Run.
+// and deletions. Run schedules them all. Each job has its own goroutine (see jobRunner), and so has
+// eviction. The Flusher's other methods may be called concurrently with Run.
 type Flusher struct {
 	options  Options               // defaults are filled in
 	claim    atomic.Pointer[claim] // nil until the store is verified to belong to this cluster
@@ -140,18 +140,16 @@ type Flusher struct {
 	evictor  *evictor
 
 	// The lock of jobs protects the remaining fields.
-	jobs      *jobRunner
-	pace      *pace
-	uploads   *uploader
-	tasks     *taskRunner
-	reclaimer *reclaimer
-	publisher *publisher // nil without a manifest
-	backups   *backupLoader
-	compactor *compactor
-	inspector *inspector
-	sweeper   *sweeper
-	sweepTurn *sweepTurn
-	scrubber  *scrubber
+	jobs        *jobRunner
+	pace        *pace
+	uploads     *uploader
+	reclaimer   *reclaimer
+	publisher   *publisher // nil without a manifest
+	backups     *backupLoader
+	compactor   *compactor
+	gateChecker *gateChecker
+	sweeper     *sweeper
+	scrubber    *scrubber
 }
 
 // NewFlusher returns a Flusher without groups. It does nothing until Run.
@@ -163,7 +161,8 @@ func NewFlusher(o Options) *Flusher {
 	f.evictor = &evictor{budget: o.Budget, groups: f.replicas.known, count: &f.count}
 	f.uploads = newUploader(&o, &f.claim, &f.count)
 	f.pace = &pace{pacer: o.Pacer, budget: o.Budget}
-	f.tasks = &taskRunner{kick: f.Kick}
+	// Compactions, scrubs and reads of backups share one slot, which bounds their memory.
+	maintenance := f.jobs.slots(1)
 	f.reclaimer = &reclaimer{
 		budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace, pace: f.pace, jobs: f.jobs,
 	}
@@ -174,11 +173,17 @@ func NewFlusher(o Options) *Flusher {
 		roots := checkpoints.roots
 		f.reclaimer.roots = roots
 		f.publisher = &publisher{
-			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, jobs: f.jobs, pace: f.pace,
-			backups: &backupWriter{store: o.Store, claim: &f.claim, roots: roots, checkpoints: checkpoints, log: o.Logger, kick: f.Kick},
+			replicas:    f.replicas,
+			uploads:     f.uploads,
+			roots:       roots,
+			checkpoints: checkpoints,
+			slots:       f.jobs.slots(maxPublishing),
+			kick:        f.Kick,
+			pace:        f.pace,
+			backups:     &backupWriter{store: o.Store, claim: &f.claim, roots: roots, checkpoints: checkpoints, log: o.Logger, kick: f.Kick},
 		}
 	}
-	f.backups = &backupLoader{store: o.Store, manifest: o.Manifest, claim: &f.claim, replicas: f.replicas, tasks: f.tasks, log: o.Logger}
+	f.backups = &backupLoader{store: o.Store, manifest: o.Manifest, claim: &f.claim, replicas: f.replicas, slots: maintenance, log: o.Logger}
 	f.backups.pacer, f.backups.tables = o.Pacer, deletion.NewTableCache(o.Pacer)
 	f.compactor = &compactor{
 		settings:    compactionOf(&o),
@@ -187,35 +192,38 @@ func NewFlusher(o Options) *Flusher {
 		reader:      o.Reader,
 		replicas:    f.replicas,
 		uploads:     f.uploads,
-		tasks:       f.tasks,
+		slots:       maintenance,
 		movable:     o.Movable,
 		maxBytes:    o.CompactedBytes,
 		log:         o.Logger,
 		count:       &f.count,
-		kick:        f.Kick,
 		pace:        f.pace,
 		now:         o.Now,
 		schedule:    scheduleFor(o.EraseWithin),
 	}
-	f.sweepTurn = &sweepTurn{uploads: f.uploads, reclaim: f.reclaimer.reclaim, kick: f.Kick}
-	f.inspector = &inspector{options: &o, claim: &f.claim, replicas: f.replicas, log: o.Logger, count: &f.count, tables: f.backups.tables}
-	for i := range f.inspector.tasks {
-		f.inspector.tasks[i].kick = f.Kick
+	f.gateChecker = &gateChecker{
+		options:  &o,
+		claim:    &f.claim,
+		replicas: f.replicas,
+		log:      o.Logger,
+		count:    &f.count,
+		tables:   f.backups.tables,
+		slots:    f.jobs.slots(maxGateChecks),
 	}
 	f.sweeper = &sweeper{
-		store:      o.Store,
-		manifest:   o.Manifest,
-		reader:     o.Reader,
-		replicas:   f.replicas,
-		scanEvery:  o.ScanEvery,
-		count:      &f.count,
-		inspector:  f.inspector,
-		proceed:    f.sweepTurn.proceed,
-		reclaim:    f.reclaimer.reclaim,
-		kick:       f.Kick,
-		puts:       &f.uploads.puts,
-		deletes:    storeBackoff{log: o.Logger},
-		violations: o.Violations,
+		store:       o.Store,
+		manifest:    o.Manifest,
+		reader:      o.Reader,
+		replicas:    f.replicas,
+		scanEvery:   o.ScanEvery,
+		count:       &f.count,
+		gateChecker: f.gateChecker,
+		slots:       f.jobs.slots(1),
+		turn:        sweepTurn{uploads: f.uploads, kick: f.Kick},
+		kick:        f.Kick,
+		puts:        &f.uploads.puts,
+		deletes:     storeBackoff{log: o.Logger},
+		violations:  o.Violations,
 	}
 	f.scrubber = &scrubber{
 		store:       o.Store,
@@ -224,7 +232,7 @@ func NewFlusher(o Options) *Flusher {
 		uploads:     f.uploads,
 		checkpoints: checkpoints,
 		backups:     f.backups,
-		tasks:       f.tasks,
+		slots:       maintenance,
 		digests:     o.ScrubDigests,
 		reclaim:     f.reclaimer.reclaim,
 	}
@@ -276,7 +284,7 @@ func (f *Flusher) Run(ctx context.Context) {
 	f.jobs.mu.lock()
 	defer f.jobs.mu.unlock()
 	f.sweeper.scanAt = time.Now().Add(f.options.ScanEvery)
-	defer f.abandon()
+	defer f.jobs.unlocked(f.jobs.running.Wait)
 	var evicting sync.WaitGroup
 	defer evicting.Wait()
 	evicting.Go(func() { f.evictor.run(ctx) })
@@ -287,56 +295,52 @@ func (f *Flusher) Run(ctx context.Context) {
 		if r := f.replicas.nextToSettle(began); r != nil {
 			r.settle(ctx) // only one group, because each may wait for a stalled log
 		}
-		f.reclaimer.reclaim(ctx)
-		if f.publisher != nil {
-			f.publisher.publish(ctx)
+		if !f.sweeper.turn.holdsUploads() {
+			f.startUploads(ctx)
 		}
-		if f.compactor.settings.Interval != 0 {
-			f.scrubber.scrub(ctx)
-			f.advanceTask(ctx)
-		}
-		f.inspector.poll()
-		f.sweepTurn.run(ctx, f.sweeper)
-		f.inspector.inspect(ctx)
+		f.gateChecker.refresh()
+		f.sweeper.startDue(ctx)
+		f.gateChecker.startDue(ctx)
 		f.wait(ctx, began)
 	}
 }
 
-// abandon waits for the jobs and tasks after Run's context is done.
-func (f *Flusher) abandon() {
-	f.jobs.unlocked(f.jobs.running.Wait)
-	f.inspector.abandon()
-	f.tasks.abandon()
-	for _, r := range f.replicas.all {
-		r.storing = newMutex() // an abandoned compaction may hold it
+// startUploads starts the jobs that upload objects, and those that share a slot with compactions.
+// For that slot, a scrub has priority over the read of a backup, and that over a compaction.
+func (f *Flusher) startUploads(ctx context.Context) {
+	f.reclaimer.reclaim(ctx)
+	if f.publisher != nil {
+		f.publisher.publish(ctx)
 	}
-}
-
-// advanceTask drives the flusher's background tasks, which run one at a time. If there is a current
-// task, advanceTask checks whether it has ended, and if so handles its result. If there is none,
-// advanceTask starts the next task that is due. Reading a backup has priority over compaction.
-func (f *Flusher) advanceTask(ctx context.Context) {
-	if f.tasks.busy() {
-		f.tasks.poll()
-	} else if !f.backups.readBackups(ctx) {
-		f.compactor.beginCompaction(ctx)
+	if f.compactor.settings.Interval != 0 {
+		f.scrubber.scrub(ctx)
+		f.backups.startDue(ctx)
+		f.compactor.startDue(ctx)
 	}
 }
 
 // wait returns when there may be something to do, after a round of the jobs that began at the given
 // time.
 func (f *Flusher) wait(ctx context.Context, began time.Time) {
-	timer := time.NewTimer(time.Until(f.nextTimer(began)))
-	defer timer.Stop()
+	var due <-chan time.Time
+	if next := f.nextTimer(began); !next.IsZero() {
+		timer := time.NewTimer(time.Until(next))
+		defer timer.Stop()
+		due = timer.C
+	}
+	memory := f.options.Budget.Wake()
+	if f.sweeper.turn.holdsUploads() {
+		memory = nil
+	}
 	retry := false
 	f.jobs.unlocked(func() {
 		select {
 		case <-ctx.Done():
-		case <-f.options.Budget.Wake():
+		case <-memory:
 		case <-f.kick:
 		case <-f.retry:
 			retry = true
-		case <-timer.C:
+		case <-due:
 		}
 	})
 	if retry {
@@ -344,21 +348,24 @@ func (f *Flusher) wait(ctx context.Context, began time.Time) {
 	}
 }
 
-// nextTimer returns the earliest time at which a backoff ends or a job is due. A backoff that has
-// ended since the round began counts too, because the round may have skipped a job for it.
+// nextTimer returns the earliest time at which a backoff ends or a job is due, or the zero time. A
+// backoff that has ended since the round began counts too, because the round may have skipped a job
+// for it.
 func (f *Flusher) nextTimer(began time.Time) time.Time {
 	now := time.Now()
-	next := f.sweeper.nextDue(now)
+	next := earlier(f.sweeper.nextDue(now), f.gateChecker.nextDue(now))
 	for _, pause := range f.pauses() {
 		if pause.Paused(began) {
 			next = earlier(next, pause.Until)
 		}
 	}
+	if f.sweeper.turn.holdsUploads() {
+		return next
+	}
 	if f.publisher != nil {
 		next = earlier(next, f.publisher.nextDue(now))
 	}
 	next = earlier(next, f.backups.nextDue(now))
-	next = earlier(next, f.inspector.nextDue(now))
 	next = earlier(next, f.compactor.nextDue(now))
 	return earlier(next, f.scrubber.nextDue(now))
 }
@@ -380,7 +387,7 @@ func (f *Flusher) endPauses() {
 func (f *Flusher) pauses() []*backoff.Cooldown {
 	all := []*backoff.Cooldown{&f.uploads.puts.Cooldown, &f.sweeper.deletes.Cooldown, &f.reclaimer.stalled}
 	for _, r := range f.replicas.all {
-		all = append(all, &r.backoff.Cooldown, &r.notes, &r.puts, &r.inspection.pause, &r.descendants.pause)
+		all = append(all, &r.backoff.Cooldown, &r.notes, &r.puts, &r.gateCheck.pause, &r.descendants.pause)
 	}
 	return all
 }
@@ -403,7 +410,7 @@ type FlushStats struct {
 	// see sweeper.measure.
 	Overdue stats.Counter
 
-	// These gauges are about the groups that this node leads; see inspector.measure.
+	// These gauges are about the groups that this node leads; see gateChecker.measure.
 	Missing        stats.Counter // missing objects that hold up deletions
 	DamagedBackups stats.Counter
 	NewestBackup   stats.Counter // Unix time of the newest complete backup, or 0

@@ -126,8 +126,8 @@ type Sweepable interface {
 	//     Sweep tells the owner that this group no longer needs the object.
 	Sweep(ctx context.Context, objects []uint64) error
 
-	// Damage returns the group's part of the list of damage, sorted by key. The caller must not
-	// modify it.
+	// Damage returns the group's part of the list of damage together with this replica's
+	// Unrecorded notes, sorted by key. The caller must not modify it.
 	Damage() []DamageNote
 	// Children returns the groups that were split from this one.
 	Children() []uint32

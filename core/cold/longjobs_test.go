@@ -134,7 +134,7 @@ func TestALostTableIsReplacedDuringAnotherLongJob(t *testing.T) {
 		if err := w.store.Delete(t.Context(), coldobject.ID{Object: full.Blocks[0].Object}.Key()); err != nil {
 			t.Fatal(err)
 		}
-		w.create("v1/gone", string(record(0, 10_000))) // its object's deletion causes an inspection
+		w.create("v1/gone", string(record(0, 10_000))) // its object's deletion causes a gate check
 		pass(time.Second)
 		w.delete("v1/gone")
 		pass(5 * time.Minute)

@@ -14,6 +14,8 @@ import (
 // machineGroup is a group with a real state machine and a log that keeps no entries. Crashes
 // and successions are up to the test.
 type machineGroup struct {
+	unrecorded cold.Unrecorded
+
 	backups cold.BackupReader
 
 	id     uint32
@@ -273,5 +275,5 @@ func (g *machineGroup) Moved(name stream.Name) (moved bool) {
 
 func (g *machineGroup) Damage() (notes []cold.DamageNote) {
 	g.view(func(m *stream.Machine) { notes = cold.DamageIn(g.ID(), m) })
-	return notes
+	return g.unrecorded.With(notes)
 }

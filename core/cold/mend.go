@@ -85,11 +85,11 @@ func (c *compactor) move(ctx context.Context, r *replica, m Move) error {
 	if c.movable != nil && c.movable(r.ID()) < len(m.Ranges) {
 		return errNoDiskSpace
 	}
-	if err := r.jobs.call(func() error { return r.storing.await(ctx) }); err != nil {
+	if err := r.beginStoring(ctx); err != nil {
 		return err
 	}
 	defer r.endStoring()
-	if now := time.Now(); !c.mayStore(r) || r.backoff.Closed(now) || c.uploads.putsBlocked(r, now) {
+	if !c.mayBegin(r, time.Now()) {
 		return errPaused
 	}
 	id := coldobject.ID{Group: r.ID(), Object: c.nextObject(r, m.Sources)}
@@ -124,7 +124,7 @@ func (f *Flusher) Recovered(ctx context.Context, key string) error {
 	f.options.Reader.forget(id)
 	return f.request(ctx, func(context.Context) error {
 		for _, r := range f.replicas.all {
-			if e, object := &r.compaction.examination, id.In(r.ID()); e.marks.Unreadable[object] {
+			if e, object := &r.compaction.erasureScan, id.In(r.ID()); e.marks.Unreadable[object] {
 				delete(e.marks.Unreadable, object)
 				// The object has yet to be searched for deleted bytes.
 				e.failed, e.clean = append(e.failed, object), false
@@ -138,13 +138,13 @@ func (f *Flusher) Recovered(ctx context.Context, key string) error {
 const (
 	renewPoll = 20 * time.Millisecond
 	// renewPatience is how long a step of Renew may wait while the group has no checkpoint or
-	// inspection under way. A split's parent waits for a heartbeat.
+	// gate check under way. A split's parent waits for a heartbeat.
 	renewPatience = 30 * time.Second
 )
 
 // Renew makes the store describe a group as it is now, and updates the group's hold. It claims the
 // root again, since an idle group never notices that its root is gone, and waits for a checkpoint
-// and an inspection. If rewrite is set, the checkpoint needs no earlier table or metadata object.
+// and a gate check. If rewrite is set, the checkpoint needs no earlier table or metadata object.
 // Without a manifest Renew does nothing.
 func (f *Flusher) Renew(ctx context.Context, group uint32, rewrite bool) error {
 	if f.publisher == nil {
@@ -162,9 +162,9 @@ func (f *Flusher) Renew(ctx context.Context, group uint32, rewrite bool) error {
 		if err := w.await(running, "writing a checkpoint", w.checkpointed); err != nil {
 			return err
 		}
-		before := r.inspection.begun
-		r.inspection.wanted = true
-		return w.await(running, "checking the store", func() bool { return r.inspection.ended > before })
+		before := r.gateCheck.begun
+		r.gateCheck.wanted = true
+		return w.await(running, "checking the store", func() bool { return r.gateCheck.ended > before })
 	})
 }
 
@@ -186,11 +186,11 @@ func (w *renewal) await(ctx context.Context, what string, step func() bool) erro
 		if w.Term() != w.term {
 			return ErrNotLeader
 		}
-		if w.publishing == nil && !w.inspection.running {
+		if w.publishing == nil && !w.gateCheck.running {
 			idle += renewPoll
 		}
 		if idle > renewPatience {
-			return fmt.Errorf("%s: %w", what, cmp.Or(w.inspection.err, errPaused))
+			return fmt.Errorf("%s: %w", what, cmp.Or(w.gateCheck.err, errPaused))
 		}
 		if err := w.jobs.call(func() error { return backoff.Sleep(ctx, renewPoll) }); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
@@ -24,6 +25,20 @@ func (w *world) leader() *leader.Node {
 	return leader.New(leader.Options{
 		Flusher: w.flusher, Objects: w.store, Documents: w.store, Groups: func() int { return len(w.groups()) },
 		Identity: func(context.Context) (manifest.StoreIdentity, error) { return testStore, nil },
+		Damage: func() (notes []cold.DamageNote) {
+			for _, g := range w.groups() {
+				notes = append(notes, g.Damage()...)
+			}
+			return notes
+		},
+		Record: func(_ context.Context, notes []cold.DamageNote) error {
+			for _, n := range notes {
+				if g := w.groups()[n.Group]; !n.Missing() && !slices.ContainsFunc(g.Damage(), func(m cold.DamageNote) bool { return m.Key == n.Key }) {
+					g.do(*n.Add())
+				}
+			}
+			return nil
+		},
 	})
 }
 

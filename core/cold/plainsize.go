@@ -9,7 +9,7 @@ import (
 
 // plainSizes caches the uncompressed sizes of a group's objects; the state knows only their stored
 // sizes. Compaction compares an object's uncompressed size with its live bytes to find sparse
-// objects, in which few bytes are still live. Only one task at a time uses a plainSizes.
+// objects, in which few bytes are still live. Only one job at a time uses a plainSizes.
 type plainSizes struct{ known map[uint64]int64 }
 
 // lookup returns a function that gives an object's uncompressed size. Call lookup again for each

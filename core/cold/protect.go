@@ -10,7 +10,7 @@ import (
 	"ursula/core/stream"
 )
 
-// protectionRetry is how long an object that may repair damage is kept before it is examined again.
+// protectionRetry is how long an object that may repair damage is kept before it is checked again.
 const protectionRetry = 5 * time.Minute
 
 // protection is what a leader remembers about the objects that it keeps because they may repair
@@ -22,10 +22,10 @@ type protection struct {
 }
 
 // listed returns the sorted keys of the objects on a group's list of damage that the group
-// references.
+// references. Older objects cannot repair one that only backups need, so it protects nothing.
 func listed(g Group) (keys []string) {
 	for _, n := range g.Damage() {
-		if id, ok := coldobject.ParseKey(n.Key); ok && g.Refers(id.In(g.ID())) {
+		if StreamsNeed(g, n.Key) {
 			keys = append(keys, n.Key)
 		}
 	}
@@ -86,12 +86,16 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 		return false
 	}
 	object := id.In(r.ID())
-	keep := len(r.Damage()) >= MaxDamageNotes && len(r.protection.accepted) == 0
+	keep := ListIsIncomplete(r.Damage()) && len(r.protection.accepted) == 0
 	// Another node's notes have no ranges, so they protect the bytes of every stream that has
 	// moved.
 	remote := slices.ContainsFunc(r.remoteDamage(), func(key string) bool {
 		_, found := slices.BinarySearch(keys, key)
 		return found
+	})
+	// The same holds for damage that an heir could not record.
+	remote = remote || len(r.protection.accepted) == 0 && slices.ContainsFunc(r.heirs(), func(g Group) bool {
+		return ListIsIncomplete(g.Damage())
 	})
 	moved := func(e coldobject.Entry) bool { return e.Name != tableName && r.Moved(e.Name) }
 	var stakes []stake
@@ -118,8 +122,12 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 		}
 		return nil
 	})
+	damaged := r.damaged()
+	if keep && len(damaged) == 0 {
+		return true // a scrub may have accepted the loss during the read, so postpone nothing
+	}
 	// The index was not compared with damage that was listed during the read.
-	keep = keep || slices.ContainsFunc(r.damaged(), func(key string) bool {
+	keep = keep || slices.ContainsFunc(damaged, func(key string) bool {
 		_, compared := slices.BinarySearch(keys, key)
 		return !compared
 	})
@@ -135,7 +143,7 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	if s.manifest == nil {
 		r.sweep.moved[object] = time.Now().Add(protectionRetry)
 	} else if p := r.published; p != nil && !p.unneeded[key].IsZero() {
-		p.unneeded[key] = time.Now().Add(s.inspector.retry())
+		p.unneeded[key] = time.Now().Add(s.gateChecker.retry())
 	}
 	return true
 }

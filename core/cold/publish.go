@@ -18,9 +18,9 @@ type publisher struct {
 	roots       *rootClaimer
 	checkpoints *checkpointer
 	backups     *backupWriter
-	jobs        *jobRunner
+	slots       *jobSlots
+	kick        func()
 	pace        *pace
-	running     int // number of jobs
 	first       int // index of the group at which the next round starts
 }
 
@@ -55,7 +55,7 @@ func (p *publisher) publish(ctx context.Context) {
 			continue
 		}
 		if r.published == nil && now.Sub(began) >= turnTime {
-			p.jobs.kick()
+			p.kick()
 		} else if !p.roots.tryClaim(ctx, r, term) || p.start(ctx, r) {
 			p.first = (first + i + 1) % len(p.replicas.all)
 		}
@@ -69,14 +69,13 @@ func (p *publisher) publish(ctx context.Context) {
 // the other order, a backup that keeps failing would stop the checkpoints.
 func (p *publisher) start(ctx context.Context, r *replica) bool {
 	due := !time.Now().Before(p.pace.start(r)) || r.Urgent() || r.published.postponed && p.checkpoints.long == 0
-	if p.running == maxPublishing || !due && !p.backups.due(r) {
+	if p.slots.full() || !due && !p.backups.due(r) {
 		return false
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	job := &publishing{cancel: cancel, due: r.published.due}
 	r.publishing = job
-	p.running++
-	p.jobs.start(func() {
+	p.slots.start(func() {
 		defer cancel()
 		if due {
 			p.checkpoint(ctx, r)
@@ -90,7 +89,6 @@ func (p *publisher) start(ctx context.Context, r *replica) bool {
 			p.checkpoints.longJobs.Delete(r.ID())
 		}
 		r.publishing = nil
-		p.running--
 	})
 	return true
 }
@@ -116,7 +114,7 @@ func (p *publisher) checkpoint(ctx context.Context, r *replica) {
 // flusher.
 func (p *publisher) nextDue(now time.Time) (next time.Time) {
 	for _, r := range p.replicas.all {
-		if p.running < maxPublishing && r.publishing == nil && r.canPublish(now) && !p.uploads.putsBlocked(r, now) {
+		if !p.slots.full() && r.publishing == nil && r.canPublish(now) && !p.uploads.putsBlocked(r, now) {
 			next = earlier(next, p.pace.start(r))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"ursula/core/base/lru"
 	"ursula/core/base/stats"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -121,7 +122,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 	if err != nil {
 		return nil, err
 	}
-	index, err := readIndex(ctx, r.source(id), id, object.Size)
+	index, err := objcheck.ReadIndex(ctx, r.source(id), object.Size)
 	r.damage.note(id, Damage{Index: true}, err)
 	r.count.index(err)
 	if err != nil {

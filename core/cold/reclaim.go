@@ -50,7 +50,7 @@ func (c *reclaimer) mayBegin() bool {
 func (c *reclaimer) reclaim(ctx context.Context) { c.continueTurn(ctx, time.Now()) }
 
 // continueTurn is reclaim for a turn that began at the given time. Each flush calls it when it
-// ends, because Flusher.Run may be waiting for a deletion.
+// ends, so a turn goes on while Flusher.Run holds back new ones (see sweepTurn).
 func (c *reclaimer) continueTurn(ctx context.Context, began time.Time) {
 	for ctx.Err() == nil {
 		// Read before memory is measured, so that the alarm set below misses no append.

@@ -45,7 +45,7 @@ type replica struct {
 	sweep       sweepState
 	protection  protection
 	descendants descendants
-	inspection  inspectionState
+	gateCheck   gateCheckState
 	compaction  compactionState
 	scrub       *scrub // nil if no scrub is running
 	scrubbed    uint64 // request number (see Flusher.Scrub) of the last completed scrub
@@ -63,6 +63,12 @@ func newReplica(g Group, set *replicaSet) *replica {
 		storing: newMutex(),
 		sweep:   sweepState{moved: make(map[uint64]time.Time)},
 	}
+}
+
+// beginStoring waits for r.storing, and lets the other jobs run meanwhile. Merely trying again
+// later would not do, because a busy group is always flushing. It fails only if ctx is done.
+func (r *replica) beginStoring(ctx context.Context) error {
+	return r.jobs.call(func() error { return r.storing.await(ctx) })
 }
 
 // endStoring releases r.storing, and wakes Flusher.Run, which may have skipped the group.

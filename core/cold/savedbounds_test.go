@@ -45,7 +45,7 @@ func TestGateKeepsWhatASavedChildMayNeed(t *testing.T) {
 		if variant == "lost part" {
 			w.takeAway(t, manifest.BackupKey(id, 1))
 		}
-		found, err := new(deletion.Inspector).Inspect(t.Context(), m, deletion.Request{
+		found, err := new(deletion.GateChecker).Check(t.Context(), m, deletion.Request{
 			Group: object.Group, Term: term, Candidates: []string{object.Key()}, Backups: map[manifest.BackupID]uint64{id: part.To},
 		})
 		if err != nil || found.Vetoes[object.Key()].Backup != id.Name || found.Backups[id].Damaged != (object.Group == 1) {

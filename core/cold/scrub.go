@@ -27,7 +27,7 @@ type scrubber struct {
 	uploads     *uploader
 	checkpoints *checkpointer // nil without a manifest
 	backups     *backupLoader
-	tasks       *taskRunner
+	slots       *jobSlots // shared with the compactor and the backupLoader
 	// digests is Options.ScrubDigests.
 	digests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	reclaim func(context.Context)
@@ -47,10 +47,10 @@ type scrub struct {
 	retryAt   time.Time
 	unneeded  []string // keys of the objects whose deletion the scrub waits for
 
-	inspections int // inspectionState.begun at the scrub's last checkpoint
-	// accepting means that the scrub is about to accept the losses that an inspection finds.
+	gateChecks int // gateCheckState.begun at the scrub's last checkpoint
+	// accepting means that the scrub is about to accept the losses that a gate check finds.
 	accepting                   bool
-	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
+	digestsScrubbed, tablesRead bool // the jobs of scrubDigests and findBackupsByTables are done
 }
 
 // scrubStep runs one step of a scrub. If the step is complete, ok is true, and next is the
@@ -62,7 +62,7 @@ func (sc *scrubber) scrub(ctx context.Context) {
 	ticket, missed := sc.requests.wanted(time.Now())
 	for _, r := range sc.replicas.all {
 		if missed != (outage{}) {
-			r.examineMissed(missed)
+			r.scanMissed(missed)
 		}
 		if s := r.scrub; s != nil && (s.term != r.Term() || s.published != r.published) {
 			r.scrub = nil // the scrub restarts, here or on the next leader
@@ -144,7 +144,7 @@ func (sc *scrubber) beginScrub(_ context.Context, r *replica) (scrubStep, bool) 
 		return r.scrub.fail(err)
 	}
 	return sc.awaitCheckpoint(r, true, func(context.Context, *replica) (scrubStep, bool) {
-		r.examineAll()
+		r.scanAll()
 		return sc.awaitCopies, true
 	}), true
 }
@@ -180,7 +180,7 @@ func (sc *scrubber) awaitCheckpoint(r *replica, full bool, next scrubStep) scrub
 // unreadable object cannot be copied, so the step does not wait for it. It is listed in
 // ScrubReport.Damaged instead.
 func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool) {
-	if r.compaction.examination.all || !r.compaction.examination.clean {
+	if r.compaction.erasureScan.all || !r.compaction.erasureScan.clean {
 		if soon := time.Now().Add(scrubPause); r.compaction.due.After(soon) {
 			r.compaction.due = soon
 		}
@@ -202,10 +202,11 @@ func (sc *scrubber) releaseCopied(_ context.Context, r *replica) (scrubStep, boo
 	// lists the object as garbage. Otherwise the report counts the reference. In the opposite
 	// order, both could miss the object.
 	state := r.Freeze()
-	r.scrub.report.describeObjects(state, r.compaction.examination.marks.Unreadable)
+	r.scrub.report.describeObjects(state, r.compaction.erasureScan.marks.Unreadable)
 	state.Release()
 	return sc.awaitCheckpoint(r, false, func(context.Context, *replica) (scrubStep, bool) {
-		r.sweep.scanned, r.inspection.wanted, r.scrub.inspections = false, true, r.inspection.begun
+		r.sweep.requestScan()
+		r.gateCheck.wanted, r.scrub.gateChecks = true, r.gateCheck.begun
 		r.descendants.at = time.Time{} // the scrub must know all damage that was listed before it
 		return sc.shortenGrace, true
 	}), true
@@ -226,7 +227,7 @@ func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bo
 		}
 		r.acceptDamage()
 	}
-	r.protection.kept = nil // the sweeper examines them again
+	r.protection.kept = nil // the sweeper checks them again
 	if sc.checkpoints == nil {
 		for _, object := range r.Garbage() {
 			s.unneeded = append(s.unneeded, coldobject.Of(r.ID(), object).Key())
@@ -234,8 +235,8 @@ func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bo
 		}
 		return sc.awaitDeletions, true
 	}
-	if r.inspection.ended <= s.inspections {
-		return s.wait(cmp.Or(r.inspection.failure(), "checking the store"))
+	if r.gateCheck.ended <= s.gateChecks {
+		return s.wait(cmp.Or(r.gateCheck.failure(), "checking the store"))
 	}
 	if s.accepting && r.gate.Hold() > 0 {
 		r.log.Warn("an operator accepts the loss of objects; the group deletes again", "group", r.ID(), "objects", r.gate.Hold())
@@ -311,7 +312,7 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 		p.unneeded[key] = earlier(p.unneeded[key], time.Now().Add(scrubPause))
 	}
 	if why != "" {
-		return s.wait(cmp.Or(r.inspection.failure(), why))
+		return s.wait(cmp.Or(r.gateCheck.failure(), why))
 	}
 	s.report.Backups = slices.Sorted(maps.Keys(backups))
 	return sc.findBackupsByObjects, true
@@ -329,16 +330,17 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 	if len(s.unneeded) == 0 {
 		return sc.findBackupsByTables, true
 	}
-	if sc.tasks.busy() {
+	if sc.slots.full() {
 		return s.wait("reading the objects of backups")
 	}
-	state, keys := r.Freeze(), s.unneeded[:min(len(s.unneeded), maxExamined)]
-	var stale []string
-	sc.tasks.start(func() (err error) {
-		defer state.Release()
-		stale, err = withDeletedBytes(ctx, source{sc.store, r.ID()}, keys, state)
-		return err
-	}, func(err error) {
+	state, keys := r.Freeze(), s.unneeded[:min(len(s.unneeded), maxScanned)]
+	sc.slots.start(func() {
+		var stale []string
+		err := r.jobs.call(func() (err error) {
+			defer state.Release()
+			stale, err = withDeletedBytes(ctx, source{sc.store, r.ID()}, keys, state)
+			return err
+		})
 		if err != nil {
 			s.fail(err)
 			return
@@ -355,6 +357,7 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 // according to the given copy of the group's state. It also selects damaged objects, because their
 // content is unknown.
 func withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
+	needs := &stream.Needs{Snapshot: state}
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)
 		if !ok {
@@ -365,7 +368,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 		case errors.Is(err, objstore.ErrNotFound):
 		case err != nil && !IsLost(err):
 			return nil, err
-		case err != nil || isStale(nil, index, state, id.In(from.group), true):
+		case err != nil || isStale(nil, index, needs, id.In(from.group), true):
 			found = append(found, key)
 		}
 	}

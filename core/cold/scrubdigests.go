@@ -17,11 +17,12 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	if s.digestsScrubbed || sc.digests == nil {
 		return sc.beginScrub, true
 	}
-	if !sc.tasks.busy() {
-		var left Sample
-		sc.tasks.start(func() error {
-			return sc.digests(ctx, group, func(name stream.Name) { left.add(string(name)) })
-		}, func(err error) {
+	if !sc.slots.full() {
+		sc.slots.start(func() {
+			var left Sample
+			err := r.jobs.call(func() error {
+				return sc.digests(ctx, group, func(name stream.Name) { left.add(string(name)) })
+			})
 			s.report.Digests, s.digestsScrubbed = left, err == nil
 			if err != nil {
 				s.fail(err)
@@ -43,18 +44,19 @@ func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubS
 	if s.tablesRead || len(notes) == 0 {
 		return nil, true
 	}
-	if !sc.tasks.busy() {
+	if !sc.slots.full() {
 		state := r.Freeze()
-		var retaining []string
-		sc.tasks.start(func() error {
-			defer state.Release()
-			for _, n := range notes {
-				if !sc.backups.hasOnlyLiveDigests(ctx, n, group, state) {
-					retaining = append(retaining, n.Name)
+		sc.slots.start(func() {
+			var retaining []string
+			err := r.jobs.call(func() error {
+				defer state.Release()
+				for _, n := range notes {
+					if !sc.backups.hasOnlyLiveDigests(ctx, n, group, state) {
+						retaining = append(retaining, n.Name)
+					}
 				}
-			}
-			return errors.Join(ctx.Err(), state.Err())
-		}, func(err error) {
+				return errors.Join(ctx.Err(), state.Err())
+			})
 			if err != nil {
 				s.fail(err)
 				return

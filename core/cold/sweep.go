@@ -22,18 +22,18 @@ const (
 )
 
 // sweeper deletes garbage (objects that are no longer referenced) and orphans (uploads that were
-// never committed).
+// never committed). It runs one job at a time.
 type sweeper struct {
-	store     objstore.Store
-	manifest  *Manifest // nil if the store has no manifest
-	reader    *Reader
-	inspector *inspector
-	replicas  *replicaSet
-	scanEvery time.Duration
-	count     *FlushStats
-	proceed   func(context.Context) bool // see sweepTurn.proceed
-	reclaim   func(context.Context)
-	kick      func()
+	store       objstore.Store
+	manifest    *Manifest // nil if the store has no manifest
+	reader      *Reader
+	gateChecker *gateChecker
+	replicas    *replicaSet
+	scanEvery   time.Duration
+	count       *FlushStats
+	slots       *jobSlots
+	turn        sweepTurn
+	kick        func()
 
 	violations *invariants.Violations
 
@@ -42,20 +42,28 @@ type sweeper struct {
 	puts    *storeBackoff
 	deletes storeBackoff
 	scanAt  time.Time // time of the next scan for orphans
-	// turn is a round-robin counter, so that after a failure the next sweep begins with the next
+	// next is a round-robin counter, so that after a failure the next sweep begins with the next
 	// group.
-	turn int
+	next int
 }
 
 // sweepState is the sweeper's state for one group.
 type sweepState struct {
-	retired *retired
-	scanned bool   // this leader has scanned for orphans
-	scans   int    // number of scans by this leader
-	fenced  uint64 // object number committed by the last call of replica.fence
+	retired  *retired // only the sweeper's job changes it while that runs
+	scanned  bool     // this leader has scanned for orphans
+	scans    int      // number of scans by this leader
+	requests int      // number of calls of requestScan
+	fenced   uint64   // object number committed by the last call of replica.fence
+	fencing  uint64   // object number of the fence that is under way, or 0; no object has it
 	// moved holds the earliest deletion time of each object that compaction has emptied. It is used
 	// only without a manifest.
 	moved map[uint64]time.Time
+}
+
+// requestScan asks for a scan for orphans that begins after this call.
+func (s *sweepState) requestScan() {
+	s.scanned = false
+	s.requests++
 }
 
 // retired is a batch of garbage that has been selected for deletion. Reads that began before the
@@ -66,35 +74,85 @@ type retired struct {
 	drained <-chan struct{}
 }
 
-// sweep deletes garbage and orphans in all groups that this node leads.
-func (s *sweeper) sweep(ctx context.Context) {
+// startDue starts the sweeper's job if a group has work for it. The job begins with that group.
+func (s *sweeper) startDue(ctx context.Context) {
+	if s.slots.full() {
+		return
+	}
 	if now := time.Now(); !now.Before(s.scanAt) {
 		s.scanAt = now.Add(s.scanEvery)
 		s.resetScans()
 	}
 	for range s.replicas.all {
-		r := s.replicas.all[s.turn%len(s.replicas.all)]
-		if ctx.Err() != nil || s.deletes.Paused(time.Now()) {
+		if s.deletes.Paused(time.Now()) {
+			break
+		}
+		if r := s.replicas.all[s.next%len(s.replicas.all)]; s.maySweep(r) && (s.hasBatch(r) || s.needsScan(r)) {
+			s.slots.start(func() { s.sweep(ctx) })
 			return
 		}
-		s.turn++
-		switch now := time.Now(); {
-		case !r.Leads():
-			r.sweep.scanned, r.sweep.retired = false, nil
-		case r.backoff.Closed(now), s.manifest != nil && r.published == nil:
-		case s.sweepOne(ctx, r) && !s.proceed(ctx):
-			return
+		s.next++
+	}
+	s.turn.end(s.measure())
+}
+
+// sweep is the sweeper's job. It deletes garbage and orphans in the groups that this node leads,
+// until it has visited each of them, its turn is over, or a replica is added or removed.
+func (s *sweeper) sweep(ctx context.Context) {
+	s.turn.begin()
+	all := s.replicas.all
+	for range all {
+		if ctx.Err() != nil || s.deletes.Paused(time.Now()) || !slices.Equal(all, s.replicas.all) {
+			break
 		}
+		r := all[s.next%len(all)]
+		s.next++
+		unchanged := s.watch(r)
+		collected := s.maySweep(r) && s.hasBatch(r) && s.collect(ctx, r, unchanged)
+		scans := unchanged() && s.maySweep(r) && s.needsScan(r) // collect releases the lock
+		if scans {
+			s.scan(ctx, r, unchanged)
+		}
+		if (collected || scans) && !s.turn.proceed() {
+			break
+		}
+	}
+	s.turn.end(s.measure())
+}
+
+// maySweep reports whether this node may delete a group's objects now. It drops what a former
+// leadership has left.
+func (s *sweeper) maySweep(r *replica) bool {
+	r.dropOutdatedFindings()
+	if !r.Leads() {
+		r.sweep.scanned, r.sweep.retired = false, nil
+		return false
+	}
+	return !r.backoff.Closed(time.Now()) && s.leads(r)
+}
+
+// leads reports whether this node leads a group, in the term of its claim if there is a manifest.
+func (s *sweeper) leads(r *replica) bool {
+	return r.Leads() && (s.manifest == nil || r.inClaimedTerm())
+}
+
+// watch returns a function that reports whether the grounds for a group's deletions are the same as
+// now: the leadership, the claim on the root, and the node's replicas, which decide whose damage is
+// known (see replica.knowsDamage). All of these can change whenever the job releases the lock.
+func (s *sweeper) watch(r *replica) (unchanged func() bool) {
+	p, all := r.published, s.replicas.all
+	return func() bool {
+		return s.leads(r) && r.published == p && slices.Equal(all, s.replicas.all)
 	}
 }
 
 // measure counts the objects that are still due for deletion, up to maxGarbage for each group. It
-// returns how many of them are merely deferred, for example until a read or an inspection ends.
+// returns how many of them are merely deferred, for example until a read or a gate check ends.
 func (s *sweeper) measure() (deferred int) {
 	overdue := 0
 	for _, r := range s.replicas.all {
 		if r.Leads() && (s.manifest == nil || r.published != nil) {
-			due, i := len(s.deletable(r)), &r.inspection
+			due, i := len(s.deletable(r)), &r.gateCheck
 			overdue += min(due+i.vetoed, maxGarbage)
 			if i.err == nil && r.gate.Hold() == 0 {
 				deferred += due
@@ -106,15 +164,19 @@ func (s *sweeper) measure() (deferred int) {
 }
 
 // nextDue returns when the sweeper next has work: at the next scan for orphans, or when an
-// unreferenced object's grace period ends, whichever is earlier.
+// unreferenced object's grace period ends, whichever is earlier. It returns the zero time while the
+// sweeper's job runs.
 func (s *sweeper) nextDue(now time.Time) time.Time {
+	if s.slots.full() {
+		return time.Time{}
+	}
 	next := s.scanAt
 	for _, r := range s.replicas.all {
 		if !r.canPublish(now) || r.sweep.retired != nil || s.deletes.Paused(now) || r.descendants.waiting(now) {
 			continue
 		}
-		if i := &r.inspection; i.running || i.wanted || r.gate.Hold() > 0 {
-			continue // the inspector wakes the flusher
+		if i := &r.gateCheck; i.running || i.wanted || r.gate.Hold() > 0 {
+			continue // the gateChecker wakes the flusher
 		}
 		for _, at := range r.published.unneeded {
 			next = earlier(next, at)
@@ -123,22 +185,13 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 	return next
 }
 
-// sweepOne deletes garbage and orphans of one group, and reports whether it called the object
-// store.
-func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
-	collected := s.collect(ctx, r)
-	// With a manifest, scan needs r.published, which is non-nil only while this node holds its
-	// claim on the group's root (see rootClaimer). The caller has checked r.published, but it may
-	// be nil by now: other jobs run during deletions, and this node may give up the claim if one
-	// fails.
-	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
-		return collected
+// needsScan reports whether a scan for orphans is due in a group for which maySweep holds.
+func (s *sweeper) needsScan(r *replica) bool {
+	if s.manifest != nil {
+		return !r.sweep.scanned && r.published.current
 	}
-	if s.manifest == nil && r.descendants.waiting(time.Now()) { // the scan could delete nothing
-		return collected
-	}
-	s.scan(ctx, r)
-	return true
+	// The scan could delete nothing without the descendants' answer.
+	return !r.sweep.scanned && !r.descendants.waiting(time.Now())
 }
 
 // resetScans schedules another scan for orphans in each group.
@@ -152,13 +205,9 @@ func (s *sweeper) resetScans() {
 	}
 }
 
-// collect selects a batch of garbage and deletes it, and reports whether it called the object
-// store. If reads in progress may still use the batch, collect deletes nothing yet. A later call
-// then continues with the same batch.
-//
-// collect first deletes the objects from the store, and only then removes them from the group's
-// garbage list. So after a crash, that list still has every object that remains to be deleted.
-func (s *sweeper) collect(ctx context.Context, r *replica) bool {
+// hasBatch selects a batch of garbage unless the group has one, and reports whether its deletion
+// can begin. A batch waits for the reads that may still use it, and for the descendants' answer.
+func (s *sweeper) hasBatch(r *replica) bool {
 	if r.descendants.pause.Paused(time.Now()) {
 		r.sweep.retired = nil // the findings that cleared the batch may expire meanwhile
 		return false
@@ -168,64 +217,75 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	}
 	select {
 	case <-r.sweep.retired.drained:
+		return !r.descendants.asking
 	default:
 		return false
 	}
+}
+
+// collect deletes the batch that hasBatch has reported, and reports whether it called the object
+// store. If the turn ends first, a later call continues with the same batch.
+//
+// collect first deletes the objects from the store, and only then removes them from the group's
+// garbage list. So after a crash, that list still has every object that remains to be deleted.
+func (s *sweeper) collect(ctx context.Context, r *replica, unchanged func() bool) bool {
 	if !r.knowsDamage(ctx, time.Now()) {
 		return false
 	}
-	var rest *retired // what is left for the next turn
-	var kept []string
-	for i, key := range r.sweep.retired.keys {
-		if s.protects(ctx, r, key) {
-			kept = append(kept, key)
-		} else if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
+	batch := r.sweep.retired
+	r.sweep.retired = nil // after a failure or a change, the remaining objects are selected again
+	var done []string
+	for i, key := range batch.keys {
+		kept := s.protects(ctx, r, key)
+		if !unchanged() {
+			break
+		}
+		if id, ok := coldobject.ParseKey(key); !kept && ok && id.Group != r.ID() {
 			// Another group owns the object; s.forget only drops this group's reference to it.
+			done = append(done, key)
 			continue
-		} else if s.remove(ctx, r, key) {
+		}
+		if !kept {
+			if !s.remove(ctx, r, key) {
+				break
+			}
 			s.count.Deleted.Add(1)
-		} else {
-			r.sweep.retired.keys = r.sweep.retired.keys[:i] // the others are selected again
-			break
+			done = append(done, key)
 		}
-		if batch := r.sweep.retired; i+1 < len(batch.keys) && !s.proceed(ctx) {
-			rest, batch.keys = &retired{batch.keys[i+1:], batch.drained}, batch.keys[:i+1]
+		if i+1 < len(batch.keys) && !s.turn.proceed() {
+			r.sweep.retired = &retired{batch.keys[i+1:], batch.drained}
 			break
 		}
 	}
-	r.sweep.retired.keys = slices.DeleteFunc(r.sweep.retired.keys, func(key string) bool { return slices.Contains(kept, key) })
-	if len(kept) > 0 {
-		s.kick() // there may be more garbage
-	}
-	s.forget(ctx, r)
-	r.sweep.retired = rest
-	s.inspector.renew(r)
+	s.forget(ctx, r, done)
+	s.gateChecker.renew(r)
 	return true
 }
 
-// forget runs after the objects in r.sweep.retired have been deleted from the store. It proposes a
-// command that removes them from the garbage list in the group's state.
-func (s *sweeper) forget(ctx context.Context, r *replica) {
+// forget runs after objects have been deleted from the store. It proposes a command that removes
+// them from the garbage list in the group's state.
+func (s *sweeper) forget(ctx context.Context, r *replica, keys []string) {
 	garbage, deleted := sortedGarbage(r), []uint64(nil)
-	for _, key := range r.sweep.retired.keys {
+	for _, key := range keys {
 		if id, ok := coldobject.ParseKey(key); ok && hasObject(garbage, id.In(r.ID())) {
 			deleted = append(deleted, id.In(r.ID()))
 		}
-		if r.published != nil {
-			delete(r.published.unneeded, key)
-			delete(r.published.kept.by, key)
+	}
+	if len(deleted) > 0 {
+		if err := r.Sweep(ctx, deleted); err != nil {
+			r.commitFailed(err)
+		} else {
+			r.backoff.Succeed()
 		}
 	}
-	r.sweep.retired = nil
-	if len(deleted) == 0 {
-		return
+	// This comes last, because a checkpoint or a scrub schedules whatever is still listed as
+	// garbage.
+	if p := r.published; p != nil {
+		for _, key := range keys {
+			delete(p.unneeded, key)
+			delete(p.kept.by, key)
+		}
 	}
-	if err := r.Sweep(ctx, deleted); err != nil {
-		r.commitFailed(err)
-		return
-	}
-	r.backoff.Succeed()
-	s.kick() // there may be more garbage
 }
 
 // retire selects the next batch of garbage to delete, stores it in r.sweep.retired, and reports
@@ -233,7 +293,7 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 // must not be deleted until its drained channel is closed, which signals that those reads have
 // ended.
 func (s *sweeper) retire(r *replica) bool {
-	keys := s.inspector.cleared(r, s.deletable(r))
+	keys := s.gateChecker.cleared(r, s.deletable(r))
 	if len(keys) == 0 {
 		return false
 	}
@@ -260,7 +320,7 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 	}
 	now := time.Now()
 	for _, object := range r.Garbage() {
-		if len(keys) < maxGarbage && !now.Before(r.sweep.moved[object]) {
+		if len(keys) < maxGarbage && object != r.sweep.fencing && !now.Before(r.sweep.moved[object]) {
 			keys = append(keys, coldobject.Of(r.ID(), object).Key())
 		}
 	}
@@ -273,14 +333,14 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 //
 // A former leader's upload can arrive after the first scan. So the scan is repeated after
 // Options.ScanEvery (see resetScans).
-func (s *sweeper) scan(ctx context.Context, r *replica) {
-	p, began := r.published, time.Now()
+func (s *sweeper) scan(ctx context.Context, r *replica, unchanged func() bool) {
+	requests, began := r.sweep.requests, time.Now()
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
 		s.deletes.failed(ctx, "list", err)
 		return
 	}
-	if r.published != p { // the claim on the root has ended meanwhile
+	if !unchanged() {
 		return
 	}
 	if s.manifest == nil && len(orphans) > 0 && !r.knowsDamage(ctx, began) {
@@ -291,20 +351,19 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 		case s.manifest != nil:
 			r.published.orphan(key, time.Now().Add(s.manifest.Grace))
 		case s.protects(ctx, r, key):
-		case i >= maxOrphans:
-			s.kick()
-			return
-		case !s.remove(ctx, r, key):
+		case i >= maxOrphans, !unchanged(), !s.remove(ctx, r, key):
 			return
 		default:
 			s.count.Orphans.Add(1)
-			if !s.proceed(ctx) {
+			if !s.turn.proceed() {
 				return
 			}
 		}
 	}
-	r.sweep.scanned = true
-	r.sweep.scans++
+	if r.sweep.requests == requests { // the listing may be too old for a later request
+		r.sweep.scanned = true
+		r.sweep.scans++
+	}
 }
 
 // orphans lists the group's objects in the store, and returns the keys of the orphans. The group's
@@ -315,21 +374,19 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 		prefixes = append(prefixes, coldobject.PrivatePrefix+coldobject.Prefix(r.ID()))
 	}
 	// Backups may keep a long list of garbage, which isOrphan would search for each of its objects.
-	garbage, flushed := sortedGarbage(r), time.Now()
+	garbage, fenced := sortedGarbage(r), r.sweep.fenced
+	// Appends must not fill memory during the hundred pages of a large group.
+	s.turn.suspend()
+	defer s.turn.resume()
 	err = r.jobs.call(func() error {
 		for _, prefix := range prefixes {
 			for object, err := range s.store.List(ctx, prefix) {
 				if err != nil {
 					return err
 				}
-				if id, ok := coldobject.ParseAnyKey(object.Key); ok && !hasObject(garbage, id.Object) && r.isOrphan(id.Object) {
+				if id, ok := coldobject.ParseAnyKey(object.Key); ok && !hasObject(garbage, id.Object) && r.isOrphan(id.Object, fenced) {
 					invariants.Mark("cold: a scan finds an orphan")
 					keys = append(keys, object.Key)
-				}
-				if time.Since(flushed) >= turnTime {
-					// Appends must not fill memory during the hundred pages of a large group.
-					r.jobs.locked(func() { s.reclaim(ctx) })
-					flushed = time.Now()
 				}
 			}
 		}
@@ -347,7 +404,8 @@ func hasObject(sorted []uint64, object uint64) bool {
 
 // remove deletes an unreferenced object and reports whether that succeeded.
 func (s *sweeper) remove(ctx context.Context, r *replica, key string) bool {
-	switch err := r.jobs.call(func() error { return r.gate.Delete(ctx, key) }); {
+	gate := r.gate.Clone() // a gate check may end while the lock is released
+	switch err := r.jobs.call(func() error { return gate.Delete(ctx, key) }); {
 	case errors.Is(err, deletion.ErrKept):
 		return false
 	case errors.Is(err, deletion.ErrNeeded):
@@ -383,18 +441,22 @@ func (s *sweeper) remove(ctx context.Context, r *replica, key string) bool {
 // The caller must hold r.storing.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
+	r.sweep.fencing = object
+	defer func() { r.sweep.fencing = 0 }()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {
 		return err
 	}
-	r.sweep.fenced, r.sweep.scanned = object, false
+	r.sweep.fenced = object
+	r.sweep.requestScan()
 	return r.Sweep(ctx, []uint64{object})
 }
 
 // isOrphan reports whether an object is an orphan: the group's state neither references it nor
-// lists it as garbage, and no proposal can still add it.
-func (r *replica) isOrphan(object uint64) bool {
+// lists it as garbage, and no proposal can still add it. It needs no lock, so the caller passes a
+// value of r.sweep.fenced.
+func (r *replica) isOrphan(object, fenced uint64) bool {
 	// The state knows an object if it references the object or lists it as garbage. Refers must be
 	// called before Garbage, because an object can turn from referenced into garbage between the
 	// calls, but never back. In the other order, both calls could miss such an object.
-	return r.Abandoned(object) || object < r.sweep.fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
+	return r.Abandoned(object) || object < fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
 }

@@ -20,6 +20,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // metered counts the bytes that are read from a store.
@@ -56,10 +57,10 @@ func (s *metered) List(ctx context.Context, prefix string) iter.Seq2[objstore.Ob
 	return s.Conditional.List(ctx, prefix)
 }
 
-func (s *metered) inspect(t *testing.T, in *deletion.Inspector, r deletion.Request) deletion.Findings {
+func (s *metered) startDue(t *testing.T, in *deletion.GateChecker, r deletion.Request) deletion.Findings {
 	t.Helper()
 	r.Term = 100 // no root is newer
-	found, err := in.Inspect(t.Context(), deletion.Manifest{Objects: s, Documents: s, Identity: testStore}, r)
+	found, err := in.Check(t.Context(), deletion.Manifest{Objects: s, Documents: s, Identity: testStore}, r)
 	noError(t, err)
 	return found
 }
@@ -100,11 +101,12 @@ func unusedKey(group uint32) string { return coldobject.ID{Group: group, Object:
 
 // Hidden rows must cause no veto, and no other row may be taken for hidden.
 func TestSeedsOfCachedTables(t *testing.T) {
+	testtier.Slow(t)
 	histories.Run(t, 3, func(t *testing.T, seed uint64) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
 		random, streams := rand.New(rand.NewPCG(seed, 0)), w.largeTable(t)
-		store, in, everNeeded := &metered{Conditional: w.store}, new(deletion.Inspector), map[string]bool{}
+		store, in, everNeeded := &metered{Conditional: w.store}, new(deletion.GateChecker), map[string]bool{}
 		for round := range 30 {
 			for range 1 + random.IntN(4) {
 				switch name := bulkyName(random.IntN(streams/40) * 40); random.IntN(3) {
@@ -129,7 +131,7 @@ func TestSeedsOfCachedTables(t *testing.T) {
 			if random.IntN(3) == 0 {
 				continue
 			}
-			found := store.inspect(t, in, deletion.Request{Candidates: candidates})
+			found := store.startDue(t, in, deletion.Request{Candidates: candidates})
 			for _, key := range candidates {
 				if _, vetoed := found.Vetoes[key]; vetoed != needed[key] || w.clears(found, key) == vetoed {
 					t.Fatalf("round %d: %s is needed: %v, vetoed: %v", round, key, needed[key], vetoed)
@@ -142,30 +144,30 @@ func TestSeedsOfCachedTables(t *testing.T) {
 func TestGateReadsALargeTableOnce(t *testing.T) {
 	inWorlds(t, []string{"with failing requests"}, func(t *testing.T, w *world, _ string) {
 		streams := w.largeTable(t)
-		store, in := &metered{Conditional: w.store, failEvery: 9}, new(deletion.Inspector)
-		inspect := func(keys ...string) (deletion.Findings, int64) {
-			return store.inspect(t, in, deletion.Request{Candidates: keys}), store.tables.Swap(0)
+		store, in := &metered{Conditional: w.store, failEvery: 9}, new(deletion.GateChecker)
+		startDue := func(keys ...string) (deletion.Findings, int64) {
+			return store.startDue(t, in, deletion.Request{Candidates: keys}), store.tables.Swap(0)
 		}
-		_, whole := inspect(unusedKey(0))
+		_, whole := startDue(unusedKey(0))
 		store.failEvery = 0
 		needed, err := cold.NeededBy(t.Context(), w.store, w.root(t, 0))
 		noError(t, err)
-		inspect(slices.Collect(maps.Keys(needed))...) // the scrub may have left a table of changes
+		startDue(slices.Collect(maps.Keys(needed))...) // the scrub may have left a table of changes
 		w.delete(bulkyName(streams / 2))
 		pass(testInterval)
-		if _, read := inspect(unusedKey(0)); read > whole/16 {
+		if _, read := startDue(unusedKey(0)); read > whole/16 {
 			t.Errorf("a small change costs %d of %d bytes", read, whole)
 		}
-		if _, read := inspect(slices.Collect(maps.Keys(needed))...); read == 0 || read > whole/4 {
+		if _, read := startDue(slices.Collect(maps.Keys(needed))...); read == 0 || read > whole/4 {
 			t.Errorf("finding a hidden row costs %d of %d bytes", read, whole)
 		}
-		if _, read := inspect(slices.Collect(maps.Keys(needed))...); read != 0 {
+		if _, read := startDue(slices.Collect(maps.Keys(needed))...); read != 0 {
 			t.Errorf("the same root costs %d bytes again", read)
 		}
 		w.stop()
 		w.stop = func() {}
 		w.takeAway(t, w.root(t, 0).Keys()[3])
-		if found, _ := inspect(unusedKey(0)); !found.TableLost || w.clears(found, unusedKey(0)) {
+		if found, _ := startDue(unusedKey(0)); !found.TableLost || w.clears(found, unusedKey(0)) {
 			t.Errorf("the cache hides a lost table: %+v", found)
 		}
 	})
@@ -177,18 +179,18 @@ func TestGateNoticesThatAChildsCachedTableIsLost(t *testing.T) {
 		w.stored(t, "v1/a")
 		w.split(w.group, true)
 		pass(testGrace)
-		store, in, request := &metered{Conditional: w.store}, new(deletion.Inspector), deletion.Request{Candidates: []string{unusedKey(0)}}
-		if found := store.inspect(t, in, request); !w.clears(found, unusedKey(0)) {
+		store, in, request := &metered{Conditional: w.store}, new(deletion.GateChecker), deletion.Request{Candidates: []string{unusedKey(0)}}
+		if found := store.startDue(t, in, request); !w.clears(found, unusedKey(0)) {
 			t.Fatalf("%+v", found)
 		}
 		w.takeAway(t, w.root(t, 1).Keys()[0])
-		if found := store.inspect(t, in, request); found.Vetoes[unusedKey(0)].Group != 1 {
+		if found := store.startDue(t, in, request); found.Vetoes[unusedKey(0)].Group != 1 {
 			t.Errorf("%+v", found)
 		}
 	})
 }
 
-// gateReads returns how many bytes the inspections of related groups read for each stream, after
+// gateReads returns how many bytes the gate checks of related groups read for each stream, after
 // the first one.
 func gateReads(t *testing.T, groups int) (perStream float64) {
 	synctest.Test(t, func(t *testing.T) {
@@ -202,16 +204,16 @@ func gateReads(t *testing.T, groups int) (perStream float64) {
 			pass(2 * testInterval)
 		}
 		store, tables := &metered{Conditional: w.store}, deletion.NewTableCache(nil)
-		inspectors := make([]deletion.Inspector, groups)
+		checkers := make([]deletion.GateChecker, groups)
 		for round := range 3 {
 			for i := range 10 * groups {
 				w.create(stream.Name(fmt.Sprint("v1/s", round, "-", i)), "bytes")
 			}
 			pass(testInterval)
 			for group := range uint32(groups) {
-				key, in := unusedKey(group), &inspectors[group]
+				key, in := unusedKey(group), &checkers[group]
 				in.Tables = tables
-				if found := store.inspect(t, in, deletion.Request{Group: group, Candidates: []string{key}}); !w.clears(found, key) {
+				if found := store.startDue(t, in, deletion.Request{Group: group, Candidates: []string{key}}); !w.clears(found, key) {
 					t.Fatalf("group %d: %+v", group, found)
 				}
 			}
@@ -266,22 +268,22 @@ func TestGateSkipsOnlyTheRootsOfSiblings(t *testing.T) {
 			noError(t, err)
 			w.takeAway(t, coldobject.Of(2, objects[0]).Key())
 		}
-		store, in, request := &metered{Conditional: w.store}, new(deletion.Inspector), deletion.Request{Group: 1, Candidates: []string{key}}
-		if found := store.inspect(t, in, request); w.clears(found, key) == strings.Contains(variant, "lacks") {
+		store, in, request := &metered{Conditional: w.store}, new(deletion.GateChecker), deletion.Request{Group: 1, Candidates: []string{key}}
+		if found := store.startDue(t, in, request); w.clears(found, key) == strings.Contains(variant, "lacks") {
 			t.Fatalf("at first: %+v", found)
 		}
 		if variant == "sibling after a full checkpoint" {
 			edit(1, func(r *manifest.Root) { r.Full++ })
 		}
 		noError(t, w.store.Put(t.Context(), coldobject.Prefix(other)+"root.json", []byte("junk")))
-		if found := store.inspect(t, in, request); (found.Vetoes[key].Group == other) == (variant == "sibling") {
+		if found := store.startDue(t, in, request); (found.Vetoes[key].Group == other) == (variant == "sibling") {
 			t.Errorf("with a damaged root: %+v", found)
 		}
 	})
 }
 
 // Each table takes minutes to read, as a large one does.
-func TestGateReadsLongBackupsInSeveralInspections(t *testing.T) {
+func TestGateReadsLongBackupsInSeveralChecks(t *testing.T) {
 	inWorlds(t, []string{"whole", "newest damaged"}, func(t *testing.T, w *world, variant string) {
 		request, newer, free := deletion.Request{Backups: map[manifest.BackupID]uint64{}}, unusedKey(0), coldobject.ID{Object: 1}.Key()
 		var kept []string
@@ -302,19 +304,19 @@ func TestGateReadsLongBackupsInSeveralInspections(t *testing.T) {
 			noError(t, w.store.Put(t.Context(), coldobject.ID{Object: root.Tables[len(root.Tables)-1].Blocks[0].Object}.Key(), []byte("junk")))
 		}
 		var listed time.Time
-		store, in := &metered{Conditional: w.store, delay: time.Minute, listed: func() { listed = time.Now() }}, new(deletion.Inspector)
+		store, in := &metered{Conditional: w.store, delay: time.Minute, listed: func() { listed = time.Now() }}, new(deletion.GateChecker)
 		request.Candidates = append(kept, newer, free)
 		for n := 1; ; n++ {
-			found := store.inspect(t, in, request)
+			found := store.startDue(t, in, request)
 			if slices.ContainsFunc(kept, func(key string) bool { return w.clears(found, key) }) || !w.clears(found, newer) ||
 				w.clears(found, free) != (!found.Unfinished && variant == "whole") || found.Backups[id].Damaged != (variant != "whole") {
-				t.Fatalf("inspection %d: %+v", n, found)
+				t.Fatalf("gateCheck %d: %+v", n, found)
 			}
 			if age := time.Since(listed); age >= time.Minute {
-				t.Errorf("the listing of inspection %d is %v old", n, age)
+				t.Errorf("the listing of gateCheck %d is %v old", n, age)
 			}
 			if n == 1 && !found.Unfinished || n == 3 && found.Unfinished || !found.Unfinished && len(found.Backups) != 3 {
-				t.Fatalf("inspection %d: %+v", n, found)
+				t.Fatalf("gateCheck %d: %+v", n, found)
 			} else if !found.Unfinished {
 				break
 			}
@@ -337,10 +339,10 @@ func TestGateSkipsAChildsPartForNewerObjects(t *testing.T) {
 		}
 		w.delete("v1/a")
 		pass(2 * testInterval)
-		store, in := &metered{Conditional: w.store}, new(deletion.Inspector)
+		store, in := &metered{Conditional: w.store}, new(deletion.GateChecker)
 		var read []int64
 		for _, candidate := range []string{key, key, unusedKey(0)} {
-			found := store.inspect(t, in, deletion.Request{Candidates: []string{candidate}})
+			found := store.startDue(t, in, deletion.Request{Candidates: []string{candidate}})
 			if (found.Vetoes[candidate] == deletion.Veto{Group: 1, Backup: "b"}) != (candidate == key) {
 				t.Errorf("%s: %+v", candidate, found)
 			}

@@ -15,6 +15,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -64,30 +65,29 @@ func (cp *checkpointer) isLong(tables []manifest.Table) bool {
 	return size > cp.uploads.partBytes()
 }
 
-// maxStats is how many objects hasTables checks at a time. A large table has hundreds.
-const maxStats = 8
+// maxProbes is how many objects hasTables checks at a time. A large table has hundreds.
+const maxProbes = 8
 
 // hasTables reports whether all objects that hold the root's tables exist. If one is missing, the
 // next checkpoint cannot build on these tables, and must write a full table.
 //
-// After any error other than objstore.ErrNotFound, hasTables assumes that the object exists. That
+// After an error that proves no loss, hasTables assumes that the object exists. That
 // is harmless, because no checkpoint can be written anyway while the store is down.
 func (cp *checkpointer) hasTables(ctx context.Context, r *replica) bool {
 	objects := tablesOf(&r.published.root)
 	return r.jobs.call(func() error {
-		var stats errgroup.Group
-		stats.SetLimit(maxStats)
+		var probes errgroup.Group
+		probes.SetLimit(maxProbes)
 		for _, object := range objects {
-			stats.Go(func() error {
+			probes.Go(func() error {
 				key := coldobject.ID{Group: r.ID(), Object: object}.Key()
-				objstore.Forget(cp.store, key) // a cache may remember an object that is gone
-				if _, err := cp.store.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
+				if err := objcheck.Probe(ctx, cp.store, key); objcheck.Of(err).Lost() {
 					return err
 				}
 				return nil
 			})
 		}
-		return stats.Wait()
+		return probes.Wait()
 	}) == nil
 }
 

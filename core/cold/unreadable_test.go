@@ -9,7 +9,7 @@ import (
 	"ursula/core/cold/manifest"
 )
 
-// The test calls the inspector itself, because the leader's pins keep the same objects.
+// The test calls the gateChecker itself, because the leader's pins keep the same objects.
 func TestGateKeepsWhatALostPartMayNeed(t *testing.T) {
 	variants := []string{"absent", "without a root", "child's without a root", "under way", "half deleted"}
 	inWorlds(t, variants, func(t *testing.T, w *world, how string) {
@@ -33,7 +33,7 @@ func TestGateKeepsWhatALostPartMayNeed(t *testing.T) {
 		noError(t, manifest.WriteBackup(t.Context(), w.store, id, &part))
 		m := deletion.Manifest{Objects: w.store, Documents: w.store, Identity: testStore}
 		request := deletion.Request{Term: w.group.Term(), Candidates: []string{older, newer}, Backups: notes}
-		found, err := new(deletion.Inspector).Inspect(t.Context(), m, request)
+		found, err := new(deletion.GateChecker).Check(t.Context(), m, request)
 		noError(t, err)
 		gate := deletion.NewGate(w.store, w.group, true)
 		gate.Update(found)
@@ -46,14 +46,14 @@ func TestGateKeepsWhatALostPartMayNeed(t *testing.T) {
 // The node's slot map lags, and group 1 has no root. Only the parent's root shows that there is a
 // group 2.
 func TestGateFindsAChildBeyondAnAbsentRoot(t *testing.T) {
-	inWorlds(t, []string{"inspect", "save"}, func(t *testing.T, w *world, operation string) {
+	inWorlds(t, []string{"check", "save"}, func(t *testing.T, w *world, operation string) {
 		defer w.beat(t)()
 		key := w.stored(t, "v1/a")
 		w.splitAs(w.group, 2, true)
 		pass(3 * testGrace)
 		m := deletion.Manifest{Objects: w.store, Documents: w.store, Identity: testStore}
-		if operation == "inspect" {
-			found, err := new(deletion.Inspector).Inspect(t.Context(), m, deletion.Request{Term: w.group.Term(), Candidates: []string{key}})
+		if operation == "check" {
+			found, err := new(deletion.GateChecker).Check(t.Context(), m, deletion.Request{Term: w.group.Term(), Candidates: []string{key}})
 			if err != nil || found.Vetoes[key].Group != 2 {
 				t.Errorf("want a veto of group 2; got %+v, %v", found.Vetoes, err)
 			}

@@ -312,10 +312,10 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 			return nil, err
 		}
 	}
-	inventory := cold.NewInventory(b)
+	checker := cold.NewRootChecker(b)
 	for i := range all {
 		for _, part := range parts[i] {
-			missing, err := inventory.Missing(ctx, &part.Root)
+			missing, err := checker.Missing(ctx, &part.Root)
 			if err != nil {
 				return nil, err
 			}

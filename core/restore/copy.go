@@ -169,7 +169,8 @@ func (o *objects) addObjects(ctx context.Context, dir string, places []objstore.
 	for _, place := range places {
 		other := survivorStore{sizes: make(map[coldobject.ID]int64), namesakes: make(map[string]bool)}
 		other.Place = search.Place{
-			Name: "a store that " + dir + " has used", Store: place, Own: true, Namesake: func(key string) bool { return other.namesakes[key] },
+			Name: "a store that " + dir + " has used", Store: place, Own: true, Trusted: true,
+			Namesake: func(key string) bool { return other.namesakes[key] },
 		}
 		o.others = append(o.others, other)
 		for object, err := range place.List(ctx, "g") {
@@ -229,7 +230,7 @@ func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 	if err := p.rebuild(ctx, to); err != nil {
 		return fmt.Errorf("rebuild lost objects: %w", err)
 	}
-	if err := p.listLosses(); err != nil {
+	if err := p.listLosses(ctx); err != nil {
 		return err
 	}
 	return p.CheckLosses()

@@ -14,7 +14,9 @@ import (
 	"sync/atomic"
 
 	"ursula/core/cold"
+	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/objstore"
@@ -44,6 +46,33 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 		err = cmp.Or(s.confirmBackup(ctx), err)
 	}
 	return c, err
+}
+
+// NewestBackup returns the name of the newest backup that has all its parts. It passes over the
+// automatic backups, which hold a state that a loss or a restore has replaced. A damaged part is an
+// error, because a job that kept copying an older backup would seem to succeed.
+func NewestBackup(ctx context.Context, b objstore.Conditional) (string, error) {
+	s := &source{backend: b}
+	if err := s.identify(ctx); err != nil {
+		return "", err
+	}
+	if err := s.list(ctx); err != nil {
+		return "", err
+	}
+	ids, err := manifest.Backups(ctx, b, 1)
+	if err != nil {
+		return "", err
+	}
+	ids = slices.DeleteFunc(ids, deletion.IsAutomatic)
+	slices.SortStableFunc(ids, func(a, b manifest.BackupID) int { return cmp.Compare(b.Request, a.Request) })
+	for _, id := range ids {
+		if err := s.readParts(ctx, id); err == nil {
+			return id.Name, nil
+		} else if !errors.Is(err, complete.ErrLacksPart) {
+			return "", fmt.Errorf("backup %q: %w", id.Name, err)
+		}
+	}
+	return "", fmt.Errorf("%w: the store has no complete one, apart from automatic backups", manifest.ErrNoBackup)
 }
 
 // CopyReport is the result of CopyBackup.

@@ -22,11 +22,12 @@ import (
 
 // coverage says whether streams have all of their bytes in objects that are whole.
 type coverage struct {
-	ranges  *rangeFile
-	checked map[string]error // see verifier
-	groups  []*stream.Machine
-	slots   *routing.Map
-	failed  error // error from reading the ranges
+	ranges   *rangeFile
+	checked  map[string]error // see verifier
+	archived map[string]bool  // objects that are trusted to have their ranges
+	groups   []*stream.Machine
+	slots    *routing.Map
+	failed   error // error from reading the ranges
 }
 
 func (c *coverage) groupOf(name stream.Name) int { return int(c.slots.Group(name)) }
@@ -147,6 +148,9 @@ func (c *coverage) whyUncovered(group uint32, s stream.Span) string {
 // has reports whether an object has a range of a stream, where the plan says.
 func (c *coverage) has(group uint32, name stream.Name, s stream.Span) bool {
 	key, hash := coldobject.Of(group, s.Cold.Object).Key(), xxhash.Sum64String(string(name))
+	if c.archived[key] {
+		return true
+	}
 	for at := s.From; at < s.To; {
 		offset := s.Cold.Offset + at - s.From
 		r, ok, err := c.ranges.find(key, offset)

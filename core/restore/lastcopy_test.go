@@ -30,7 +30,7 @@ func loseRewritten(t *testing.T, s shared, n *node.Node) {
 			continue
 		}
 		note := cold.DamageNote{Damage: cold.Damage{Key: id.Key()}}
-		err := errors.Join(s.Delete(t.Context(), id.Key()), audited.Notes.Commit(t.Context(), 1, note.Add()))
+		err := errors.Join(s.Delete(t.Context(), id.Key()), audited.Commit(t.Context(), 1, note.Add()))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -44,7 +45,7 @@ func (p *Plan) CheckLosses() error {
 // listLosses adds the bytes in lost objects to the damage. Their streams keep all other bytes and
 // offsets, and are whole again when the object is put back. It returns an error if the list would
 // be a guess: a store that may have the objects did not answer.
-func (p *Plan) listLosses() error {
+func (p *Plan) listLosses(ctx context.Context) (err error) {
 	p.Losses = slices.Clone(p.damage)
 	if len(p.objects.holes) == 0 && !slices.ContainsFunc(dataKeys(p.groups), func(key string) bool { return len(p.objects.places(key)) == 0 }) {
 		return indexErr(p.groups) // without a pass over all streams
@@ -59,9 +60,22 @@ func (p *Plan) listLosses() error {
 	}
 	for _, m := range p.groups {
 		m.Each("", m.Time(), func(info stream.Info) bool {
+			var gaps []search.Gap
+			var keys []string
 			p.eachHole(info.Name, info.ID, info.First, info.Tail, func(from, to uint64, key string) {
-				add(key, "stream %q: %d bytes from offset %s to %s", info.Name, to-from, info.At(from), info.At(to))
+				gaps, keys = append(gaps, search.Gap{From: from, To: to}), append(keys, key)
 			})
+			if len(gaps) > 0 && len(p.Losses)-len(p.damage) < maxListed {
+				s := search.NewStream(nil, m.Group(), &info)
+				err = s.Resume(ctx, gaps, p.readInherited)
+			}
+			for i, gap := range gaps {
+				end := "; the bytes after them cannot be read yet"
+				if gap.Resume != 0 {
+					end = " to " + info.At(gap.Resume).String()
+				}
+				add(keys[i], "stream %q: %d bytes from offset %s%s", info.Name, gap.To-gap.From, info.At(gap.From), end)
+			}
 			if s := info.Snapshot; s != nil {
 				p.eachHole(info.Name.Snapshot(), s.ID, 0, s.Size, func(_, _ uint64, key string) {
 					add(key, "stream %q: its snapshot", info.Name)
@@ -72,8 +86,11 @@ func (p *Plan) listLosses() error {
 					add(key, "stream %q: its fold", info.Name)
 				})
 			}
-			return true
+			return err == nil
 		})
+		if err != nil {
+			return fmt.Errorf("read the bytes after a gap: %w", err)
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(more)) {
 		p.Losses = append(p.Losses, fmt.Errorf("%d more ranges of streams: %s: %w", more[key], key, p.objects.whyLost(key)))
@@ -109,6 +126,27 @@ func (p *Plan) eachHole(name stream.Name, id, from, to uint64, visit func(from, 
 			p.objects.eachLost(group, s, p.exceptFindable(incarnation{name, id}, visit))
 		}
 	}
+}
+
+// readInherited is a search.ReadFunc that also reads the bytes that a fork inherits.
+func (p *Plan) readInherited(ctx context.Context, s *search.Stream, from, to uint64) (data []byte, _ error) {
+	plan, err := p.groups[p.groupOf(s.Name)].InheritedPlan(s.Name, s.ID, from, to)
+	for _, span := range plan.Spans {
+		parts := span.Hot
+		if in := span.Inherited; in != nil {
+			parts = make([][]byte, 1)
+			parts[0], err = p.readInherited(ctx, &search.Stream{Name: in.Source, ID: in.SourceID}, span.From, span.To)
+		} else if span.Cold != nil {
+			parts, err = p.objects.read(ctx, *span.Cold, span.To-span.From)
+		}
+		if isDamage(err) || errors.Is(err, objstore.ErrArchived) {
+			return nil, objstore.ErrNotFound
+		} else if err != nil {
+			return nil, err
+		}
+		data = append(data, slices.Concat(parts...)...)
+	}
+	return data, err
 }
 
 // readableParts returns a root without the tables' blocks and the metadata entries that are missing

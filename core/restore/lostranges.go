@@ -57,7 +57,7 @@ func (o *objects) searcher() *search.Search {
 		var places []search.Place
 		if o.store != nil {
 			isNamesake := func(key string) bool { return o.namesakes[key] }
-			places = append(places, search.Place{Name: "the store", Store: unwatched(o.store), Own: true, Namesake: isNamesake})
+			places = append(places, search.Place{Name: "the store", Store: unwatched(o.store), Own: true, Trusted: true, Namesake: isNamesake})
 		}
 		for _, other := range o.others {
 			places = append(places, other.Place)
@@ -93,10 +93,10 @@ func (p *Plan) dropNamesakes(ctx context.Context, g uint32, r *replica) error {
 		if _, ok := p.objects.stored[id]; !ok {
 			continue
 		}
-		same, err := p.objects.searcher().SameObject(ctx, 0, history, id.Key())
+		match, err := p.objects.searcher().Match(ctx, 0, history, id.Key())
 		if err != nil {
 			return err
-		} else if !same {
+		} else if match != search.Same {
 			p.objects.namesakes[id.Key()] = true
 		}
 	}

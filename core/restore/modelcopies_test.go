@@ -57,7 +57,7 @@ func (s *versionedStore) Create(ctx context.Context, key string, parts ...[]byte
 
 func (s *versionedStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	n, err := s.shared.Get(ctx, key, dst, offset)
-	if errors.Is(err, objstore.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) && !objstore.IsUnreported(ctx) {
 		s.auditor.NotFound(key)
 	}
 	return n, err

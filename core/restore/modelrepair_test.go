@@ -14,13 +14,13 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/repair"
 	"ursula/core/cold/repair/leader"
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // TestSeedsOfRepairs rots, truncates and deletes objects, and repairs them from copies of the
@@ -28,6 +28,7 @@ import (
 // rotate. No read returns a wrong byte, and no deletion takes the last good copy of known damage. A
 // repair brings back each byte with a provably good copy, and reports the rest.
 func TestSeedsOfRepairs(t *testing.T) {
+	testtier.Slow(t)
 	reached := make(map[string]int)
 	histories.Run(t, 6, func(t *testing.T, seed uint64) {
 		d := newDecay(t, rand.New(rand.NewPCG(seed, 4)), reached)
@@ -147,6 +148,7 @@ func (d *decay) start() {
 	d.node, d.running = open(d.t, o), true
 	audited, repairs := d.node.Cold().Audit, d.node.Cold().Repair
 	audited.Every, audited.Log, repairs.Documents = o.CheckpointEvery, slog.New(slog.DiscardHandler), d.bucket
+	repairs.Record = auditor.Record
 	d.cluster = mender{leader.New(repairs), auditor}
 	d.stopAudit = d.background(func(ctx context.Context) { auditor.Run(ctx, audited) })
 }
@@ -393,8 +395,7 @@ func (d *decay) restoreBackup(b keptBackup) {
 }
 
 func (d *decay) needed(key string) bool {
-	id, ok := coldobject.ParseKey(key)
-	return ok && d.node.Cold().Audit.Groups.Refers(id)
+	return slices.ContainsFunc(d.node.Cold().Audit.Groups.Replicas(), func(r audit.Replica) bool { return cold.StreamsNeed(r, key) })
 }
 
 // damage rots, truncates or deletes some objects with stream bytes or tables, mostly those that

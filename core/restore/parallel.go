@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -79,18 +80,11 @@ func (t *transfer) read(ctx context.Context, b objstore.Store) ([]byte, error) {
 		}
 		t.reserved = size
 	}
-	content := make([]byte, object.Size)
 	id, _ := coldobject.ParseAnyKey(t.key)
-	err = objstore.Confirm(t.key, func() ([]byte, bool, error) {
-		if _, err := b.Get(ctx, t.key, content, 0); err != nil {
-			content = nil
-			return nil, false, err
-		}
+	return objcheck.Load(ctx, b, t.key, object.Size, func(content []byte) error {
 		progressOf(ctx).Bytes.Add(object.Size)
-		err := coldobject.Verify(ctx, id, content)
-		return content, err != nil, err
+		return coldobject.Verify(ctx, id, content)
 	})
-	return content, err
 }
 
 func (t *transfer) release() {

@@ -118,8 +118,11 @@ func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scrat
 	if err := p.foreseeRebuild(ctx); err != nil {
 		return nil, err
 	}
-	if err := p.listLosses(); err != nil {
+	if err := p.listLosses(ctx); err != nil {
 		return nil, err
+	}
+	if len(p.store.archived) > 0 {
+		p.Archived = slices.DeleteFunc(dataKeys(p.groups), func(key string) bool { return !p.store.archived[key] })
 	}
 	p.discards = origins.discardsStore
 	if p.TakesOver {

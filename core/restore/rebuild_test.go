@@ -174,3 +174,48 @@ func TestACopyFromBeforeARollbackGivesNoOtherBytes(t *testing.T) {
 		closeNode(t, n)
 	})
 }
+
+// A stream that a salvage freezes before a trim is in the same position as one from an old disk: it
+// refers to objects that the cluster has compacted and deleted.
+func TestAStateThatMissesATrimLosesOnlyTheTrimmedBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t), faultfs.New()
+		n := beforeRewrite(t, s, disk)
+		at := tailOf(t, n, 0)
+		add(t, n, 0, " more")
+		checkpoint()
+		if err := node.NewScrubber(n).Journal(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		old := disk.KillClone()
+		c := &stream.Command{Op: stream.OpPublish, Name: name(0), ID: at.Incarnation, Data: []byte("s")}
+		c.Snapshot = &stream.Published{At: at.Position, Digest: "d", Size: 1}
+		for _, c := range []*stream.Command{c, {Op: stream.OpTrim, Name: c.Name, ID: c.ID, Position: at.Position}} {
+			if _, err := n.Change(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		closeRewritten(t, n)
+
+		o := restore.Options{Survivors: []restore.Survivor{survivor(t, old, s)}}
+		o.Node, _ = alone(t, faultfs.New())
+		if _, err := restore.Restore(t.Context(), nil, o); !errors.Is(err, restore.ErrIncomplete) {
+			t.Fatalf("without --partial: %v", err)
+		}
+		o.Partial = true
+		report, err := restore.Restore(t.Context(), nil, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		listed := fmt.Sprint(report.Losses)
+		if strings.Count(listed, `"v1/s0"`) != 1 || !strings.Contains(listed, `"v1/s0": 6 bytes from offset 0000000000000000_`) {
+			t.Errorf("losses: %s", listed)
+		}
+		n = open(t, o.Node)
+		if got := readPart(t, n, name(0), store.ReadRequest{From: at, Max: 100}); got != " more" {
+			t.Errorf("the bytes after the trim point are %q", got)
+		}
+		closeNode(t, n)
+	})
+}

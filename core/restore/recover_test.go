@@ -25,7 +25,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/integration/lib/scenario"
+	"ursula/integration/lib/testtier"
 )
 
 // survivor opens the data directory on a disk, and fails the test if anything changes it.
@@ -99,7 +99,8 @@ func deleteAll(t *testing.T, s shared, which func(key string) bool) {
 }
 
 func TestRecoverKeepsWhatOnlyTheDiskHas(t *testing.T) {
-	scenario.Large(t)
+	testtier.Slow(t)
+	testtier.Large(t)
 	for _, splits := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s, disk := newShared(t), faultfs.New()
@@ -468,7 +469,7 @@ func TestAPartialRestoreWithoutARoot(t *testing.T) {
 
 // A lost table hides streams whose bytes are in the store. These must stay there.
 func TestAPartialRestoreWithoutATable(t *testing.T) {
-	scenario.Large(t)
+	testtier.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))
@@ -561,18 +562,18 @@ func TestAPreferredDirectoryRevivesNoStreamOfAnotherGroup(t *testing.T) {
 	})
 }
 
-// statHook calls a function before each Stat of a key with a prefix.
-type statHook struct {
+// probeHook calls a function before each check of a key with a prefix.
+type probeHook struct {
 	shared
 	prefix string
 	do     func()
 }
 
-func (s statHook) Stat(ctx context.Context, key string) (objstore.Object, error) {
-	if strings.HasPrefix(key, s.prefix) {
+func (s probeHook) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if strings.HasPrefix(key, s.prefix) && objstore.IsDirect(ctx) {
 		s.do()
 	}
-	return s.shared.Stat(ctx, key)
+	return s.shared.Get(ctx, key, dst, offset)
 }
 
 // A leader's first checkpoint begins with requests to the store, and has the appends that were
@@ -584,7 +585,7 @@ func TestARootWinsAgainstAReplicaThatEndsWhileItsCheckpointBegins(t *testing.T) 
 		closeNode(t, n)
 
 		began, answer := make(chan struct{}), make(chan struct{})
-		slow := statHook{s, coldobject.Prefix(groupOf(0)), sync.OnceFunc(func() { close(began); <-answer })}
+		slow := probeHook{s, coldobject.Prefix(groupOf(0)), sync.OnceFunc(func() { close(began); <-answer })}
 		o.Objects = func() (node.Objects, error) { return slow, nil }
 		n = open(t, o)
 		<-began

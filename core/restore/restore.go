@@ -96,6 +96,8 @@ type Report struct {
 	// full.
 	Repaired []string
 	Losses   []error // losses that only Options.Partial accepts
+	// Archived lists the needed objects whose storage class needs a restore. They are not lost.
+	Archived []string
 	// Kept is the named backup with the state that the store had; "" if none is needed.
 	Kept    string
 	Renamed []string // the new names of backups that have the name of a newer one

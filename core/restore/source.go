@@ -38,6 +38,7 @@ type source struct {
 	notes    map[int][]cold.BackupNote // notes of all backups, by group
 	shadowed []*source                 // backups that have the name of a newer one
 	term     uint64                    // the newest that is known of the old store
+	archived map[string]bool           // see objstore.Object.Archived
 
 	damagedParts map[uint32]error // why some of the parts in lacks cannot be read
 }
@@ -67,11 +68,14 @@ func (s *source) identify(ctx context.Context) (err error) {
 // list looks for roots, cold objects and parts of backups. Each of them reserves the number of its
 // group: a split that used the number again would take the group's objects for orphans.
 func (s *source) list(ctx context.Context) error {
-	s.sizes, s.found = make(map[coldobject.ID]int64), s.id.Groups
+	s.sizes, s.archived, s.found = make(map[coldobject.ID]int64), make(map[string]bool), s.id.Groups
 	for _, prefix := range []string{"g", coldobject.PrivatePrefix + "g", manifest.BackupsPrefix} {
 		for object, err := range s.backend.List(ctx, prefix) {
 			if err != nil {
 				return err
+			}
+			if object.Archived {
+				s.archived[object.Key] = true
 			}
 			if group, ok := manifest.ParseRootKey(object.Key); ok {
 				s.reserve(group)

@@ -318,7 +318,7 @@ func TestTheReplacedStateKeepsTheObjectsOfADamagedRoot(t *testing.T) {
 				t.Errorf("the node lists %+v, %v", all, err)
 			}
 		})
-		if missing, err := cold.NewInventory(s).Missing(t.Context(), root); err != nil || missing != nil {
+		if missing, err := cold.NewRootChecker(s).Missing(t.Context(), root); err != nil || missing != nil {
 			t.Errorf("the root has lost %v (%v)", missing, err)
 		}
 	})

@@ -33,10 +33,11 @@ type Findings struct {
 
 	// Unsaved lists the groups whose first checkpoint is still to come, so that nothing is known of
 	// their streams.
-	Unsaved []uint32
-	Damage  []error  // what is damaged or missing
-	Pending int      // unreferenced objects that nodes are about to reference or delete
-	Unknown []string // unreferenced objects whose deletion is overdue
+	Unsaved  []uint32
+	Damage   []error  // what is damaged or missing
+	Archived []string // needed objects that are unchecked, because they are in an archive
+	Pending  int      // unreferenced objects that nodes are about to reference or delete
+	Unknown  []string // unreferenced objects whose deletion is overdue
 }
 
 // ErrUnneeded marks the damage of an object that the checkpoints and backups have left behind.
@@ -86,6 +87,7 @@ func verifyStore(ctx context.Context, b objstore.Conditional, scratch Scratch, d
 	}
 	v := &verifier{
 		backend: live, scratch: scratch, ranges: newRangeFile(nil), checked: make(map[string]error), needed: make(map[string]bool), pinned: make(map[uint32]uint64),
+		archived: make(map[string]bool),
 	}
 	if scratch.FS != nil {
 		file, err := createUnlinked(scratch.FS, scratch.Dir)
@@ -153,13 +155,14 @@ func (s *source) unsaved() (groups []uint32) {
 
 type verifier struct {
 	Findings
-	backend objstore.Store
-	scratch Scratch
-	ranges  *rangeFile       // ranges of the needed objects that are whole
-	checked map[string]error // the objects that were read, with their damage
-	needed  map[string]bool
-	pinned  map[uint32]uint64 // greatest number of an object that backups may need, by group
-	partial bool              // the references of some groups are unknown
+	backend  objstore.Store
+	scratch  Scratch
+	ranges   *rangeFile       // ranges of the needed objects that are whole
+	checked  map[string]error // the objects that were read, with their damage
+	archived map[string]bool  // those of them that could not be read for that reason
+	needed   map[string]bool
+	pinned   map[uint32]uint64 // greatest number of an object that backups may need, by group
+	partial  bool              // the references of some groups are unknown
 
 	copies   bool                // the store has only copies of backups
 	complete []manifest.BackupID // the backups that the checkpoints of all groups note as written
@@ -269,6 +272,8 @@ func (v *verifier) accept(w *view) (damage []error) {
 	for _, key := range w.keys {
 		if err := v.checked[key]; err != nil && !v.needed[key] {
 			damage = append(damage, err)
+		} else if v.archived[key] && !v.needed[key] {
+			v.Archived = append(v.Archived, key)
 		}
 		v.needed[key] = true
 	}
@@ -301,7 +306,7 @@ func (v *verifier) check(ctx context.Context, s *source, unread error) (*view, e
 	if err := v.readAll(ctx, w.keys); err != nil {
 		return nil, err
 	}
-	c := coverage{ranges: v.ranges, checked: v.checked, groups: groups, slots: s.slots}
+	c := coverage{ranges: v.ranges, checked: v.checked, archived: v.archived, groups: groups, slots: s.slots}
 	lost := stream.Reconcile(groups, c.groupOf, 0) // renewing the TTLs would rewrite all entries
 	// In a partial view, a fork whose source is missing may be whole.
 	if !w.partial {
@@ -433,6 +438,9 @@ func (f *Findings) Summary() error {
 	if n := len(f.Damage); n > 0 {
 		wrong = append(wrong, fmt.Sprintf("%d things are damaged or missing", n))
 	}
+	if n := len(f.Archived); n > 0 {
+		wrong = append(wrong, fmt.Sprintf("%d objects are archived, and could not be checked", n))
+	}
 	if n := len(f.Unknown); n > 0 {
 		wrong = append(wrong, fmt.Sprintf("nothing needs %d objects, which should be gone", n))
 	}
@@ -450,11 +458,16 @@ func (v *verifier) readAll(ctx context.Context, keys []string) error {
 	var mu sync.Mutex
 	return eachObject(ctx, keys, func(ctx context.Context, t *transfer) error {
 		n, err := v.readOne(ctx, t)
-		if err != nil && !isDamage(err) {
+		archived := errors.Is(err, objstore.ErrArchived)
+		if err != nil && !isDamage(err) && !archived {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
+		if archived {
+			v.checked[t.key], v.archived[t.key] = nil, true
+			return nil
+		}
 		v.checked[t.key] = inPart(t.key, err)
 		if err == nil {
 			v.Objects, v.Bytes = v.Objects+1, v.Bytes+n

@@ -102,6 +102,15 @@ func (c *CatchUp) Confirmed(origin any) (*stream.Info, Source) {
 	return &c.shared.info, c.shared.Source
 }
 
+// Last is for implementations of Reader. It returns the source that was opened last, or nil. c may
+// be nil.
+func (c *CatchUp) Last() Source {
+	if c == nil || c.shared == nil {
+		return nil
+	}
+	return c.shared.Source
+}
+
 // Origin is for a Reader that chooses among others. It returns the origin of the source that has
 // served the pages before an offset and also has the next one, or nil. c may be nil.
 func (c *CatchUp) Origin(from stream.Offset) any {

@@ -144,7 +144,7 @@ func (p *Page) Preload(ctx context.Context) error {
 	if p.Loaded() {
 		return nil
 	}
-	first, err := p.rest.Fetch(ctx, p.at-p.lookback, p.Next)
+	first, err := p.fetchNext(ctx)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (p *Page) Advance(ctx context.Context) (err error) {
 	case p.first.Parts != nil:
 		p.Piece, p.first = p.first, Piece{}
 	default:
-		p.Piece, err = p.rest.Fetch(ctx, p.at-p.lookback, p.Next)
+		p.Piece, err = p.fetchNext(ctx)
 		if err != nil {
 			return err
 		}

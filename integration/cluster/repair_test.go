@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
@@ -105,6 +106,19 @@ func (p *patient) forget() {
 		node.Wait(p.t.Context())
 		node.Restart()
 	}
+	if len(p.Nodes()) == 1 {
+		return
+	}
+	// A repair leaves out the members that its node last saw as unreachable.
+	harness.Await(p.t, func(ctx context.Context) error {
+		status, err := p.Node(1).Status(ctx)
+		for _, m := range status.Members {
+			if !m.Reachable {
+				return fmt.Errorf("node %s is unreachable", m.ID)
+			}
+		}
+		return err
+	})
 }
 
 func (p *patient) requireWhole() {

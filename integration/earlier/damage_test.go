@@ -66,8 +66,8 @@ func TestListedDamageIsKeptUntilItIsRepaired(t *testing.T) {
 		t.Run(release.Name, func(t *testing.T) {
 			harness.Parallel(t)
 			dir := filepath.Join(unpack(t, release.Commit[:7]), damagedDir)
-			// The next patrol would find the damage again, and is due once the archive is six days
-			// old.
+			// The next checksum scan would find the damage again, and is due once the archive is
+			// six days old.
 			patrol := fmt.Appendf(nil, `{"began":%[1]q,"covered":%[1]q,"done":true}`, time.Now().UTC().Format(time.RFC3339))
 			if err := os.WriteFile(filepath.Join(dir, "patrol.json"), patrol, 0o600); err != nil {
 				t.Fatal(err)

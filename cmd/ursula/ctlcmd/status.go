@@ -193,14 +193,15 @@ type statusReport struct {
 	admin.Status
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
+	Warnings []string `json:"warnings"`
 }
 
 func withVerdict(s admin.Status) statusReport {
 	problems := admin.Problems(s)
-	return statusReport{s, len(problems) == 0, problems}
+	return statusReport{s, len(problems) == 0, problems, admin.Warnings(s)}
 }
 
-// printVerdict writes "healthy", or a line for each problem.
+// printVerdict writes "healthy", or a line for each problem, and then the warnings.
 func printVerdict(w io.Writer, s admin.Status) {
 	problems := admin.Problems(s)
 	if len(problems) == 0 {
@@ -208,6 +209,9 @@ func printVerdict(w io.Writer, s admin.Status) {
 	}
 	for _, p := range problems {
 		fmt.Fprintf(w, "not healthy: %s\n", oneLine(p))
+	}
+	for _, warning := range admin.Warnings(s) {
+		fmt.Fprintf(w, "warning: %s\n", warning)
 	}
 }
 

@@ -3,7 +3,6 @@ package ctlcmd
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,7 +17,9 @@ import (
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
+	"ursula/control/placement"
 	"ursula/core/base/backoff"
+	"ursula/core/cold/backup"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 )
@@ -44,7 +45,7 @@ func newCreateBackup(c *connection) *cobra.Command {
 		Args:  usage.Args(cobra.ExactArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		id := manifest.BackupID{Name: args[0], Request: time.Now().UTC().Format("20060102T150405Z-") + rand.Text()[:8]}
+		id := manifest.BackupID{Name: args[0], Request: backup.NewRequest(time.Now())}
 		if err := id.Check(); err != nil {
 			return usage.Wrap(err)
 		}
@@ -55,7 +56,7 @@ func newCreateBackup(c *connection) *cobra.Command {
 		if err := client.CreateBackup(cmd.Context(), id.Name, id.Request); err != nil {
 			return err
 		}
-		warnOfChangingStore(cmd, client)
+		warnOfStores(cmd, client)
 		return wait.awaitBackup(cmd, client, id.Name, backupCreated(id))
 	}
 	wait.add(cmd)
@@ -95,9 +96,9 @@ func addAcceptLoss(cmd *cobra.Command, accept *bool) {
 	cmd.Flags().BoolVar(accept, "accept-loss", false, "continue even if this removes the last good copy of damaged data")
 }
 
-// warnOfChangingStore says that a complete backup may be spread over two stores. It is only advice,
-// so it ignores errors.
-func warnOfChangingStore(cmd *cobra.Command, client *admin.Client) {
+// warnOfStores says that a complete backup may be spread over two stores, or need archived objects.
+// It is only advice, so it ignores errors.
+func warnOfStores(cmd *cobra.Command, client *admin.Client) {
 	stores, _ := client.FormerStores(cmd.Context())
 	for _, s := range stores {
 		if !s.Copied {
@@ -111,6 +112,9 @@ func warnOfChangingStore(cmd *cobra.Command, client *admin.Client) {
 		if m.Reachable {
 			used[m.Cold.Store] = true
 		}
+	}
+	if slices.ContainsFunc(status.Members, func(m placement.MemberStatus) bool { return m.Health.ArchivedObjects.Count > 0 }) {
+		cmd.PrintErrln("warning: some objects are archived: a backup that needs them cannot be copied or read until they are restored (docs/operate/lost-objects.md#archived-objects)")
 	}
 	if len(used) > 1 {
 		cmd.PrintErrln("warning: the members use different stores: a backup that is made now can be restored only after the change of store has ended")
@@ -225,7 +229,7 @@ reads the store itself, needs no node, and also checks that every object that a 
 		if err != nil {
 			return err
 		}
-		warnOfChangingStore(cmd, client)
+		warnOfStores(cmd, client)
 		var rows []storecmd.ListedBackup
 		for _, b := range all {
 			if b.Unchecked != "" {

@@ -7,8 +7,10 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
@@ -20,17 +22,20 @@ import (
 
 // NewRepair returns `cold repair`. connect returns the cluster that the command line names.
 func NewRepair(connect func(context.Context) (repair.Cluster, error)) *cobra.Command {
-	var from []string
+	var from, accept []string
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "repair [--from STORE] [--dry-run] [OBJECT...]",
 		Short: "Repair the missing and damaged objects of a running cluster",
 		Long: `Repair the missing and damaged objects of a running cluster.
 
-The command searches the cluster's store with its backups and old versions, the members' disks, former stores, and each --from.
+The command searches the cluster's store with its backups and old versions, the members' disks, former stores, each --from, and the nodes' caches.
 If it finds a complete copy of an object, it restores the object under its key. Otherwise it takes the streams' bytes from
 other objects. It uses a copy only if it can prove that the bytes are the same. The command reads S3 with this machine's
 credentials, and only the nodes write.
+
+Release 0.6 and earlier could use a key twice, so such a key is no proof. If a copy has no other proof, the report prints the
+command with --accept-copy that takes it.
 
 Nodes that keep objects on their own disks first read all their copies and repair the damaged ones. --dry-run skips this step.
 
@@ -43,6 +48,11 @@ You can interrupt the command and run it again. If it cannot repair everything, 
 		Args: usage.Args(checkObjectKeys),
 	}
 	cmd.RunE = func(cmd *cobra.Command, keys []string) (err error) {
+		for _, name := range accept {
+			if !repair.IsCopyName(name) {
+				return usage.Errorf("--accept-copy %q is not the name of a copy: take it from the report of a repair", name)
+			}
+		}
 		list := new(sourceList)
 		defer list.close()
 		for _, url := range from {
@@ -61,6 +71,7 @@ You can interrupt the command and run it again. If it cannot repair everything, 
 		p := repairPrinter{out: cmd.OutOrStdout(), notes: cmd.ErrOrStderr(), dryRun: dryRun}
 		var progress repair.Progress
 		var summary repair.Summary
+		var acceptable []string
 		err = p.withCheckedCopies(cmd.Context(), list.cluster, keys, func(keys []string) (err error) {
 			stop := everyNowAndThen(func() {
 				cmd.PrintErrf("progress: %d of %d groups; %d of %d lacking objects have a whole copy; %d MiB rebuilt, %d MiB read\n",
@@ -70,7 +81,12 @@ You can interrupt the command and run it again. If it cannot repair everything, 
 				Open:     list.open,
 				Suspects: keys,
 				DryRun:   dryRun,
-				Report:   p.event,
+				Accept:   accept,
+				Report: func(e repair.Event) {
+					if p.event(e); e.Kind == repair.Acceptable && !e.Rivals {
+						acceptable = append(acceptable, e.Copy)
+					}
+				},
 				Progress: &progress,
 			})
 			stop()
@@ -79,12 +95,47 @@ You can interrupt the command and run it again. If it cannot repair everything, 
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted; repeat the command to continue")
 		}
+		if len(acceptable) > 0 {
+			fmt.Fprintf(p.out, "if the cluster's disks and store were never rolled back under release 0.6 or earlier, accept the copies that have no rival with:\n  %s\n",
+				acceptCommand(cmd, keys, acceptable))
+		}
 		return p.end(summary, err)
 	}
 	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH of a store or data directory; may be repeated")
+	cmd.Flags().StringArrayVar(&accept, "accept-copy", nil, "take this `copy` of an object of release 0.6 or earlier without proof, by the name that a report has printed; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read the copies and predict the result, but change nothing")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
+}
+
+// acceptCommand returns the command line that repeats a repair, and accepts further copies.
+func acceptCommand(cmd *cobra.Command, keys, copies []string) string {
+	words := []string{cmd.CommandPath()}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			if f.Name != "dry-run" {
+				words = append(words, "--"+f.Name+"="+shellWord(value))
+			}
+		}
+	})
+	for _, name := range slices.Sorted(slices.Values(copies)) {
+		words = append(words, "--accept-copy="+name)
+	}
+	return strings.Join(append(words, keys...), " ")
+}
+
+func shellWord(s string) string {
+	special := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@", r)
+	}
+	if !strings.ContainsFunc(s, special) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 func checkObjectKeys(_ *cobra.Command, keys []string) error {
@@ -158,6 +209,8 @@ func (p repairPrinter) event(e repair.Event) {
 		for _, backup := range e.Backups {
 			fmt.Fprintf(p.out, "%s backup %s: %s\n", lost, backup, e.Key)
 		}
+	case repair.Archived:
+		fmt.Fprintln(p.out, "archived:", e.Key)
 	case repair.Searched:
 		if e.Err == nil {
 			fmt.Fprintf(p.out, "searched: %s\n", e.Source)
@@ -170,6 +223,12 @@ func (p repairPrinter) event(e repair.Event) {
 		fmt.Fprintf(p.out, "empty: %s\n", e.Source)
 	case repair.Unproven:
 		fmt.Fprintf(p.out, "unproven: %s has bytes at lost positions, but no proof that they are the same\n", e.Source)
+	case repair.Acceptable:
+		rivals := ""
+		if e.Rivals {
+			rivals = "; it has a rival with other bytes, so at most one of them is right"
+		}
+		fmt.Fprintf(p.out, "unproven: %s has the copy %s, whose key may have been used twice%s\n", e.Source, e.Copy, rivals)
 	case repair.Rejected:
 		fmt.Fprintf(p.notes, "not used: %s in %s: %v\n", e.Key, e.Source, e.Err)
 	case repair.Waiting:
@@ -185,7 +244,14 @@ func describeSpan(e repair.Event) string {
 	if owner, ok := strings.CutSuffix(name, string(stream.Name("").Fold())); ok {
 		return fmt.Sprintf("stream %q: %d bytes of its fold", owner, e.Bytes)
 	}
-	return fmt.Sprintf("stream %q: %d bytes from offset %s to %s", name, e.Bytes, e.Span.From, e.Span.To)
+	if e.Span.To == "" {
+		return fmt.Sprintf("stream %q: %d bytes from offset %s; the bytes after them cannot be read yet", name, e.Bytes, e.Span.From)
+	}
+	joined := ""
+	if e.Joined {
+		joined = ", without the boundaries between their appends"
+	}
+	return fmt.Sprintf("stream %q: %d bytes from offset %s to %s%s", name, e.Bytes, e.Span.From, e.Span.To, joined)
 }
 
 // end prints the summary, and returns the command's error.
@@ -208,9 +274,17 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	if !errors.Is(err, repair.ErrLacking) {
 		return fmt.Errorf("repair: %w", err)
 	}
-	advice := "Name further copies with --from, and try to read the streams before a restart: a node may still have them in memory"
-	if s.Unread > 0 {
+	if s.LostBytes == 0 && s.LostObjects == 0 {
+		return fmt.Errorf("%w: %s", err, archiveAdvice)
+	} else if s.Archived > 0 {
+		fmt.Fprintln(p.notes, "note:", archiveAdvice)
+	}
+	advice := "Name further copies with --from. The repair does not search edges, or recent appends in memory, so try to read the streams at each node and edge before a restart"
+	switch {
+	case s.Unread > 0:
 		advice = fmt.Sprintf("%d places could not be searched completely, and may have copies", s.Unread)
+	case s.LostBytes == 0:
+		advice = "Name further copies with --from, or create a new backup and then delete each one that is reported as lost"
 	}
 	return fmt.Errorf("%w: no proven copy was found of %d bytes of streams, and of %d objects that backups or checkpoints need. %s (docs/operate/lost-objects.md)",
 		err, s.LostBytes, s.LostObjects, advice)

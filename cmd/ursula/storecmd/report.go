@@ -30,6 +30,7 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 	for _, file := range r.Repaired {
 		fmt.Fprintf(w, "repaired: %s is damaged, and all of its entries are recovered\n", file)
 	}
+	printArchived(w, r.Archived)
 	if r.Rebuilt > 0 {
 		fmt.Fprintf(w, "found: %d bytes of streams whose objects are missing or damaged are in other objects\n", r.Rebuilt)
 	}
@@ -181,5 +182,18 @@ func printDropped(w io.Writer, forks []stream.Name, damage bool) {
 	}
 	for _, name := range forks {
 		fmt.Fprintf(w, format, name)
+	}
+}
+
+// archiveAdvice follows a list of archived objects.
+const archiveAdvice = "archived objects are not lost, but cannot be read: restore them, and move them to a storage class that needs no restore " +
+	"(docs/operate/lost-objects.md#archived-objects)"
+
+func printArchived(w io.Writer, keys []string) {
+	for _, key := range keys {
+		fmt.Fprintln(w, "archived:", key)
+	}
+	if len(keys) > 0 {
+		fmt.Fprintln(w, "note:", archiveAdvice)
 	}
 }

@@ -56,7 +56,7 @@ func (l *sourceList) open(ctx context.Context, d repair.Description) []repair.So
 			l.addDirectory(ctx, from, d)
 		}
 	}
-	return l.sources
+	return append(l.sources, repair.CachesOf(l.cluster, d)...)
 }
 
 func (l *sourceList) add(s repair.Source, store objstore.Store, err error) {

@@ -113,6 +113,7 @@ func printFindings(w io.Writer, f *restore.Findings) error {
 	for _, err := range f.Damage {
 		fmt.Fprintln(w, "damaged:", err)
 	}
+	printArchived(w, f.Archived)
 	for _, group := range f.Unsaved {
 		fmt.Fprintln(w, "no checkpoint: group", group)
 	}
@@ -131,14 +132,26 @@ func printFindings(w io.Writer, f *restore.Findings) error {
 // NewCopyBackup returns `backup copy`.
 func NewCopyBackup() *cobra.Command {
 	var from, to string
+	var newest bool
 	cmd := &cobra.Command{
-		Use:   "copy NAME --from STORE --to STORE",
+		Use:   "copy {NAME | --newest} --from STORE --to STORE",
 		Short: "Copy a backup to another store, from which it can be restored",
 		Long: `Copy a backup to another store, from which it can be restored.
 
 No node needs to run. Backups of one cluster can share a destination, which stores each object once. A cluster can use
-the destination as its object store only after you have restored a backup there.`,
-		Args: usage.Args(cobra.ExactArgs(1)),
+the destination as its object store only after you have restored a backup there.
+
+--newest is for a job that runs by itself: see docs/operate/daily-backups.md. It passes over incomplete backups, and
+those that a loss or a restore has left. It fails if there is no other backup, or if the newest one is damaged.`,
+		Args: usage.Args(func(cmd *cobra.Command, args []string) error {
+			if !newest {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			if len(args) > 0 {
+				return errors.New("give either a backup's name or --newest")
+			}
+			return nil
+		}),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		source, err := storeOf(cmd, "from", from)
@@ -149,20 +162,28 @@ the destination as its object store only after you have restored a backup there.
 		if err != nil {
 			return err
 		}
-		return copyBackup(cmd, source, target, args[0])
+		return copyBackup(cmd, source, target, args)
 	}
+	cmd.Flags().BoolVar(&newest, "newest", false, "copy the newest complete backup, in place of NAME")
 	cmd.Flags().StringVar(&from, "from", "", "source `store`: s3://BUCKET/PREFIX or dir:PATH")
 	cmd.Flags().StringVar(&to, "to", "", "destination `store`")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
 }
 
-func copyBackup(cmd *cobra.Command, source, target coldstore.Description, name string) error {
+// copyBackup copies the backup that args names, or else the newest one.
+func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args []string) error {
 	from, err := thisMachine().OpenForReading(cmd.Context(), source)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
+	var name string
+	if len(args) > 0 {
+		name = args[0]
+	} else if name, err = restore.NewestBackup(cmd.Context(), from); err != nil {
+		return fmt.Errorf("find the newest backup in %s: %w", source, err)
+	}
 	to, err := thisMachine().Open(cmd.Context(), target)
 	if err != nil {
 		return err

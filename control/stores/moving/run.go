@@ -14,6 +14,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -249,8 +250,7 @@ func (b *Store) copy(ctx context.Context, c Catalog, object objstore.Object) err
 // isCopied reports whether the current store has the object. Comparing sizes suffices, because keys
 // are never reused. An object of another size is a different one, and must not be overwritten.
 func (b *Store) isCopied(ctx context.Context, object objstore.Object) (bool, error) {
-	objstore.Forget(b.options.Current, object.Key) // the cached size may be stale
-	found, err := b.options.Current.Stat(ctx, object.Key)
+	found, err := b.options.Current.Stat(objstore.Direct(ctx), object.Key)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return false, nil
@@ -267,19 +267,11 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 	if object.Size > b.options.MaxObject {
 		return nil, fmt.Errorf("%w: %w: %d bytes", errSkipped, objstore.ErrTooLarge, object.Size)
 	}
-	content := make([]byte, object.Size)
-	var damage error // damage found in the last response
-	err := objstore.Confirm(object.Key, func() ([]byte, bool, error) {
-		damage = nil
-		// Bypass the cache: a damaged copy there would fail every later attempt, too.
-		if n, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, content, 0); n < len(content) || err != nil && err != io.EOF {
-			return nil, false, err
-		}
-		damage = c.Verify(object.Key, content)
-		return content, damage != nil, damage
+	content, err := objcheck.Load(ctx, b.options.Former, object.Key, object.Size, func(content []byte) error {
+		return c.Verify(object.Key, content)
 	})
 	switch {
-	case damage != nil, errors.Is(err, syscall.EIO):
+	case content != nil, errors.Is(err, syscall.EIO):
 		// A bad sector must not hold up the other objects.
 	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrUnavailable), ctx.Err() != nil:
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -82,8 +83,7 @@ func refuseForDamage(damage string) error {
 // content reads an object, up to p.MaxObject bytes and bypassing caches. It returns nil if there is
 // none.
 func (p Purge) content(ctx context.Context, store objstore.Store, key string) ([]byte, error) {
-	ctx = objstore.ReadOnce(ctx)
-	objstore.Forget(store, key)
+	ctx = objstore.Direct(ctx)
 	object, err := store.Stat(ctx, key)
 	content, n := make([]byte, min(object.Size, p.MaxObject)), 0
 	if err == nil && len(content) > 0 {
@@ -124,7 +124,7 @@ func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]
 			if !ok || id.Group > bad.Group || id.Group == bad.Group && id.Object >= bad.Object {
 				continue
 			}
-			if _, err := p.Current.Stat(ctx, key); err == nil {
+			if err := objcheck.Exists(ctx, p.Current, key); err == nil {
 				continue
 			} else if !errors.Is(err, objstore.ErrNotFound) {
 				return err
@@ -140,11 +140,8 @@ func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]
 }
 
 // readIndex returns an object's index, or nil if that is missing or damaged.
-func readIndex(ctx context.Context, store objstore.Store, id coldobject.ID) (index *coldobject.Index, err error) {
-	object, err := store.Stat(ctx, id.Key())
-	if err == nil {
-		index, err = coldobject.ReadIndex(objstore.ReadOnce(ctx), objstore.Source{Store: store, Key: id.Key()}, id, object.Size)
-	}
+func readIndex(ctx context.Context, store objstore.Store, id coldobject.ID) (*coldobject.Index, error) {
+	index, err := objcheck.Index(ctx, store, id.Key())
 	if cold.IsLost(err) {
 		return nil, nil
 	}

@@ -37,7 +37,7 @@ const (
 	Scrub
 	Migration
 	Retention
-	Patrol
+	ChecksumScan
 	kinds
 )
 

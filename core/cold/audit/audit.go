@@ -3,13 +3,13 @@
 // writes to the store.
 //
 // When a read, a compaction or a backup cannot read an object, that object becomes a suspect. The
-// auditor checks each suspect. If a group needs the object and two checks in a row fail, the
-// suspect becomes a finding (a confirmed loss). One check is not enough, because a lagging replica
-// may still reference an object that was rightly deleted. A finding stays until the object is
+// auditor checks each suspect. If a group needs the object (see cold.Need) and two checks in a row
+// fail, it commits a cold.DamageNote to that group. One check is not enough, because a lagging
+// replica may still reference an object that was rightly deleted. A note stays until the object is
 // readable again or no longer needed.
 //
-// Each finding is also recorded in the state of the groups that need the object (cold.DamageNote),
-// where their leaders and List read it. Finders call Auditor.Report.
+// The notes are the only record of damaged objects. One that cannot be committed waits in its
+// replica's cold.Unrecorded.
 //
 // The auditor also spot-checks the groups that the node leads. Each spot check reads one group's
 // root and two of the group's objects.
@@ -22,8 +22,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/formats"
@@ -31,13 +31,13 @@ import (
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
+	"ursula/core/stream"
 )
 
 const (
 	checkEvery  = time.Second
-	maxSuspects = 1024  // further suspects are ignored while the limit is reached
-	maxFindings = 10000 // further confirmed losses are not recorded while the limit is reached
-	batch       = 16    // objects or roots that are checked in one step
+	maxSuspects = 1024 // further suspects are ignored while the limit is reached
+	batch       = 16   // objects or roots that are checked in one step
 )
 
 // Groups gives access to the node's replicas. No method blocks.
@@ -50,13 +50,21 @@ type Groups interface {
 	Checkpointed(group uint32) bool
 	// Objects returns the cold objects that the streams of a group need.
 	Objects(group uint32) []coldobject.ID
-	// Refers reports whether any stream in one of this node's replicas references the object.
-	Refers(id coldobject.ID) bool
+	// Replicas returns the node's replicas, in order.
+	Replicas() []Replica
 	// TakeDamage returns the places where reads have found damage since the last call.
 	TakeDamage() []cold.Damage
 }
 
-// Options configure an audit. Groups, Objects, Every and Log are required.
+// Replica is a group's replica on this node. No method blocks.
+type Replica interface {
+	cold.Referrer
+	// Damage is cold.Group.Damage.
+	Damage() []cold.DamageNote
+	Unrecorded() *cold.Unrecorded
+}
+
+// Options configure an audit. Groups, Objects, Commit, Every and Log are required.
 type Options struct {
 	Groups  Groups
 	Objects objstore.Store       // the store that reads use
@@ -69,20 +77,25 @@ type Options struct {
 	// not block.
 	Lost func(map[coldobject.ID]bool)
 
-	Notes Notes           // if nil, findings stay on this node
+	// Commit proposes a command to a group, and waits for the result.
+	Commit func(ctx context.Context, group uint32, c *stream.Command) error
+
 	Self  string          // this member's id
 	Peers func() []string // the other members; nil on a standalone node
 	Own   objstore.Store  // this member's copies, if each member keeps its own
 }
 
-// Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged.
+// Auditor tracks the objects that are suspected to be missing or damaged, and the roots that are.
 // The zero value is ready, and methods may be called concurrently.
 type Auditor struct {
+	options    atomic.Pointer[Options] // nil before Run
+	refreshing sync.Mutex              // keeps an older view from replacing a newer one
+
 	mu           sync.Mutex
+	view         []cold.Damage // see Objects
 	suspects     map[string]suspect
-	objects      map[string]cold.Damage // objects confirmed missing or damaged
-	suspectRoots map[uint32]bool        // groups whose root is to be checked
-	roots        map[uint32]bool        // groups whose root is confirmed missing or damaged
+	suspectRoots map[uint32]bool // groups whose root is to be checked
+	roots        map[uint32]bool // groups whose root is confirmed missing or damaged
 	// rechecked is closed after the round that Recheck waits for; nil if nobody waits.
 	rechecked chan struct{}
 }
@@ -119,25 +132,8 @@ func (a *Auditor) Report(d cold.Damage) {
 	s, suspected := a.suspects[d.Key]
 	// A check for absence would not find damage.
 	suspected = suspected && (d.Missing() || !s.Missing())
-	if _, found := a.objects[d.Key]; !found && !suspected && len(a.suspects) < maxSuspects {
+	if !suspected && len(a.suspects) < maxSuspects {
 		set(&a.suspects, d.Key, suspect{Damage: d})
-	}
-}
-
-// Objects returns the missing or damaged objects, sorted by key.
-func (a *Auditor) Objects() []cold.Damage {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.SortedFunc(maps.Values(a.objects), func(x, y cold.Damage) int { return strings.Compare(x.Key, y.Key) })
-}
-
-// Resume restores the list of missing or damaged objects, as the Objects method returned it before
-// a restart.
-func (a *Auditor) Resume(objects []cold.Damage) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, d := range objects[:min(len(objects), maxFindings)] {
-		set(&a.objects, d.Key, d)
 	}
 }
 
@@ -152,31 +148,31 @@ func (a *Auditor) Roots() []uint32 {
 // to be missing or damaged. At the interval o.Every, it rechecks the confirmed losses, checks
 // suspect roots, and spot-checks one of the groups that this node leads.
 func (a *Auditor) Run(ctx context.Context, o Options) {
+	a.options.Store(&o)
 	c := checker{Auditor: a, Options: o}
 	often, rarely := time.NewTicker(checkEvery), time.NewTicker(o.Every)
 	defer often.Stop()
 	defer rarely.Stop()
 	for {
+		if lost := a.refreshView(&o); o.Lost != nil {
+			o.Lost(idsOf(lost))
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-often.C:
+			c.recordUnrecorded(ctx)
 			c.checkSuspects(ctx)
-			c.publish(ctx)
 			c.recheckIfAsked(ctx)
 		case <-rarely.C:
 			c.recheck(ctx)
-		}
-		if o.Lost != nil {
-			o.Lost(a.lostIDs())
 		}
 	}
 }
 
 func (c *checker) recheck(ctx context.Context) {
-	notes := c.adopt()
 	c.recheckObjects(ctx)
-	c.retract(ctx, notes)
+	c.refreshView(&c.Options)
 	c.checkRoots(ctx)
 }
 
@@ -214,11 +210,9 @@ func (c *checker) recheckIfAsked(ctx context.Context) {
 	}
 }
 
-func (a *Auditor) lostIDs() (ids map[coldobject.ID]bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for key := range a.objects {
-		if id, ok := coldobject.ParseKey(key); ok {
+func idsOf(objects []cold.Damage) (ids map[coldobject.ID]bool) {
+	for _, d := range objects {
+		if id, ok := coldobject.ParseKey(d.Key); ok {
 			set(&ids, id, true)
 		}
 	}
@@ -238,120 +232,175 @@ const checkTimeout = 10 * time.Second
 // searchTimeout bounds a check that may have to read all of an object.
 const searchTimeout = time.Minute
 
+// needsTimeout bounds the reading of a group's backups.
+const needsTimeout = 5 * time.Minute
+
 // checker holds the state of Run's goroutine.
 type checker struct {
 	*Auditor
 	Options
 	turn int // round-robin counter that selects the next group to spot-check
 
-	proven map[string]cold.Damage // findings that the list may still lack
+	// needs caches what groups need, until a recheck finds no note. Unless a group is in current,
+	// its root must be read again.
+	needs   map[uint32]*cold.Needs
+	current map[uint32]needsRead
+}
+
+// needsRead is the result of cold.ReadNeeds.
+type needsRead struct {
+	needs *cold.Needs
+	err   error
 }
 
 func (c *checker) checkSuspects(ctx context.Context) {
 	for _, d := range c.Groups.TakeDamage() {
 		c.Report(d)
 	}
+	known := c.Auditor.Objects()
 	c.mu.Lock()
+	for _, d := range known {
+		if !d.Missing() || c.suspects[d.Key].Missing() {
+			delete(c.suspects, d.Key)
+		}
+	}
 	suspects := slices.Collect(maps.Values(c.suspects))
 	c.mu.Unlock()
+	clear(c.current)
+	var proven []cold.DamageNote
 	for _, s := range suspects[:min(len(suspects), batch)] {
 		// An error drops the suspect; the next failed read reports it again.
-		lost, _ := c.lost(ctx, &s.Damage)
+		notes, _ := c.lost(ctx, s.Damage, nil)
 		c.mu.Lock()
 		delete(c.suspects, s.Key)
-		switch {
-		case lost && !s.failed:
-			c.suspects[s.Key] = suspect{s.Damage, true}
-		case lost && len(c.objects) < maxFindings:
-			set(&c.objects, s.Key, s.Damage)
-			set(&c.proven, s.Key, s.Damage)
+		if len(notes) > 0 && !s.failed {
+			c.suspects[s.Key] = suspect{notes[0].Damage, true}
 		}
 		c.mu.Unlock()
-		if lost && s.failed {
-			c.Log.Error("a cold object that streams need is missing or damaged", "object", s.Key)
+		if len(notes) > 0 && s.failed {
+			c.Log.Error("a cold object that streams need is missing or damaged", "object", s.Key, "backups_only", notes[0].BackupOnly)
+			proven = append(proven, notes...)
 		}
 	}
+	c.record(ctx, proven)
 }
 
-// recheckObjects checks the objects that are recorded as lost, and forgets those that are readable
-// again or no longer needed.
-//
-// Checking an object that a stream still references costs a request to the store. To limit these
-// requests, a call skips referenced objects once it has found 16 objects (the constant batch) to be
-// still lost. Objects that no stream references are never skipped, because the check may show that
-// they are no longer needed and can be forgotten.
+// recheckObjects removes the notes of objects that are readable again or no longer needed. To limit
+// the requests to the store, it stops reading objects once a batch of them is still lost.
 func (c *checker) recheckObjects(ctx context.Context) {
-	findings, requests := c.Auditor.Objects(), 0
-	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
-	for _, d := range findings {
-		if id, _ := coldobject.ParseKey(d.Key); requests >= batch && c.Groups.Refers(id) {
-			continue
-		}
-		lost, err := c.lost(ctx, &d)
-		if err != nil {
-			return
-		}
-		if lost {
-			requests++
-			set(&c.proven, d.Key, d)
-			continue
-		}
-		c.mu.Lock()
-		delete(c.objects, d.Key)
-		delete(c.proven, d.Key)
-		c.mu.Unlock()
-		c.Log.Info("a lost cold object is readable again or no longer needed", "object", d.Key)
+	byKey, obsolete, sizes := c.ownNotes()
+	if clear(c.current); len(byKey) == 0 {
+		c.needs = nil
 	}
+	keys, reads := slices.Sorted(maps.Keys(byKey)), batch
+	rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+	var proven []cold.DamageNote
+	for _, key := range keys {
+		notes, read := byKey[key], reads > 0
+		// A check for absence would not find damage.
+		d := notes[max(0, slices.IndexFunc(notes, func(n cold.DamageNote) bool { return !n.Missing() }))].Damage
+		var due []cold.DamageNote
+		var err error
+		if read {
+			due, err = c.lost(ctx, d, notes)
+		} else {
+			due = c.needed(ctx, d, notes)
+		}
+		if errors.Is(err, objstore.ErrArchived) {
+			continue
+		} else if err != nil {
+			break
+		}
+		if len(due) == 0 {
+			c.Log.Info("a lost cold object is readable again or no longer needed", "object", key)
+		} else if read {
+			proven, reads = append(proven, due...), reads-1
+		}
+		for _, n := range notes {
+			switch i := slices.IndexFunc(due, func(m cold.DamageNote) bool { return m.Group == n.Group }); {
+			case i < 0, n.Listed() && due[i].BackupOnly && !due[i].Fits(sizes[n.Group]-1, cold.MaxDamageNotes):
+				obsolete = append(obsolete, n)
+				sizes[n.Group]--
+			case !n.Listed() && !read:
+				proven = append(proven, due[i]) // what needs it may have changed
+			}
+		}
+	}
+	c.retract(ctx, obsolete)
+	c.record(ctx, proven)
 }
 
-// lost reports whether an object is needed and is damaged or missing. If so, it sets d to the
-// damage as it is now. An error means that the check was inconclusive.
-func (c *checker) lost(ctx context.Context, d *cold.Damage) (bool, error) {
+// lost returns the notes that are due if an object is needed, and is damaged or missing. They have
+// the damage as it is now. An error means that the check was inconclusive.
+func (c *checker) lost(ctx context.Context, d cold.Damage, known []cold.DamageNote) ([]cold.DamageNote, error) {
+	if len(c.needed(ctx, d, known)) == 0 {
+		return nil, nil
+	}
 	timeout := checkTimeout
 	if d.Anywhere {
 		timeout = searchTimeout
 	}
-	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), timeout)
+	reading, cancel := context.WithTimeout(objstore.ReadOnce(ctx), timeout)
 	defer cancel()
-	id, _ := coldobject.ParseAnyKey(d.Key)
-	if needed, err := c.needed(ctx, id, d.Key); !needed {
-		return false, err
-	}
-	now, err := c.read(ctx, *d)
+	d, err := c.read(reading, d)
 	if !cold.IsLost(err) {
-		return false, err
+		return nil, err
 	}
-	*d = now
-	return c.stillNeeded(ctx, id, d.Key)
+	// The object may have been deleted rightly since the replicas or the root were read.
+	if clear(c.current); c.CatchUp != nil {
+		if err := c.CatchUp(reading, d.Key); err != nil {
+			return nil, err
+		}
+	}
+	return c.needed(ctx, d, known), nil
 }
 
-// stillNeeded calls c.needed again after the replicas have caught up.
-func (c *checker) stillNeeded(ctx context.Context, id coldobject.ID, key string) (bool, error) {
-	if c.CatchUp == nil {
-		return true, nil
+// needed returns a note for each group that needs an object, and for the owner of one that streams
+// need. Roots and backups cost requests, so it reads only those of the groups that have one of the
+// known notes, and of the owner if this node leads it. A group whose needs cannot all be read keeps
+// a known note, and does not hold up the others.
+func (c *checker) needed(ctx context.Context, d cold.Damage, known []cold.DamageNote) (due []cold.DamageNote) {
+	id, _ := coldobject.ParseAnyKey(d.Key)
+	streams := false
+	for _, r := range c.Groups.Replicas() {
+		need := cold.Need{Streams: cold.StreamsNeed(r, d.Key)}
+		if !need.Streams && (r.ID() == id.Group && slices.Contains(c.Groups.Led(), id.Group) || hasGroup(known, r.ID())) {
+			needs, err := c.needsOf(ctx, r)
+			if needs != nil {
+				need = needs.Of(d.Key)
+			}
+			i := slices.IndexFunc(known, func(n cold.DamageNote) bool { return n.Group == r.ID() })
+			if err != nil && !need.Any() && i >= 0 {
+				due = append(due, cold.DamageNote{Damage: d, Group: r.ID(), BackupOnly: needs != nil || known[i].BackupOnly})
+			}
+		}
+		if streams = streams || need.Streams; need.Any() {
+			due = append(due, cold.DamageNote{Damage: d, Group: r.ID(), BackupOnly: need.BackupOnly()})
+		}
 	}
-	if err := c.CatchUp(ctx, key); err != nil {
-		return false, err
+	if streams && !hasGroup(due, id.Group) {
+		due = append(due, cold.DamageNote{Damage: d, Group: id.Group})
 	}
-	return c.needed(ctx, id, key)
+	return due
 }
 
-// needed reports whether this node needs an object. It does in two cases:
-//   - a stream in one of the node's replicas has data in the object;
-//   - the node leads the object's group, and the object holds tables or metadata entries of that
-//     group's checkpoint.
-func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (bool, error) {
-	if key == id.Key() && c.Groups.Refers(id) {
-		return true, nil
+func hasGroup(notes []cold.DamageNote, group uint32) bool {
+	return slices.ContainsFunc(notes, func(n cold.DamageNote) bool { return n.Group == group })
+}
+
+// needsOf is cold.ReadNeeds, with a cache.
+func (c *checker) needsOf(ctx context.Context, r Replica) (*cold.Needs, error) {
+	if read, ok := c.current[r.ID()]; ok {
+		return read.needs, read.err
 	}
-	if c.Options.Roots == nil || !slices.Contains(c.Groups.Led(), id.Group) {
-		return false, nil
+	ctx, cancel := context.WithTimeout(ctx, needsTimeout)
+	defer cancel()
+	needs, err := cold.ReadNeeds(ctx, c.Options.Objects, c.Options.Roots, r, c.needs[r.ID()])
+	if needs != nil {
+		set(&c.needs, r.ID(), needs)
 	}
-	root, err := manifest.ReadRoot(ctx, c.Options.Roots, id.Group)
-	if manifest.IsLost(err) {
-		return false, nil
-	}
-	return err == nil && slices.Contains(root.Keys(), key), err
+	set(&c.current, r.ID(), needsRead{needs, err})
+	return needs, err
 }
 
 // read repeats the read that found damage; see cold.Damage.Check. A damaged copy of this member

@@ -14,6 +14,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs"
+	"ursula/core/stream"
 )
 
 const every = 30 * time.Second
@@ -24,6 +25,10 @@ type leader struct {
 	needed       []coldobject.ID
 	checkpointed bool
 	catchUp      func(context.Context, string) error
+
+	machine    *stream.Machine
+	leaderless bool
+	unrecorded cold.Unrecorded
 }
 
 func (l *leader) need(ids ...coldobject.ID) {
@@ -40,8 +45,41 @@ func (l *leader) Objects(uint32) []coldobject.ID {
 
 func (l *leader) Led() []uint32                { return []uint32{0} }
 func (l *leader) Checkpointed(uint32) bool     { return l.checkpointed }
-func (l *leader) Refers(id coldobject.ID) bool { return slices.Contains(l.Objects(0), id) }
+func (l *leader) Replicas() []Replica          { return []Replica{l} }
+func (l *leader) Backups() []cold.BackupNote   { return nil }
+func (l *leader) ID() uint32                   { return 0 }
+func (l *leader) Unrecorded() *cold.Unrecorded { return &l.unrecorded }
 func (l *leader) TakeDamage() []cold.Damage    { return nil }
+
+func (l *leader) Refers(object uint64) bool {
+	return slices.Contains(l.Objects(0), coldobject.Of(0, object))
+}
+
+func (l *leader) change(do func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.machine == nil {
+		l.machine = stream.NewMachine(0)
+	}
+	do()
+}
+
+func (l *leader) listed() (notes []cold.DamageNote) {
+	l.change(func() { notes = cold.DamageIn(0, l.machine) })
+	return notes
+}
+
+func (l *leader) Damage() []cold.DamageNote { return l.unrecorded.With(l.listed()) }
+
+func (l *leader) Commit(_ context.Context, _ uint32, c *stream.Command) (err error) {
+	l.change(func() {
+		if err = context.DeadlineExceeded; !l.leaderless {
+			result, _ := l.machine.Apply(c, nil)
+			err = result.Err
+		}
+	})
+	return err
+}
 
 // audited runs an auditor on an empty store.
 func audited(t *testing.T, l *leader) (*Auditor, *dirstore.Store) {
@@ -52,7 +90,7 @@ func audited(t *testing.T, l *leader) (*Auditor, *dirstore.Store) {
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		a.Run(ctx, Options{Groups: l, Objects: store, Roots: store, Every: every, CatchUp: l.catchUp, Log: slog.New(slog.DiscardHandler)})
+		a.Run(ctx, Options{Groups: l, Objects: store, Roots: store, Commit: l.Commit, Every: every, CatchUp: l.catchUp, Log: slog.New(slog.DiscardHandler)})
 	})
 	t.Cleanup(func() { stop(); running.Wait(); store.Close() })
 	return a, store

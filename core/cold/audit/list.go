@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"ursula/core/cold"
-	"ursula/core/cold/coldobject"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
@@ -62,87 +61,159 @@ func LastCopy(format string, args ...any) error {
 		ErrLastCopy, fmt.Sprintf(format, args...))
 }
 
-// Notes is the part of the list of damage that is in the node's replicas.
-type Notes interface {
-	// Damage returns the notes of all replicas. It does not block.
-	Damage() []cold.DamageNote
-	// Referring returns the groups whose replicas reference an object. It does not block.
-	Referring(id coldobject.ID) []uint32
-	// Commit proposes a command to a group, and waits for the result.
-	Commit(ctx context.Context, group uint32, c *stream.Command) error
+// Objects returns the missing or damaged objects that this node's replicas knew of about a second
+// ago, sorted by key. It leaves out the bad copies of other members, and does not wait for a
+// replica. The caller must not modify the result.
+func (a *Auditor) Objects() []cold.Damage {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.view
 }
 
-// publish adds the findings that were proven since its last success to the list. A finding goes to
-// the group that owns the object, and to each one that shares it.
-func (c *checker) publish(ctx context.Context) {
-	if c.Notes == nil || len(c.proven) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	listed, sizes := make(map[string][]uint32), make(map[uint32]int)
-	for _, n := range c.Notes.Damage() {
-		listed[n.EntryKey()] = append(listed[n.EntryKey()], n.Group)
-		sizes[n.Group]++
-	}
-	for _, key := range slices.Sorted(maps.Keys(c.proven)) {
-		note, done := cold.DamageNote{Damage: c.proven[key]}, true
-		if c.Own != nil {
-			note.Member = c.Self
-		}
-		id, _ := coldobject.ParseAnyKey(key)
-		for _, note.Group = range slices.Compact(append([]uint32{id.Group}, c.Notes.Referring(id)...)) {
-			if sizes[note.Group] >= cold.MaxDamageNotes || slices.Contains(listed[note.EntryKey()], note.Group) {
-				continue
+// refreshView updates and returns the result of Objects.
+func (a *Auditor) refreshView(o *Options) (all []cold.Damage) {
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	for _, r := range o.Groups.Replicas() {
+		for _, n := range r.Damage() {
+			if o.canRead(n) {
+				all = append(all, n.Damage)
 			}
-			sizes[note.Group]++
-			err := c.Notes.Commit(ctx, note.Group, note.Add())
-			done = done && (err == nil || errors.Is(err, stream.ErrMetadataConflict))
 		}
-		if done {
-			delete(c.proven, key)
+	}
+	slices.SortFunc(all, func(x, y cold.Damage) int { return cmp.Compare(x.Key, y.Key) })
+	all = slices.CompactFunc(all, func(x, y cold.Damage) bool { return x.Key == y.Key })
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.view = all
+	return all
+}
+
+// canRead reports whether a note is about a copy that this node can read.
+func (o *Options) canRead(n cold.DamageNote) bool { return n.Member == "" || n.Member == o.Self }
+
+// Record adds damage that a group's leader has proven to the list, and waits for that. What it
+// cannot commit stays in the replica's cold.Unrecorded. It fails only before Run.
+func (a *Auditor) Record(ctx context.Context, notes []cold.DamageNote) error {
+	o := a.options.Load()
+	if o == nil {
+		return errors.New("the node does not keep the list of damage yet")
+	}
+	o.record(ctx, notes)
+	a.refreshView(o)
+	return nil
+}
+
+// partOf returns the unrecorded notes of a group, and the listed ones by entry key. Both are
+// empty without a replica on this node; a later recheck repeats a failed commit to such a group.
+func (o *Options) partOf(group uint32) part {
+	p := part{new(cold.Unrecorded), make(map[string]cold.DamageNote)}
+	for _, r := range o.Groups.Replicas() {
+		if r.ID() != group {
+			continue
 		}
-		if ctx.Err() != nil {
-			return
+		p.unrecorded = r.Unrecorded()
+		for _, n := range r.Damage() {
+			if n.Listed() {
+				p.listed[n.EntryKey()] = n
+			}
+		}
+	}
+	return p
+}
+
+type part struct {
+	unrecorded *cold.Unrecorded
+	listed     map[string]cold.DamageNote
+}
+
+// record commits the notes that the list lacks. Each one is unrecorded until then, so that the node
+// acts on it even while a commit hangs. It gives up only when commits make no progress, because a
+// cold.Unrecorded has room for few of the notes of a large loss.
+func (o *Options) record(ctx context.Context, notes []cold.DamageNote) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stalled := time.AfterFunc(checkTimeout, cancel)
+	defer stalled.Stop()
+	parts := make(map[uint32]part)
+	var due []cold.DamageNote
+	for _, n := range notes {
+		if _, ok := parts[n.Group]; !ok {
+			parts[n.Group] = o.partOf(n.Group)
+		}
+		if o.Own != nil {
+			n.Member = o.Self
+		}
+		p := parts[n.Group]
+		// A note of absence is replaced, because its recheck would not find damage.
+		if old, listed := p.listed[n.EntryKey()]; listed && (n.Missing() || !old.Missing()) {
+			p.unrecorded.Remove(n)
+		} else {
+			n.Version, due = old.Version, append(due, n)
+			p.unrecorded.Add(n)
+		}
+	}
+	for _, n := range due {
+		p := parts[n.Group]
+		if (n.Listed() || n.Fits(len(p.listed), cold.MaxDamageNotes)) && o.add(ctx, n) {
+			p.listed[n.EntryKey()] = n
+			p.unrecorded.Remove(n)
+			stalled.Reset(checkTimeout)
+		} else {
+			p.unrecorded.Add(n) // the notes before it may have made room
 		}
 	}
 }
 
-// adopt makes findings of the notes that this node has to recheck, and returns those notes. A
-// member rechecks its own copies, and a group's leader the store. The result also has the notes of
-// former members, which are no findings.
-func (c *checker) adopt() (notes []cold.DamageNote) {
-	if c.Notes == nil {
-		return nil
+// add commits a note, and reports whether the list has it.
+func (o *Options) add(ctx context.Context, n cold.DamageNote) bool {
+	if ctx.Err() != nil {
+		return false
 	}
-	led := c.Groups.Led()
-	for _, n := range c.Notes.Damage() {
-		switch leads := slices.Contains(led, n.Group); {
-		case c.rechecks(n) && (leads || n.Member != ""):
-			c.Resume([]cold.Damage{n.Damage})
-			notes = append(notes, n)
-		case leads && (c.Peers == nil || !slices.Contains(c.Peers(), n.Member)):
-			notes = append(notes, n)
-		}
-	}
-	return notes
+	err := o.Commit(ctx, n.Group, n.Add())
+	return err == nil || errors.Is(err, stream.ErrMetadataConflict)
 }
 
-// rechecks reports whether a note is about a copy that this node can read.
-func (c *checker) rechecks(n cold.DamageNote) bool { return n.Member == "" || n.Member == c.Self }
+// recordUnrecorded tries again to commit the unrecorded notes.
+func (o *Options) recordUnrecorded(ctx context.Context) {
+	var notes []cold.DamageNote
+	for _, r := range o.Groups.Replicas() {
+		notes = append(notes, r.Unrecorded().With(nil)...)
+	}
+	o.record(ctx, notes)
+}
 
-// retract removes those of the adopted notes from the list that are no findings.
-func (c *checker) retract(ctx context.Context, notes []cold.DamageNote) {
+// ownNotes returns the notes that this node rechecks, by key: a member those of its own copies, and
+// a group's leader those of the store. It also returns the notes of former members in the groups
+// that it leads, and the number of listed notes by group.
+func (o *Options) ownNotes() (byKey map[string][]cold.DamageNote, former []cold.DamageNote, sizes map[uint32]int) {
+	led := o.Groups.Led()
+	for _, r := range o.Groups.Replicas() {
+		leads := slices.Contains(led, r.ID())
+		for _, n := range r.Damage() {
+			if n.Listed() {
+				set(&sizes, n.Group, sizes[n.Group]+1)
+			}
+			switch {
+			case o.canRead(n) && (leads || n.Member != "" || !n.Listed()):
+				set(&byKey, n.Key, append(byKey[n.Key], n))
+			case leads && (o.Peers == nil || !slices.Contains(o.Peers(), n.Member)):
+				former = append(former, n)
+			}
+		}
+	}
+	return byKey, former, sizes
+}
+
+// retract removes notes. After a failure, the next recheck finds them again.
+func (o *Options) retract(ctx context.Context, notes []cold.DamageNote) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	for _, n := range notes {
-		c.mu.Lock()
-		_, found := c.objects[n.Key]
-		full := len(c.objects) >= maxFindings // the note may not have been adopted
-		c.mu.Unlock()
-		if (!c.rechecks(n) || !found && !full) && ctx.Err() == nil {
-			// After a failure, the next round finds the note again.
-			_ = c.Notes.Commit(ctx, n.Group, n.Remove())
+		if !n.Listed() {
+			o.partOf(n.Group).unrecorded.Remove(n)
+		} else if ctx.Err() == nil {
+			_ = o.Commit(ctx, n.Group, n.Remove())
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,27 +15,6 @@ import (
 	"ursula/core/stream"
 )
 
-// replicated is the state of group 0, which all members share.
-type replicated struct {
-	mu      sync.Mutex
-	machine *stream.Machine
-}
-
-func (r *replicated) Referring(coldobject.ID) []uint32 { return []uint32{0} }
-
-func (r *replicated) Damage() []cold.DamageNote {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return cold.DamageIn(0, r.machine)
-}
-
-func (r *replicated) Commit(_ context.Context, _ uint32, c *stream.Command) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	result, _ := r.machine.Apply(c, nil)
-	return result.Err
-}
-
 type follower struct{ *leader }
 
 func (follower) Led() []uint32 { return nil }
@@ -46,7 +24,7 @@ func TestAFollowersFindingOutlivesIt(t *testing.T) {
 		store, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: t.TempDir()})
 		must(t, err)
 		defer store.Close()
-		id, state := coldobject.ID{Object: 1}, &replicated{machine: stream.NewMachine(0)}
+		id := coldobject.ID{Object: 1}
 		l := &leader{needed: []coldobject.ID{id}}
 		run := func(g Groups, d time.Duration, reports ...cold.Damage) *Auditor {
 			ctx, stop := context.WithTimeout(t.Context(), d+checkEvery/2)
@@ -55,24 +33,83 @@ func TestAFollowersFindingOutlivesIt(t *testing.T) {
 			for _, d := range reports {
 				a.Report(d)
 			}
-			a.Run(ctx, Options{Groups: g, Objects: store, Notes: state, Every: every, Log: slog.New(slog.DiscardHandler)})
+			a.Run(ctx, Options{Groups: g, Objects: store, Commit: l.Commit, Every: every, Log: slog.New(slog.DiscardHandler)})
 			return a
 		}
 		must(t, store.Put(t.Context(), id.Key(), []byte("this is not what was written, and has no footer either")))
 		run(follower{l}, 2*checkEvery, cold.Damage{Key: id.Key()}, cold.Damage{Key: id.Key(), Anywhere: true})
-		must(t, state.Commit(t.Context(), 0, cold.DamageNote{Damage: cold.Damage{Key: id.Key()}, Member: "removed"}.Add()))
+		must(t, l.Commit(t.Context(), 0, cold.DamageNote{Damage: cold.Damage{Key: id.Key()}, Member: "removed"}.Add()))
 
 		want := cold.Damage{Key: id.Key(), Index: true}
 		if got := run(l, every).Objects(); !slices.Equal(got, []cold.Damage{want}) {
 			t.Errorf("a new leader finds %+v", got)
 		}
-		if notes := state.Damage(); len(notes) != 1 || notes[0].Damage != want {
+		if notes := l.listed(); len(notes) != 1 || notes[0].Damage != want {
 			t.Errorf("the list has %+v", notes)
 		}
 		l.need()
 		run(l, every)
-		if notes := state.Damage(); len(notes) != 0 {
+		if notes := l.listed(); len(notes) != 0 {
 			t.Errorf("without a need for the object, the list has %+v", notes)
+		}
+	})
+}
+
+func TestUnrecordedDamageIsReportedAndListedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		id := coldobject.ID{Object: 1}
+		l := &leader{needed: []coldobject.ID{id}, leaderless: true}
+		a, _ := audited(t, l)
+		a.NotFound(id.Key())
+		requireLost(t, a, 2*every, id.Key())
+		if len(l.listed()) != 0 || !cold.ListIsIncomplete(l.Damage()) {
+			t.Fatalf("without a leader, the notes are %+v", l.Damage())
+		}
+		l.change(func() { l.leaderless = false })
+		requireLost(t, a, checkEvery, id.Key())
+		if len(l.listed()) != 1 || cold.ListIsIncomplete(l.Damage()) {
+			t.Fatalf("with a leader, the notes are %+v", l.Damage())
+		}
+	})
+}
+
+func TestObjectsOfBackupsLeaveRoomOnTheList(t *testing.T) {
+	for _, backupOnly := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &leader{}
+			a, _ := audited(t, l)
+			synctest.Wait()
+			notes := make([]cold.DamageNote, 2*cold.MaxDamageNotes)
+			for i := range notes {
+				notes[i].Key, notes[i].BackupOnly = coldobject.Of(0, uint64(i+1)).Key(), backupOnly
+			}
+			must(t, a.Record(t.Context(), notes))
+			want := cold.MaxDamageNotes
+			if backupOnly {
+				want /= 2
+			}
+			listed, reported := len(l.listed()), len(a.Objects())
+			if listed != want || reported <= listed || reported > listed+128 || cold.ListIsIncomplete(l.Damage()) == backupOnly {
+				t.Errorf("only for backups %v: %d notes are listed, and %d reported", backupOnly, listed, reported)
+			}
+		})
+	}
+}
+
+func TestSlowCommitsLoseNoNote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, a := new(leader), new(Auditor)
+		a.options.Store(&Options{Groups: l, Commit: func(ctx context.Context, group uint32, c *stream.Command) error {
+			time.Sleep(100 * time.Millisecond)
+			return l.Commit(ctx, group, c)
+		}})
+		notes := make([]cold.DamageNote, 400)
+		for i := range notes {
+			notes[i].Key = coldobject.Of(0, uint64(i+1)).Key()
+		}
+		must(t, a.Record(t.Context(), notes))
+		if listed := len(l.listed()); listed != len(notes) {
+			t.Errorf("of %d notes, %d are listed and %d known", len(notes), listed, len(l.Damage()))
 		}
 	})
 }

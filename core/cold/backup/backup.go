@@ -21,7 +21,6 @@ import (
 	"ursula/core/base/ask"
 	"ursula/core/base/rpc"
 	"ursula/core/cold"
-	"ursula/core/cold/audit"
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
@@ -78,6 +77,8 @@ type Manager struct {
 	// note of.
 	Store objstore.Conditional
 	Kick  func() // makes this node's flusher act on the notes now
+	// Unrecorded returns the damage that this node could not add to the list. It may be nil.
+	Unrecorded func() []cold.DamageNote
 	// Origin returns the origin of a group's state. If it is nil, CheckDeletion assumes that no
 	// backup is from a history that a rollback has abandoned.
 	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
@@ -149,7 +150,7 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	damage, err := audit.List(ctx, m.Groups)
+	damage, err := m.knownDamage(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,10 +11,21 @@ import (
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
+
+// knownDamage returns the list of damage, and this node's unrecorded notes.
+func (m *Manager) knownDamage(ctx context.Context) ([]cold.DamageNote, error) {
+	var unrecorded []cold.DamageNote
+	if m.Unrecorded != nil {
+		unrecorded = m.Unrecorded() // first, because they move to the list
+	}
+	listed, err := audit.List(ctx, m.Groups)
+	return append(listed, unrecorded...), err
+}
 
 // damageOf returns the Status.Damage of a backup with a part that needs an object on the list of
 // damage, or "".
@@ -47,9 +57,18 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 // a stream has in a missing or damaged object. It reads the store only if the list of damage has
 // entries.
 func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
-	damage, err := audit.List(ctx, m.Groups)
+	damage, err := m.knownDamage(ctx)
 	if err != nil || len(damage) == 0 {
 		return err
+	}
+	byGroup := make(map[uint32][]cold.DamageNote)
+	for _, n := range damage {
+		byGroup[n.Group] = append(byGroup[n.Group], n)
+	}
+	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
+		if cold.ListIsIncomplete(byGroup[group]) {
+			return audit.LastCopy("group %d has more damage than it could record, and backup %s may have those bytes", group, name)
+		}
 	}
 	c := copySearch{
 		store: m.Store, damaged: make(map[string]bool), present: make(map[string]bool),
@@ -276,23 +295,23 @@ func unlessLost(err error) error {
 }
 
 func (c *copySearch) exists(ctx context.Context, key string) (bool, error) {
-	if _, known := c.present[key]; !known {
-		objstore.Forget(c.store, key) // a cache may remember an object that is gone
-		_, err := c.store.Stat(ctx, key)
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
-			return false, err
-		}
-		c.present[key] = err == nil
-	}
-	return c.present[key], nil
+	return c.passes(key, func() error { return objcheck.Exists(ctx, c.store, key) })
 }
 
-// intact reads all of an object, because nothing lists the damage of one that only backups need.
-// It does not read an object that the deleted backup has too, since that very copy stays.
+// intact reads all of an object, because nothing else may ever have read one that only backups
+// need. It does not read an object that the deleted backup has too, since that very copy stays.
 func (c *copySearch) intact(ctx context.Context, key string) (bool, error) {
+	return c.passes(key, func() error {
+		_, _, err := objcheck.Whole(ctx, c.store, key)
+		return err
+	})
+}
+
+// passes reports whether an object passes a check, unless it has had one.
+func (c *copySearch) passes(key string, check func() error) (bool, error) {
 	if _, known := c.present[key]; !known {
-		_, err := cold.Damage{Key: key, Anywhere: true}.Check(ctx, c.store)
-		if err != nil && !cold.IsLost(err) {
+		err := check()
+		if unlessLost(err) != nil {
 			return false, err
 		}
 		c.present[key] = err == nil

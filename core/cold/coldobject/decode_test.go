@@ -88,8 +88,8 @@ func TestANewerObjectIsNotDamaged(t *testing.T) {
 	sealBlock(object, id, tableBlock, versionZstd+1, 100, checksum(object[headerSize:][:100]))
 	object = append(object, footer{version: versionZstd + 1, id: id}.encode()...)
 	errs := func() map[string]error {
-		_, first := Read(t.Context(), memory(object), id, 0, 1, make([]byte, stride))
-		_, later := Read(t.Context(), memory(object), id, 2*BlockSize, 1, make([]byte, stride))
+		_, first := Read(t.Context(), Memory(object), id, 0, 1, make([]byte, stride))
+		_, later := Read(t.Context(), Memory(object), id, 2*BlockSize, 1, make([]byte, stride))
 		return map[string]error{"the first block": first, "a later block": later, "all of it": Verify(t.Context(), id, object)}
 	}
 	for read, err := range errs() {

@@ -11,7 +11,7 @@ import (
 
 // craftedObject returns the table and the only block of an object, with right checksums around any
 // payload.
-func craftedObject(payload []byte, version uint16, data uint64) memory {
+func craftedObject(payload []byte, version uint16, data uint64) Memory {
 	block := append(make([]byte, headerSize), payload...)
 	sealBlock(block, ID{}, 0, version, len(payload), checksum(payload))
 	return append(encodeTable(ID{}, data, []int{len(payload)}), block...)

@@ -17,18 +17,22 @@ func IsCorrupt(err error) bool {
 
 // suspect reports whether a read has found damage that may have arisen in a cache or in transit.
 func suspect(src Source, err error) bool {
-	_, inMemory := src.(memory)
+	_, inMemory := src.(Memory)
 	return !inMemory && IsCorrupt(err)
 }
 
 // reread repeats a suspect read. The first read is not compared, so that intact reads compute no
 // digest.
 func reread[T any](ctx context.Context, src Source, id ID, read func(context.Context, Source) (T, error)) (result T, err error) {
+	ctx, evict := objstore.WithEviction(ctx)
 	err = objstore.Confirm(id.Key(), func() ([]byte, bool, error) {
 		responses := digested{src, sha256.New()}
 		result, err = read(objstore.Reread(ctx), responses)
 		return responses.digest.Sum(nil), IsCorrupt(err), err
 	})
+	if err == nil {
+		evict()
+	}
 	return result, err
 }
 

@@ -10,7 +10,7 @@ import (
 // and all its blocks must match their checksums, and whatever is compressed must decompress without
 // error.
 func Verify(ctx context.Context, id ID, content []byte) error {
-	return VerifyStored(ctx, memory(content), id, int64(len(content)))
+	return VerifyStored(ctx, Memory(content), id, int64(len(content)))
 }
 
 // VerifyStored is Verify for an object of the given size that is not in memory. It reads a few
@@ -59,10 +59,10 @@ func verifyHead(ctx context.Context, src Source, f footer, size int64) (layout, 
 // of Verify's buffer.
 const verifyStep = 4 * BlockSize
 
-// memory is a Source that reads an object's stored bytes from a byte slice.
-type memory []byte
+// Memory is a Source that reads an object's stored bytes from a byte slice.
+type Memory []byte
 
 // ReadAt implements Source.
-func (m memory) ReadAt(_ context.Context, dst []byte, offset int64) (int, error) {
+func (m Memory) ReadAt(_ context.Context, dst []byte, offset int64) (int, error) {
 	return bytes.NewReader(m).ReadAt(dst, offset)
 }

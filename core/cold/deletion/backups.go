@@ -24,15 +24,15 @@ type partID struct {
 type partNeeds struct {
 	tables digest // a part can be replaced while the backup is written
 	// objects holds the part's StreamObjects. For another group's part, it holds only those that
-	// the inspected group has created.
+	// the checked group has created.
 	objects numbers
 }
 
-// errUnread means that an inspection has no time left for the tables of a part.
+// errUnread means that a gate check has no time left for the tables of a part.
 var errUnread = errors.New("the part's tables are not read yet")
 
 // readBackups reads the backups that the store or the state has.
-func (i *inspection) readBackups(ctx context.Context) error {
+func (i *gateCheck) readBackups(ctx context.Context) error {
 	parts, err := listParts(ctx, i.Documents)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (i *inspection) readBackups(ctx context.Context) error {
 
 // checkComplete records whether all groups have written their parts of a backup, and lacked no
 // object then.
-func (i *inspection) checkComplete(ctx context.Context, p Parts) {
+func (i *gateCheck) checkComplete(ctx context.Context, p Parts) {
 	whole, known := i.request.Complete[p]
 	if !known && p.Count >= i.Identity.Groups {
 		parts, err := manifest.ReadBackupParts(ctx, i.Documents, p.Backup)
@@ -103,7 +103,7 @@ func listParts(ctx context.Context, store objstore.Store) (map[manifest.BackupID
 // lacksPart reports whether the group has certainly written a part that is not among those of the
 // given groups. A group that was split off later has the bound of an ancestor's part, or 1 from a
 // restore.
-func (i *inspection) lacksPart(ctx context.Context, id manifest.BackupID, groups []uint32) bool {
+func (i *gateCheck) lacksPart(ctx context.Context, id manifest.BackupID, groups []uint32) bool {
 	if i.predating[id] || i.request.Backups[id] == 1 || slices.Contains(groups, i.request.Group) {
 		return false
 	}
@@ -122,7 +122,7 @@ func (i *inspection) lacksPart(ctx context.Context, id manifest.BackupID, groups
 
 // readBackup collects the vetoes of a backup with parts of the given groups, and checks this
 // group's part.
-func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, groups []uint32) error {
+func (i *gateCheck) readBackup(ctx context.Context, id manifest.BackupID, groups []uint32) error {
 	noted, bound := i.request.Backups[id], uint64(math.MaxUint64)
 	if noted != 0 {
 		bound = noted
@@ -164,7 +164,7 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 			}
 			if own {
 				// An outage does not count as damage.
-				missing, _ := i.listing.missingOf(ctx, group, objects, part.Root.Keys()...)
+				missing, _ := i.listing.MissingOf(ctx, group, objects, part.Root.Keys()...)
 				found = Backup{To: part.To, Damaged: len(missing) > 0 || i.needsDamaged(&part.Root, objects)}
 			}
 		}
@@ -181,7 +181,7 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 
 // needsDamaged reports whether a root with the given sorted StreamObjects needs an object on the
 // list of damage.
-func (i *inspection) needsDamaged(root *manifest.Root, objects []uint64) bool {
+func (i *gateCheck) needsDamaged(root *manifest.Root, objects []uint64) bool {
 	return slices.ContainsFunc(i.request.Damaged, func(key string) bool {
 		id, _ := coldobject.ParseAnyKey(key)
 		_, found := slices.BinarySearch(objects, id.In(root.Group))
@@ -192,7 +192,7 @@ func (i *inspection) needsDamaged(root *manifest.Root, objects []uint64) bool {
 // mayNeed reports whether another group's part may need an undecided candidate. Most candidates are
 // newer than most backups. The part is skipped for those only if it has been read before, and
 // agrees with the bound.
-func (i *inspection) mayNeed(p partID, bound uint64) bool {
+func (i *gateCheck) mayNeed(p partID, bound uint64) bool {
 	known, ok := i.parts[p]
 	if !ok {
 		return len(i.undecided) > 0
@@ -206,9 +206,9 @@ func (i *inspection) mayNeed(p partID, bound uint64) bool {
 	return false
 }
 
-// needsOf returns partNeeds.objects. It fails with errUnread once the inspection has used up its
+// needsOf returns partNeeds.objects. It fails with errUnread once the gate check has used up its
 // allowance.
-func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root) ([]uint64, error) {
+func (i *gateCheck) needsOf(ctx context.Context, p partID, root *manifest.Root) ([]uint64, error) {
 	tables := i.stackOf(root).digest()
 	if known, ok := i.parts[p]; ok && known.tables == tables {
 		return slices.Collect(known.objects.all()), nil
@@ -233,9 +233,9 @@ func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root)
 	return objects, nil
 }
 
-// withhold leaves the candidates that an unread backup may need to a later inspection. It relies on
+// withhold leaves the candidates that an unread backup may need to a later gate check. It relies on
 // the bound only if that is the one which the group has committed for a backup of its own making.
-func (i *inspection) withhold(id manifest.BackupID, bound uint64) {
+func (i *gateCheck) withhold(id manifest.BackupID, bound uint64) {
 	i.found.Unfinished = true
 	trusted := bound == i.request.Backups[id] && bound > 1 && !IsSaved(id)
 	for key, candidate := range i.undecided {

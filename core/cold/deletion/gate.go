@@ -1,11 +1,11 @@
 // Package deletion is the only code that deletes from an object store.
 //
 // A group's leader selects garbage by its own records, and deletes it through a Gate, which has a
-// veto. In a store with a manifest, the veto rests on an inspection of what the store really has
-// (Inspector). All other deletions are explicit operations, which are in explicit.go.
+// veto. In a store with a manifest, the veto rests on a gate check of what the store really has
+// (GateChecker). All other deletions are explicit operations, which are in explicit.go.
 //
 // Invariants: a Gate deletes nothing that the state references, or that a root or a backup needed
-// at the last inspection; an unreadable root, or a part that is unreadable or not read yet,
+// at the last gate check; an unreadable root, or a part that is unreadable or not read yet,
 // protects every object that it might need; a group whose state needs a missing object deletes
 // nothing (a hold).
 //
@@ -30,7 +30,7 @@ import (
 var (
 	// ErrNeeded refuses an object that the state refers to. Only a bug selects such an object.
 	ErrNeeded = errors.New("the object is still referenced")
-	// ErrKept refuses an object during a hold, or one that no inspection has cleared.
+	// ErrKept refuses an object during a hold, or one that no gate check has cleared.
 	ErrKept = errors.New("the object is not known to be unneeded")
 )
 
@@ -68,6 +68,13 @@ func (g *Gate) Update(f Findings) {
 	g.accepted = slices.DeleteFunc(g.accepted, func(key string) bool { return !has(f.Missing, key) })
 }
 
+// Clone returns a gate with the same findings, which another goroutine may use while g is updated.
+func (g *Gate) Clone() *Gate {
+	clone := *g
+	clone.accepted = slices.Clone(g.accepted)
+	return &clone
+}
+
 // Findings returns the argument of the last call of Update. The caller must not change it.
 func (g *Gate) Findings() *Findings { return &g.last }
 
@@ -80,7 +87,7 @@ func (g *Gate) AcceptLoss() { g.accepted = slices.Clone(g.last.Missing) }
 // Accepts reports whether the loss of a missing object is accepted.
 func (g *Gate) Accepts(key string) bool { return has(g.accepted, key) }
 
-// Clears reports whether the last inspection allows the deletion of an object.
+// Clears reports whether the last gate check allows the deletion of an object.
 func (g *Gate) Clears(key string) bool {
 	return !g.hasManifest || g.Hold() == 0 && g.last.cleared[key]
 }
@@ -94,7 +101,7 @@ func (g *Gate) Delete(ctx context.Context, key string) error {
 }
 
 // Discard is Delete for an object that the caller has just numbered and tried to upload, and has
-// named in no proposal and no root. It does not wait for an inspection, because the remains may
+// named in no proposal and no root. It does not wait for a gate check, because the remains may
 // fill the store.
 func (g *Gate) Discard(ctx context.Context, key string) error {
 	id, ok := coldobject.ParseAnyKey(key)

@@ -11,6 +11,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
@@ -72,16 +73,16 @@ func StreamObjects(ctx context.Context, objects objstore.Store, root *manifest.R
 
 // SharedWith returns those of a root's StreamObjects that another group has created.
 func (m Manifest) SharedWith(ctx context.Context, tables *TableCache, root *manifest.Root, owner uint32) ([]uint64, error) {
-	return m.needed(ctx, tables, newListing(m.Objects), root, func(object uint64) bool { return coldobject.Of(root.Group, object).Group == owner })
+	return m.needed(ctx, tables, objcheck.NewListing(m.Objects), root, func(object uint64) bool { return coldobject.Of(root.Group, object).Group == owner })
 }
 
 // needed returns those of a root's StreamObjects that matter. Like that function, it fails if a
 // table is missing.
-func (m *Manifest) needed(ctx context.Context, tables *TableCache, l *listing, root *manifest.Root, matters func(uint64) bool) (objects []uint64, err error) {
+func (m *Manifest) needed(ctx context.Context, tables *TableCache, l *objcheck.Listing, root *manifest.Root, matters func(uint64) bool) (objects []uint64, err error) {
 	if err := checkFormat(root); err != nil {
 		return nil, err
 	}
-	if err = l.require(ctx, tableKeys(root)); err == nil {
+	if err = l.Require(ctx, tableKeys(root)); err == nil {
 		objects, err = tables.needed(ctx, m.stackOf(root), matters)
 	}
 	if err != nil {

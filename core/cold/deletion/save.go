@@ -13,6 +13,7 @@ import (
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
@@ -65,8 +66,8 @@ func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects [
 	case errors.Is(err, objstore.ErrNotFound):
 		return m.maySave(ctx, root)
 	}
-	l := newListing(m.Objects)
-	if unlisted, err := l.unlisted(ctx, added); len(unlisted) == 0 {
+	l := objcheck.NewListing(m.Objects)
+	if unlisted, err := l.Unlisted(ctx, added); len(unlisted) == 0 {
 		return false, err
 	}
 	// Read the tables before checking again, so that an outage of the current store is an error and
@@ -83,7 +84,7 @@ func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects [
 	// saving only if it may lead to bytes in the current store that the next one does not.
 	if c == unreachable && tables == intact {
 		dropped := without(needed, keysOf(root.Group, objects))
-		if unlisted, err := l.unlisted(ctx, dropped); err != nil || len(unlisted) == len(dropped) {
+		if unlisted, err := l.Unlisted(ctx, dropped); err != nil || len(unlisted) == len(dropped) {
 			return false, err
 		}
 	}
@@ -114,7 +115,7 @@ func (m Manifest) EndangeredWithoutRoot(ctx context.Context, group uint32, share
 	if int(group) < m.Identity.Groups || m.Identity.ShareOf(group, share).Empty() {
 		return false, nil
 	}
-	if c, err := conditionOf(ctx, newListing(m.Objects), keysOf(group, objects)); c != broken {
+	if c, err := conditionOf(ctx, objcheck.NewListing(m.Objects), keysOf(group, objects)); c != broken {
 		return false, err
 	}
 	others, err := m.otherParts(ctx, group)
@@ -155,7 +156,7 @@ func (m Manifest) EndangeredBySplit(ctx context.Context, root *manifest.Root, ch
 		if theirs == intact {
 			continue
 		}
-		shared, _, err := m.needs(ctx, newListing(m.Objects), root)
+		shared, _, err := m.needs(ctx, objcheck.NewListing(m.Objects), root)
 		if err == nil {
 			theirs, err = m.condition(ctx, descendant, shared)
 		}
@@ -191,12 +192,12 @@ const (
 )
 
 // conditionOf looks for objects in all stores. It fails if the current one does.
-func conditionOf(ctx context.Context, l *listing, keys []string) (condition, error) {
-	unlisted, err := l.unlisted(ctx, keys)
+func conditionOf(ctx context.Context, l *objcheck.Listing, keys []string) (condition, error) {
+	unlisted, err := l.Unlisted(ctx, keys)
 	if err != nil {
 		return intact, err
 	}
-	missing, err := l.missing(ctx, unlisted)
+	missing, err := l.Missing(ctx, unlisted)
 	switch {
 	case err != nil:
 		return unreachable, ctx.Err()
@@ -208,13 +209,13 @@ func conditionOf(ctx context.Context, l *listing, keys []string) (condition, err
 
 // needs returns the keys of a root's StreamObjects, and the condition of its tables. It fails if
 // the current store does.
-func (m Manifest) needs(ctx context.Context, l *listing, root *manifest.Root) ([]string, condition, error) {
+func (m Manifest) needs(ctx context.Context, l *objcheck.Listing, root *manifest.Root) ([]string, condition, error) {
 	needed, err := StreamObjects(ctx, m.Objects, root)
 	switch {
 	case manifest.IsLost(err):
 		return nil, broken, nil
 	case isOutage(err):
-		if unlisted, _ := l.unlisted(ctx, root.Keys()); len(unlisted) > 0 {
+		if unlisted, _ := l.Unlisted(ctx, root.Keys()); len(unlisted) > 0 {
 			return nil, unreachable, ctx.Err()
 		}
 		return nil, intact, err
@@ -225,7 +226,7 @@ func (m Manifest) needs(ctx context.Context, l *listing, root *manifest.Root) ([
 // condition checks a root's tables and the objects that its streams need, except those with the
 // given keys.
 func (m Manifest) condition(ctx context.Context, root *manifest.Root, except []string) (condition, error) {
-	l := newListing(m.Objects)
+	l := objcheck.NewListing(m.Objects)
 	needed, tables, err := m.needs(ctx, l, root)
 	if err != nil || tables != intact {
 		return tables, err
@@ -233,7 +234,7 @@ func (m Manifest) condition(ctx context.Context, root *manifest.Root, except []s
 	return conditionOf(ctx, l, without(needed, except))
 }
 
-// probeAll returns the first error of probe.
+// probeAll returns the first error of objcheck.Exists.
 func (m Manifest) probeAll(ctx context.Context, keys []string) error {
 	all, running := errgroup.WithContext(ctx)
 	all.SetLimit(maxProbes)
@@ -241,7 +242,7 @@ func (m Manifest) probeAll(ctx context.Context, keys []string) error {
 		all.Go(func() error {
 			ctx, cancel := context.WithTimeout(running, probeTimeout)
 			defer cancel()
-			return probe(ctx, m.Objects, keys[i])
+			return objcheck.Exists(ctx, m.Objects, keys[i])
 		})
 	}
 	return errors.Join(all.Wait(), ctx.Err())

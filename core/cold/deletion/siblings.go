@@ -9,21 +9,21 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// siblings are later groups that come from the same initial group as the inspected one, but do not
-// descend from it. Reading their roots in each inspection would take work that grows with the
+// siblings are later groups that come from the same initial group as the checked one, but do not
+// descend from it. Reading their roots in each gate check would take work that grows with the
 // square of the groups.
 //
 // Shares alone do not prove that, because a restore from roots of different ages can leave a group
 // with another half than a split would. So a sibling's root must also have been whole, and have
 // named none of the group's objects.
 type siblings struct {
-	// full is the inspected group's manifest.Root.Full. After its next full checkpoint, all
+	// full is the checked group's manifest.Root.Full. After its next full checkpoint, all
 	// siblings are checked again.
 	full   int64
 	groups map[uint32]bool
 }
 
-// refresh forgets the siblings if the inspected group has had a full checkpoint since they were
+// refresh forgets the siblings if the checked group has had a full checkpoint since they were
 // found.
 func (s *siblings) refresh(own *manifest.Root) {
 	if s.groups == nil || s.full != own.Full {
@@ -43,7 +43,7 @@ func mayDescend(theirs, ours slot.Share) bool {
 }
 
 // noteSibling records whether a root that has just passed keepForDescendant is a sibling's.
-func (i *inspection) noteSibling(ctx context.Context, root *manifest.Root, ours slot.Share) error {
+func (i *gateCheck) noteSibling(ctx context.Context, root *manifest.Root, ours slot.Share) error {
 	last, verified := i.verified[root.Group]
 	whole := root.State != nil && verified && last.full == root.Full && len(last.accepted) == 0
 	if !whole || mayDescend(i.Identity.ShareOf(root.Group, root.Share), ours) {

@@ -36,7 +36,7 @@ const (
 )
 
 // TableCache finds the objects that a root's streams need, without decoding a table twice. The
-// inspectors of a node share it. Its methods may be called concurrently.
+// gate checkers of a node share it. Its methods may be called concurrently.
 //
 // It counts the ranges in each object twice for a table: in the table's own rows, and in the older
 // rows that those hide. Neither count ever changes. Summed over a root's tables, their difference

@@ -1,8 +1,9 @@
 // Package heal finds damage in the cold objects on a node's own disk, and replaces damaged copies
 // from other members.
 //
-// A Store heals an object when a read has met damage in it. A Patrol reads all objects in turn, so
-// that damage is found while good copies still exist.
+// A Store heals an object when a read has met damage in it. A ChecksumScan reads all objects in
+// turn, so that damage is found while good copies still exist. The mirror of package peerstore
+// retries the copies that stay damaged.
 //
 // Invariants: only an object that has passed all its checksums is written, and only over an
 // existing copy; at most one object is fetched at a time; a request that heals a copy never makes a
@@ -20,6 +21,7 @@ import (
 	"ursula/core/base/stats"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
+	"ursula/core/objstore/peerstore"
 )
 
 const (
@@ -32,19 +34,14 @@ const (
 	maxAttempts = 1024
 )
 
-// Remote reads the copies of other members. See peerstore.Remote.
-type Remote interface {
-	Get(ctx context.Context, peer, key string, dst []byte, offset int64) (int, error)
-	Stat(ctx context.Context, peer, key string) (objstore.Object, error)
-}
-
 // Options configure a Store. All are required, but a standalone node has no Remote and no Peers.
 type Options struct {
 	Local     objstore.Store
-	Remote    Remote
+	Remote    peerstore.RemoteReader
 	Peers     func(key string) []string // the other members that are to have an object
 	MaxObject int64                     // bytes
-	// Report receives the outcome of each check that has one. It must not block.
+	// Report receives the outcome of each check that has one, except damage that only reads with
+	// objstore.Unreported have met. It must not block.
 	Report func(key string, found Finding)
 	Log    *slog.Logger
 }
@@ -63,9 +60,10 @@ const (
 // and heals it if it is damaged. Its methods may be called concurrently.
 type Store struct {
 	objstore.Store
-	options  Options
-	count    Stats
-	fetching chan struct{} // semaphore held while copies are in memory
+	options    Options
+	downloader *peerstore.Downloader
+	count      Stats
+	fetching   chan struct{} // semaphore held while copies are in memory
 
 	life    context.Context // context of attempts, which outlast the reads that began them
 	stop    context.CancelFunc
@@ -79,9 +77,13 @@ type Store struct {
 
 // attempt is one check of an object, with its repair.
 type attempt struct {
-	done chan struct{} // closed when the other fields are set
+	done chan struct{} // closed when outcome and ended are set
 	outcome
 	ended time.Time
+
+	// Store.mu guards these.
+	report   bool // a caller without objstore.Unreported has joined
+	withheld bool // damage was found, and not reported
 }
 
 // outcome says how an attempt ended.
@@ -107,10 +109,14 @@ type Stats struct {
 
 // New returns a Store. Close it before its local store.
 func New(o Options) *Store {
+	if o.Peers == nil {
+		o.Peers = func(string) []string { return nil }
+	}
 	s := &Store{
 		Store: o.Local, options: o, fetching: make(chan struct{}, 1),
 		attempts: make(map[string]*attempt), changing: make(map[string]chan struct{}),
 	}
+	s.downloader = peerstore.NewDownloader(o.Remote, o.Peers, o.MaxObject, verifyContent, combine)
 	s.life, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -134,7 +140,7 @@ func (s *Store) Heal(ctx context.Context, key string) (Finding, error) {
 	if !ok {
 		return Intact, nil
 	}
-	a, err := s.join(id, key)
+	a, err := s.join(id, key, !objstore.IsUnreported(ctx))
 	if err != nil {
 		return Intact, err
 	}
@@ -146,20 +152,31 @@ func (s *Store) Heal(ctx context.Context, key string) (Finding, error) {
 	}
 }
 
+// Replace implements peerstore.MirrorOptions.Replace. It is Heal, but fails unless the disk is
+// known to have no bad copy afterwards.
+func (s *Store) Replace(ctx context.Context, key string) (nowhere bool, err error) {
+	found, err := s.Heal(ctx, key)
+	if err == nil && (found != Intact || s.heldCopy(key) != nil) {
+		err = fmt.Errorf("the copy of %s stays bad", key)
+	}
+	return found == Lost, err
+}
+
 // join returns the attempt that answers for an object, and begins one if there is none.
-func (s *Store) join(id coldobject.ID, key string) (*attempt, error) {
+func (s *Store) join(id coldobject.ID, key string, report bool) (*attempt, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.attempts, func(key string, a *attempt) bool {
 		return !a.ended.IsZero() && (time.Since(a.ended) >= retryAfter || a.held && s.held.key != key)
 	})
-	if a := s.attempts[key]; a != nil {
+	if a := s.attempts[key]; a != nil && !(a.withheld && report) {
+		a.report = a.report || report
 		return a, nil
 	}
 	if s.life.Err() != nil || len(s.attempts) >= maxAttempts {
 		return nil, fmt.Errorf("heal %s: %w: the node is stopping, or heals too many objects", key, objstore.ErrUnavailable)
 	}
-	a := &attempt{done: make(chan struct{})}
+	a := &attempt{done: make(chan struct{}), report: report}
 	s.attempts[key] = a
 	s.running.Go(func() { s.run(a, id, key) })
 	return a, nil
@@ -170,7 +187,10 @@ func (s *Store) run(a *attempt, id coldobject.ID, key string) {
 	defer cancel()
 	r := repair{Store: s, id: id, key: key}
 	result := r.run(ctx)
-	if result.found != Intact || result.err == nil {
+	s.mu.Lock()
+	a.withheld = result.found != Intact && !a.report
+	s.mu.Unlock()
+	if !a.withheld && (result.found != Intact || result.err == nil) {
 		s.options.Report(key, result.found)
 	}
 	s.mu.Lock()

@@ -17,6 +17,7 @@ import (
 	"ursula/core/cold/heal"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/peerstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
@@ -96,8 +97,9 @@ type member struct {
 	*heal.Store
 	disk *disk
 
-	mu    sync.Mutex
-	found map[string]heal.Finding
+	mu     sync.Mutex
+	found  map[string]heal.Finding
+	mirror *peerstore.Mirror // gets the findings, if set
 }
 
 func (m *member) finding(key string) heal.Finding {
@@ -106,7 +108,7 @@ func (m *member) finding(key string) heal.Finding {
 	return m.found[key]
 }
 
-// cluster implements heal.Remote. Its members are named "a", "b" and so on.
+// cluster implements peerstore.RemoteReader. Its members are named "a", "b" and so on.
 type cluster struct {
 	object
 	members []*member
@@ -148,7 +150,9 @@ func newCluster(t *testing.T, compress bool, faults ...fault) *cluster {
 			Report: func(key string, found heal.Finding) {
 				m.mu.Lock()
 				defer m.mu.Unlock()
-				m.found[key] = found
+				if m.found[key] = found; m.mirror != nil {
+					m.mirror.Checked(key, found != heal.Intact)
+				}
 			},
 		})
 		t.Cleanup(m.Close)
@@ -307,25 +311,6 @@ func TestADeletedObjectStaysDeleted(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestRetryHealsOnceAPeerIsBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, false, in(1), intact)
-		a, back, asked := c.members[0], time.Now().Add(10*time.Minute), 0
-		c.asked = func(string) error {
-			if asked++; time.Now().Before(back) {
-				return errors.New("refused")
-			}
-			return nil
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
-		defer cancel()
-		a.Retry(ctx, func() []string { return []string{c.key} })
-		if !a.has(t, c.key, c.content) || asked > 11 {
-			t.Errorf("%+v after %d requests", a.Stats(), asked)
-		}
-	})
 }
 
 func TestAnEmptyCopyProvesNoLossWhileAPeerIsSilent(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"ursula/core/base/formats"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 )
@@ -31,7 +30,7 @@ type Refill func(ctx context.Context, found func(key string, fetched bool)) erro
 // progress. A caller polls with the same run. A new run makes the pass begin again, so that it
 // covers all damage from before the first call. Only needed objects count as unhealed. The last
 // step is refill, unless it is nil. The pass ends when the Healer is closed.
-func (p *Patrol) CheckNow(run string, needed func(key string) bool, refill Refill) Pass {
+func (p *ChecksumScan) CheckNow(run string, needed func(key string) bool, refill Refill) Pass {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !slices.Contains(p.runs, run) {
@@ -54,7 +53,7 @@ func (p *Patrol) CheckNow(run string, needed func(key string) bool, refill Refil
 	return pass
 }
 
-func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool, refill Refill) {
+func (p *ChecksumScan) hurry(ctx context.Context, pass *Pass, needed func(string) bool, refill Refill) {
 	update := func(change func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -85,8 +84,7 @@ func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool
 	err := each(func(coldobject.ID, objstore.Object) { update(func() { pass.Of++ }) })
 	if err == nil {
 		err = each(func(id coldobject.ID, object objstore.Object) {
-			err := p.read(ctx, id, object)
-			bad := err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, formats.ErrNewer)
+			bad := isBad(p.read(ctx, id, object))
 			healed := bad && p.options.Healer.Restore(ctx, object.Key)
 			bad = bad && needed(object.Key)
 			count(object.Key, healed, bad)
@@ -102,6 +100,6 @@ func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool
 // to have no bad copy.
 func (s *Store) Restore(ctx context.Context, key string) bool {
 	s.release(key)
-	found, err := s.Heal(ctx, key)
-	return found == Intact && err == nil && s.heldCopy(key) == nil
+	_, err := s.Replace(ctx, key)
+	return err == nil
 }

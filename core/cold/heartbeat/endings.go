@@ -48,8 +48,8 @@ type ended struct {
 	changed bool
 }
 
-// Applied adds the streams that a log entry has deleted or expired to the list for the heartbeat.
-// Call it with the events that result from applying that entry.
+// Applied adds the streams that a log entry has deleted, expired or outdated to the list for the
+// heartbeat. Call it with the events that result from applying that entry.
 //
 // The groups argument is the number of groups in the cluster. It limits the list's size, because
 // all groups share one heartbeat (see add).
@@ -57,20 +57,10 @@ func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for i := range events {
-		if events[i].Gone {
-			e.add(ended{name: events[i].Name, id: events[i].ID}, groups)
+		s := ended{events[i].Name, events[i].ID, events[i].Outdated}
+		if events[i].Gone || s.changed && !slices.Contains(e.list[e.beforeCut:], s) {
+			e.add(s, groups)
 		}
-	}
-}
-
-// Changed records that a live stream's entry in the last checkpoint is now outdated, for example
-// after a trim. The heartbeat then tells readers of the object store to ask a node about the
-// stream. Call Changed before answering the client that made the change.
-func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if s := (ended{name, id, true}); !slices.Contains(e.list[e.beforeCut:], s) {
-		e.add(s, groups)
 	}
 }
 

@@ -1,8 +1,15 @@
 package heartbeat
 
 import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
 	"testing"
 
+	"ursula/core/cold/manifest"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
@@ -36,5 +43,36 @@ func TestAForkThatACutMissed(t *testing.T) {
 	}
 	if s := e.status(m, 2, 1); s.Term != 0 {
 		t.Errorf("in another term: %+v", s)
+	}
+}
+
+// A purge may delete any number of streams between two checkpoints, with names that JSON escapes.
+func TestEndingsCannotOverflowTheHeartbeat(t *testing.T) {
+	buckets := make(map[string]uint8)
+	for i := range namespace.MaxBuckets {
+		buckets[fmt.Sprintf("%064d", i)] = math.MaxUint8
+	}
+	for _, groups := range []int{1, 256, stream.MaxGroups} {
+		for _, length := range []int{10, 1000} {
+			m, e := stream.NewMachine(0), new(Endings)
+			e.BeginCut()
+			e.Published(1, math.MaxInt64)
+			var fullest []ended
+			for i := 0; !e.overflowed(); i++ {
+				fullest = e.list
+				name := stream.Name(fmt.Sprintf("v1/%s%d", strings.Repeat("<", length), i))
+				e.Applied([]stream.Event{{Name: name, ID: math.MaxInt64, Gone: true}}, groups)
+			}
+			if s := e.status(m, 1, 1); s.Term != 0 || len(e.list) > 0 {
+				t.Errorf("after an overflow: term %d, %d names", s.Term, len(e.list))
+			}
+			e.list, e.incomplete = fullest, false
+			s := e.status(m, 1, 1)
+			s.Confirmed, s.Age, s.Saved = math.MaxInt64, math.MaxInt32, true
+			encoded, err := json.Marshal(manifest.Heartbeat{Groups: slices.Repeat([]manifest.GroupStatus{s}, groups), Buckets: buckets})
+			if err != nil || len(s.Ended) != len(fullest) || len(encoded) > manifest.MaxHeartbeat*7/8 {
+				t.Errorf("%d groups, %d of %d names of %d bytes: %d bytes, %v", groups, len(s.Ended), len(fullest), length, len(encoded), err)
+			}
+		}
 	}
 }

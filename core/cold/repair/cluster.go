@@ -15,7 +15,8 @@ import (
 //
 // Methods may be called concurrently, and every call may be repeated, also after an unknown
 // outcome. An error that wraps none of this package's errors is temporary, such as an election.
-// Describe, the listings and the reads change nothing.
+// Describe, the listings and the reads change nothing, except that Objects and Ranges add what they
+// find to the list of damage before they return.
 //
 // A repair calls Describe and Reclaim, and then for each group:
 //  1. Objects, and Put for each that has a whole copy. This is repeated while it puts something,
@@ -95,6 +96,10 @@ type Description struct {
 	// Copies are the other places in which nodes may have objects: their own disks, and their
 	// former stores.
 	Copies []Copy `json:"copies,omitempty"`
+	// Caches has the nodes whose cache is a Copy with CacheURL. HiddenCaches has those whose
+	// release does not offer it.
+	Caches       []string `json:"caches,omitempty"`
+	HiddenCaches []string `json:"hidden_caches,omitempty"`
 	// Unreachable has the members that did not answer, so that their copies are not listed.
 	Unreachable []string `json:"unreachable,omitempty"`
 }
@@ -106,6 +111,10 @@ type Copy struct {
 	Former bool              `json:"former,omitempty"`
 }
 
+// CacheURL stands for a node's cache of its current store in a Copy. What the cache lacks of an
+// object reads as zeros, which fail their checksums.
+const CacheURL = "cache:"
+
 // Query asks for a page. A query without After lists the store anew, and so takes longer.
 type Query struct {
 	Group uint32 `json:"group"`
@@ -114,6 +123,8 @@ type Query struct {
 	// the group needs, like those on the list of damage. Pass the same ones for each page. A
 	// private object's prefix is optional.
 	Suspects []string `json:"suspects,omitempty"`
+	// DryRun keeps the leader from adding what it finds to the list of damage.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // ObjectPage lists objects in the order of their keys.
@@ -126,6 +137,9 @@ type ObjectPage struct {
 	// Needed has those of the query's suspects that the group needs, whether or not they are
 	// intact.
 	Needed []string `json:"needed,omitempty"`
+	// Archived has the first keys of the needed objects that are in an archive. They are not among
+	// Objects, because nothing may replace them.
+	Archived []string `json:"archived,omitempty"`
 }
 
 // Object is a cold object, an object with metadata entries, or a backup's part. After a split,

@@ -9,18 +9,20 @@ type Kind int
 const (
 	PutBack     Kind = iota // a whole object: Key, Source
 	Salvaged                // the readable bytes of a damaged object have moved: Key, Bytes
-	Rebuilt                 // bytes of a stream: Span, Bytes, Source
+	Rebuilt                 // bytes of a stream: Span, Bytes, Source, Joined
 	Renewed                 // a document that the cluster writes anew: Key
 	Rejected                // a copy that was not taken: Key, Source, Err
 	Waiting                 // the run waits for a cluster that is failing for now: Err
 	LostBytes               // Span, Bytes, Key
 	LostObject              // an object or document that more than streams need: Key, Backups
 	Unpredicted             // a dry run cannot see the objects that this one names: Key, Backups
+	Archived                // a needed object that must be restored from an archive: Key
 	Searched                // Source, and Err if some of it could not be read
 	NotSearched             // Source, Err
 	NotNeeded               // a suspect that no group needs: Key
 	Empty                   // replaces Searched for a source that the cluster never used: Source
 	Unproven                // a source has bytes at the lost positions, but no proof: Source
+	Acceptable              // a copy that Options.Accept may name: Key, Source, Copy, Rivals
 )
 
 // Event is something that a run reports.
@@ -32,11 +34,15 @@ type Event struct {
 	Bytes   int64
 	Backups []string
 	Err     error
+	Copy    string // see Options.Accept
+	Rivals  bool   // other copies under the key differ from this one
+	Joined  bool   // the Rebuilt bytes have lost the boundaries between their appends
 	// Unreachable qualifies LostBytes and LostObject: see Object.
 	Unreachable bool
 }
 
-// Span is a part of a stream, between two offsets as clients know them.
+// Span is a part of a stream, between two offsets as clients know them. For LostBytes, To is
+// the first offset after them from which a client can read, or "" if that is unknown.
 type Span struct{ Name, From, To string }
 
 // Summary adds up the events of a run.
@@ -45,11 +51,12 @@ type Summary struct {
 	Bytes       int64 // stream bytes moved to new objects
 	LostBytes   int64
 	LostObjects int
+	Archived    int
 	Unread      int // sources that could not be read, or not completely
 	Unpredicted int
 }
 
-func (s *Summary) lacks() bool { return s.LostBytes > 0 || s.LostObjects > 0 }
+func (s *Summary) lacks() bool { return s.LostBytes > 0 || s.LostObjects > 0 || s.Archived > 0 }
 
 // reporter passes events on, and adds them up.
 type reporter struct {
@@ -70,6 +77,8 @@ func (r *reporter) report(e Event) {
 		s.LostBytes += e.Bytes
 	case LostObject:
 		s.LostObjects++
+	case Archived:
+		s.Archived++
 	case Unpredicted:
 		s.Unpredicted++
 	case Searched, NotSearched:

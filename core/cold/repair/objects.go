@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
 )
@@ -25,11 +27,21 @@ type group struct {
 	mu    sync.Mutex
 	whole map[string]bool // the objects that were put back, or would be
 	left  []Object        // the others
+
+	proven map[string][]provenPart // by key; see proveWhole
 }
 
 func repairGroup(ctx context.Context, g *group) error {
-	if err := g.putBackAll(ctx); err != nil {
+	g.tried, g.whole, g.proven = make(map[string]bool), make(map[string]bool), make(map[string][]provenPart)
+	renew, err := g.putBackAll(ctx)
+	if err == nil {
+		err = g.proveWhole(ctx)
+	}
+	if err != nil {
 		return err
+	}
+	if renew && g.DryRun {
+		g.report(Event{Kind: Renewed, Key: g.rootName()})
 	}
 	streams := false
 	for _, o := range g.left {
@@ -44,7 +56,7 @@ func repairGroup(ctx context.Context, g *group) error {
 	if !streams {
 		return nil
 	}
-	return g.rebuildAll(ctx)
+	return g.eachBatch(ctx, func(ranges []Range) error { return g.rebuild(ctx, ranges) })
 }
 
 // reportLeft reports all that a group lacks.
@@ -54,6 +66,7 @@ func reportLeft(ctx context.Context, g *group) error {
 		rootLost = rootLost || page.RootLost
 		for _, o := range page.Objects {
 			streams = streams || o.Bytes > 0
+			g.unproven.report(o.Key, g.report)
 			if o.Root || len(o.Backups) > 0 {
 				g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups, Unreachable: o.Unreachable})
 			}
@@ -67,12 +80,13 @@ func reportLeft(ctx context.Context, g *group) error {
 		return err
 	}
 	return g.eachRangePage(ctx, func(ranges []Range) error {
-		lost := spans{kind: LostBytes, report: g.report}
+		lost := losses{group: g}
 		for i := range ranges {
-			lost.add(&ranges[i], ranges[i].From, ranges[i].To, "")
+			if err := lost.add(ctx, &ranges[i], ranges[i].From, ranges[i].To); err != nil {
+				return err
+			}
 		}
-		lost.flush()
-		return nil
+		return lost.flush(ctx)
 	})
 }
 
@@ -82,16 +96,22 @@ func (g *group) rootName() string { return fmt.Sprint("the checkpoint of group "
 // without it.
 func (g *group) reportUnlessRenewable(o Object) {
 	if len(o.Backups) > 0 {
+		g.unproven.report(o.Key, g.report)
 		g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups, Unreachable: o.Unreachable})
 	}
 }
 
 func (g *group) eachObjectPage(ctx context.Context, visit func(*ObjectPage) error) error {
-	for q := (Query{Group: g.id, Suspects: g.Suspects}); ; {
+	for q := (Query{Group: g.id, Suspects: g.Suspects, DryRun: g.DryRun}); ; {
 		page, err := g.cluster.Objects(ctx, q)
 		if err == nil {
 			for _, key := range page.Needed {
 				g.needed.Store(key, true)
+			}
+			for _, key := range page.Archived {
+				if _, known := g.archived.LoadOrStore(key, true); !known {
+					g.report(Event{Kind: Archived, Key: key})
+				}
 			}
 			err = visit(&page)
 		}
@@ -102,10 +122,8 @@ func (g *group) eachObjectPage(ctx context.Context, visit func(*ObjectPage) erro
 }
 
 // putBackAll puts back each object that has a whole copy. It lists again while it puts back objects
-// of backups, since those may name others.
-func (g *group) putBackAll(ctx context.Context) error {
-	g.tried, g.whole = make(map[string]bool), make(map[string]bool)
-	renew := false
+// of backups, since those may name others. It reports whether the root must be written anew.
+func (g *group) putBackAll(ctx context.Context) (renew bool, _ error) {
 	for again := true; again; {
 		again, renew, g.left = false, false, nil
 		err := g.eachObjectPage(ctx, func(page *ObjectPage) error {
@@ -121,13 +139,10 @@ func (g *group) putBackAll(ctx context.Context) error {
 			return err
 		})
 		if err != nil {
-			return err
+			return false, err
 		}
 	}
-	if renew && g.DryRun {
-		g.report(Event{Kind: Renewed, Key: g.rootName()})
-	}
-	return nil
+	return renew, nil
 }
 
 // putBackPage tries the objects of a page that were not tried before, and returns which those are.
@@ -161,14 +176,14 @@ func (g *group) putBack(ctx context.Context, f *finder, origin *search.Origin, o
 			continue
 		}
 		// The key of a backup's part is random, and the leader compares the part with its own note.
-		same := isPart(o.Key)
-		if err == nil && !same {
-			same, err = f.SameObject(ctx, i, origin, o.Key)
+		match, settled := search.Same, false
+		if err == nil && !isPart(o.Key) {
+			match, err = f.Match(ctx, i, origin, o.Key)
 		}
-		if err == nil && same {
-			same, err = g.offer(ctx, place, o, stored.Size)
+		if err == nil && match != search.Unrelated {
+			settled, err = g.offer(ctx, f.places, i, o, stored.Size, match)
 		}
-		if err != nil || same {
+		if err != nil || settled {
 			return err
 		}
 	}
@@ -180,15 +195,33 @@ func isPart(key string) bool {
 	return ok
 }
 
-// offer hands a copy to the cluster if it is intact, and reports whether that settles the object.
-func (g *group) offer(ctx context.Context, place search.Place, o Object, size int64) (settled bool, _ error) {
-	if err := g.memory.Acquire(ctx, size); err != nil {
+// offer hands the copy in one of the places to the cluster if it is intact and may be used, and
+// reports whether that settles the object.
+func (g *group) offer(ctx context.Context, places []search.Place, at int, o Object, size int64, match search.Match) (settled bool, _ error) {
+	place, memory := places[at], size
+	if match != search.Same {
+		memory = min(2*size, bytesAtOnce) // see hasRival
+	}
+	if err := g.memory.Acquire(ctx, memory); err != nil {
 		return false, err
 	}
-	defer g.memory.Release(size)
+	defer g.memory.Release(memory)
 	content, err := readIntact(ctx, place.Store, o.Key, size)
 	if content == nil {
 		return false, err
+	}
+	if place.Partial && len(o.Backups) == 0 && payloadSize(ctx, o.Key, content) != o.Bytes {
+		// The rest was deleted, and may have been erased. The needed bytes return as ranges.
+		return false, nil
+	}
+	if match != search.Same && !g.provenWhole(ctx, o.Key, content) {
+		if name := copyName(o.Key, content); !slices.Contains(g.Accept, name) {
+			rivals, err := hasRival(ctx, places, at, o.Key, content)
+			if err == nil {
+				g.unproven.add(Event{Kind: Acceptable, Key: o.Key, Source: place.Name, Copy: name, Rivals: rivals})
+			}
+			return false, err
+		}
 	}
 	outcome := Stored
 	if !g.DryRun {
@@ -217,20 +250,19 @@ func (g *group) offer(ctx context.Context, place search.Place, o Object, size in
 
 // readIntact returns an object, or nil if it is missing or damaged.
 func readIntact(ctx context.Context, store objstore.Store, key string, size int64) ([]byte, error) {
-	content := make([]byte, size)
 	var damage error
-	err := objstore.Confirm(key, func() ([]byte, bool, error) {
-		if _, err := store.Get(ctx, key, content, 0); err != nil {
-			return nil, false, err
-		}
+	content, err := objcheck.Load(ctx, store, key, size, func(content []byte) error {
 		if backup, group, ok := manifest.ParseBackupKey(key); ok {
 			_, damage = manifest.DecodeBackup(backup, group, content)
 		} else {
 			id, _ := coldobject.ParseAnyKey(key)
 			damage = coldobject.Verify(ctx, id, content)
 		}
-		return content, damage != nil, nil
+		return damage
 	})
+	if damage != nil && errors.Is(err, damage) {
+		return nil, ctx.Err()
+	}
 	if w, ok := store.(watched); ok && err != nil && damage != nil { // the responses keep differing
 		err = w.outcome(ctx, key, err)
 	}
@@ -241,6 +273,19 @@ func readIntact(ctx context.Context, store objstore.Store, key string, size int6
 		return nil, errors.Join(err, ctx.Err())
 	}
 	return content, nil
+}
+
+// payloadSize returns the number of bytes that an intact cold object has of streams and tables.
+func payloadSize(ctx context.Context, key string, content []byte) (size int64) {
+	id, _ := coldobject.ParseAnyKey(key)
+	index, err := coldobject.ReadIndex(ctx, coldobject.Memory(content), id, int64(len(content)))
+	if err != nil {
+		return -1
+	}
+	for _, e := range index.Entries() {
+		size += int64(e.To - e.From)
+	}
+	return size
 }
 
 // salvage moves what is readable in a damaged object, so that only the rest needs a copy.

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ const (
 var errMismatch = errors.New("the bytes contradict what the cluster knows of the stream")
 
 func (g *group) eachRangePage(ctx context.Context, visit func([]Range) error) error {
-	for q := (Query{Group: g.id, Suspects: g.Suspects}); ; {
+	for q := (Query{Group: g.id, Suspects: g.Suspects, DryRun: g.DryRun}); ; {
 		page, err := g.cluster.Ranges(ctx, q)
 		if err == nil {
 			for i := range page.Ranges {
@@ -38,19 +39,33 @@ func (g *group) eachRangePage(ctx context.Context, visit func([]Range) error) er
 	}
 }
 
-// rebuildAll replaces the ranges of the objects that have no whole copy.
-func (g *group) rebuildAll(ctx context.Context) error {
+// eachBatch visits the ranges of the lacking objects, as many at once as a search takes.
+func (g *group) eachBatch(ctx context.Context, visit func([]Range) error) error {
 	var batch []Range
 	err := g.eachRangePage(ctx, func(ranges []Range) (err error) {
 		if batch = append(batch, ranges...); len(batch) >= rangesAtOnce {
-			err, batch = g.rebuild(ctx, batch), nil
+			err, batch = visit(batch), nil
 		}
 		return err
 	})
 	if err != nil || len(batch) == 0 {
 		return err
 	}
-	return g.rebuild(ctx, batch)
+	return visit(batch)
+}
+
+// find visits each want once, even if the search starts over without a source.
+func (g *group) find(ctx context.Context, wants []search.Want, visit func(int, []search.Found) error) error {
+	next := 0
+	return g.sources.use(ctx, func(f *finder) error {
+		return f.Find(ctx, wants, g.cluster.ReadStream, func(i int, found []search.Found) error {
+			if i < next {
+				return nil
+			}
+			next = i + 1
+			return visit(i, found)
+		})
+	})
 }
 
 // rebuild searches for ranges, and hands over what it finds.
@@ -59,36 +74,28 @@ func (g *group) rebuild(ctx context.Context, ranges []Range) error {
 	for i := range ranges {
 		wants[i] = ranges[i].Want
 	}
-	b := &rebuilder{group: g, rebuilt: spans{kind: Rebuilt, report: g.report}, lost: spans{kind: LostBytes, report: g.report}}
-	take, next := b.take, 0
+	b := &rebuilder{group: g, rebuilt: spans{report: g.report}, lost: losses{group: g}}
+	take := b.take
 	if g.DryRun {
 		take, b.damaged = b.predict, make(map[string]bool)
 		for _, o := range g.left {
 			b.damaged[o.Key] = o.Damaged
 		}
 	}
-	err := g.sources.use(ctx, func(f *finder) error {
-		return f.Find(ctx, wants, g.cluster.ReadStream, func(i int, found []search.Found) error {
-			if i < next { // the search has started over
-				return nil
-			}
-			next = i + 1
-			return take(ctx, &ranges[i], found)
-		})
-	})
+	err := g.find(ctx, wants, func(i int, found []search.Found) error { return take(ctx, &ranges[i], found) })
 	if err == nil {
 		err = b.send(ctx)
 	}
 	b.rebuilt.flush()
-	b.lost.flush()
-	return err
+	return cmp.Or(err, b.lost.flush(ctx))
 }
 
 // rebuilder turns the results of one search into requests.
 type rebuilder struct {
 	*group
-	rebuilt, lost spans
-	damaged       map[string]bool // whether each object is damaged; set only in a dry run
+	rebuilt spans
+	lost    losses
+	damaged map[string]bool // whether each object is damaged; set only in a dry run
 
 	request []Replacement
 	origins []origin // origin of each replacement
@@ -99,6 +106,7 @@ type rebuilder struct {
 type origin struct {
 	in         *Range
 	place, key string
+	joined     bool
 }
 
 // take adds found bytes to the request, and sends that when it is full.
@@ -114,7 +122,7 @@ func (b *rebuilder) take(ctx context.Context, in *Range, found []search.Found) e
 					return err
 				}
 			}
-			b.request, b.origins, b.size = append(b.request, part), append(b.origins, origin{in, f.Place, f.Key}), b.size+part.Size()
+			b.request, b.origins, b.size = append(b.request, part), append(b.origins, origin{in, f.Place, f.Key, f.Joined}), b.size+part.Size()
 		}
 	}
 	return nil
@@ -135,7 +143,7 @@ func (b *rebuilder) send(ctx context.Context) error {
 		switch part, o := &b.request[i], b.origins[i]; outcome {
 		case Stored:
 			b.Progress.Bytes.Add(int64(len(part.Data)))
-			b.rebuilt.add(o.in, part.From, part.From+uint64(len(part.Data)), o.place)
+			b.rebuilt.add(o.in, part.From, part.From+uint64(len(part.Data)), o.place, o.joined)
 		case Mismatch:
 			b.report(Event{Kind: Rejected, Key: o.key, Source: o.place, Err: fmt.Errorf("%w %q", errMismatch, part.Name)})
 		}
@@ -155,7 +163,7 @@ func (b *rebuilder) predict(ctx context.Context, in *Range, found []search.Found
 			return err
 		}
 		b.Progress.Bytes.Add(int64(f.To - f.From))
-		b.rebuilt.add(in, f.From, f.To, f.Place)
+		b.rebuilt.add(in, f.From, f.To, f.Place, f.Joined)
 		at = f.To
 	}
 	return b.predictGap(ctx, in, at, in.To)
@@ -173,9 +181,12 @@ func (b *rebuilder) predictGap(ctx context.Context, in *Range, from, to uint64) 
 		}
 		switch {
 		case err == nil:
-			b.rebuilt.add(in, from, end, "the damaged object")
+			b.rebuilt.add(in, from, end, "the damaged object", false)
 		case errors.Is(err, objstore.ErrNotFound):
-			b.lost.add(in, from, end, "")
+			b.unproven.report(in.Key, b.report)
+			if err := b.lost.add(ctx, in, from, end); err != nil {
+				return err
+			}
 		default:
 			return err
 		}
@@ -184,20 +195,18 @@ func (b *rebuilder) predictGap(ctx context.Context, in *Range, from, to uint64) 
 	return nil
 }
 
-// spans reports parts of streams, and joins adjacent ones.
+// spans reports rebuilt parts of streams, and joins adjacent ones.
 type spans struct {
-	kind   Kind
 	report func(Event)
 
 	pending Event
 	id, end uint64
 }
 
-func (s *spans) add(in *Range, from, to uint64, source string) {
-	if e := &s.pending; e.Span.Name != string(in.Name) || s.id != in.ID || s.end != from || e.Source != source ||
-		e.Unreachable != in.Unreachable {
+func (s *spans) add(in *Range, from, to uint64, source string, joined bool) {
+	if e := &s.pending; e.Span.Name != string(in.Name) || s.id != in.ID || s.end != from || e.Source != source || e.Joined != joined {
 		s.flush()
-		*e = Event{Kind: s.kind, Key: in.Key, Source: source, Unreachable: in.Unreachable, Span: Span{Name: string(in.Name), From: in.offsetAt(from)}}
+		*e = Event{Kind: Rebuilt, Key: in.Key, Source: source, Joined: joined, Span: Span{Name: string(in.Name), From: in.offsetAt(from)}}
 	}
 	s.pending.Span.To, s.id, s.end = in.offsetAt(to), in.ID, to
 	s.pending.Bytes += int64(to - from)

@@ -38,6 +38,8 @@ type Options struct {
 	Open func(context.Context, Description) []Source
 	// Suspects are keys of objects that may be damaged although the cluster does not know it.
 	Suspects []string
+	// Accept names copies under reusable keys that need no proof, by their Event.Copy.
+	Accept []string
 	// DryRun reads and verifies the copies, and reports what they would repair.
 	DryRun bool
 	// Report gets each event, one at a time. Losses and sources come last.
@@ -58,11 +60,13 @@ type Progress struct {
 // run is one call of Run.
 type run struct {
 	Options
-	cluster Cluster
-	memory  *semaphore.Weighted
-	sources *sources
-	sought  sync.Map // the keys of the objects that had no whole copy
-	needed  sync.Map // the suspects that a group needs
+	cluster  Cluster
+	memory   *semaphore.Weighted
+	sources  *sources
+	sought   sync.Map // the keys of the objects that had no whole copy
+	needed   sync.Map // the suspects that a group needs
+	archived sync.Map // the keys that have been reported as archived
+	unproven unprovenCopies
 	reporter
 }
 

@@ -30,6 +30,7 @@ const streamBytes = 3 * coldobject.BlockSize
 type lost struct {
 	repair.Range
 	data, content []byte
+	live          int64
 	replaced      [streamBytes / coldobject.BlockSize]bool
 }
 
@@ -45,12 +46,15 @@ type cluster struct {
 	fail     func(call int) error
 	forgets  bool // the cluster acknowledges objects, and still lacks them
 	finished error
-	sized    bool // the cluster knows the sizes of its objects
+	sized    bool     // the cluster knows the sizes of its objects
+	first    uint64   // the number of the first object
+	backups  []string // those that need the objects
+	accept   []string
 	refuses  bool // the cluster finds that no copy fits
 }
 
 func newCluster(t *testing.T, objects int) *cluster {
-	c := &cluster{t: t, objects: make(map[string]*lost), fail: func(int) error { return nil }}
+	c := &cluster{t: t, first: stream.FirstRandomCounter, objects: make(map[string]*lost), fail: func(int) error { return nil }}
 	for i := range objects {
 		c.lose(i)
 	}
@@ -58,13 +62,13 @@ func newCluster(t *testing.T, objects int) *cluster {
 }
 
 func (c *cluster) lose(i int) {
-	id, name, data := coldobject.Of(0, uint64(i+1)), stream.Name(fmt.Sprint("v1/s", i)), bytes.Repeat([]byte{byte('a' + i)}, streamBytes)
+	id, name, data := coldobject.Of(0, c.first+uint64(i)), stream.Name(fmt.Sprint("v1/s", i)), bytes.Repeat([]byte{byte('a' + i)}, streamBytes)
 	built, err := coldobject.Build(nil, id, []coldobject.Range{{Name: name, ID: 7, To: streamBytes, Parts: [][]byte{data}, Ends: []uint64{streamBytes}}})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	want := search.Stream{Name: name, ID: 7, Tail: streamBytes}.Want(0, streamBytes, id, 0)
-	c.objects[id.Key()] = &lost{Range: repair.Range{Want: want, Key: id.Key(), FromOffset: "first", ToOffset: "last"}, data: data, content: bytes.Join(built.Parts, nil)}
+	c.objects[id.Key()] = &lost{Range: repair.Range{Want: want, Key: id.Key(), FromOffset: "first", ToOffset: "last"}, live: streamBytes, data: data, content: bytes.Join(built.Parts, nil)}
 }
 
 // copies returns a store with the lost objects. If block is not negative, that block of each is
@@ -118,7 +122,7 @@ func (c *cluster) Finish(context.Context) error {
 func (c *cluster) Objects(_ context.Context, q repair.Query) (p repair.ObjectPage, err error) {
 	err = c.call(func() {
 		p.Next = c.page(q.After, func(o *lost) {
-			lacking := repair.Object{Key: o.Key, Bytes: 1}
+			lacking := repair.Object{Key: o.Key, Bytes: o.live, Backups: c.backups}
 			if c.sized {
 				lacking.Size = int64(len(o.content))
 			}
@@ -190,7 +194,7 @@ type result struct {
 
 func (c *cluster) run(dryRun bool, sources ...repair.Source) (r result) {
 	r.Summary, r.err = repair.Run(c.t.Context(), c, repair.Options{
-		DryRun: dryRun, Open: func(context.Context, repair.Description) []repair.Source { return sources },
+		Accept: c.accept, DryRun: dryRun, Open: func(context.Context, repair.Description) []repair.Source { return sources },
 		Report: func(e repair.Event) { r.events = append(r.events, e) },
 	})
 	return r
@@ -272,7 +276,7 @@ func (d denied) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 func TestAFailingSourceIsReportedAndTheOthersAreUsed(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		r := c.run(false, repair.Source{Name: "closed", Err: errDenied}, own("unlisted", denied{Store: c.copies(-1)}),
-			own("partly", denied{c.copies(-1), coldobject.Of(0, 2).Key()}))
+			own("partly", denied{c.copies(-1), coldobject.Of(0, c.first+1).Key()}))
 		want := repair.Summary{Objects: 2, LostBytes: streamBytes, Unread: 3}
 		if got := fmt.Sprint(r.of(repair.NotSearched), r.of(repair.Searched)); r.Summary != want || got != "[closed unlisted] [partly]" {
 			t.Errorf("%+v and %s, want %+v", r.Summary, got, want)
@@ -280,7 +284,7 @@ func TestAFailingSourceIsReportedAndTheOthersAreUsed(t *testing.T) {
 	})
 }
 
-func TestCopiesNeedProof(t *testing.T) {
+func TestARandomKeyIsProofOnlyInTheClustersOwnPrefix(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		newest, older := c.copies(-1), c.copies(-1)
 		for store, owner := range map[*dirstore.Store]string{newest: "ours", older: "theirs"} {
@@ -290,11 +294,156 @@ func TestCopiesNeedProof(t *testing.T) {
 		}
 		reused := own("the versions of a reused prefix", newest, older)
 		reused.Versions = true
-		r := c.run(false, reused, own("another's store", older), repair.Source{Name: "unknown", Stores: []objstore.Store{c.copies(-1)}})
-		if want := (repair.Summary{LostBytes: streamBytes}); r.Summary != want {
-			t.Errorf("%+v, want %+v", r.Summary, want)
+		if r := c.run(false, repair.Source{Name: "another's store", Stores: []objstore.Store{older}}); r.Summary != (repair.Summary{LostBytes: streamBytes}) {
+			t.Errorf("from another store: %+v", r.Summary)
+		}
+		if r := c.run(false, reused); r.Summary != (repair.Summary{Objects: 1}) {
+			t.Errorf("from old versions: %+v", r.Summary)
 		}
 	})
+}
+
+// asRelease06 replaces the lost objects with one whose key is reusable, and returns a store with
+// that and one with another history's.
+func (c *cluster) asRelease06() (ours, theirs objstore.Store, o *lost) {
+	clear(c.objects)
+	c.first = 0
+	c.lose(1)
+	o, theirs = c.objects[coldobject.Of(0, 1).Key()], c.copies(-1)
+	other, err := coldobject.Build(nil, o.Object, []coldobject.Range{{Name: o.Name, ID: 7, To: streamBytes, Parts: [][]byte{make([]byte, streamBytes)}, Ends: []uint64{streamBytes}}})
+	if err == nil {
+		err = theirs.Put(c.t.Context(), o.Key, other.Parts...)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return c.copies(-1), theirs, o
+}
+
+func (r result) acceptable() []repair.Event {
+	return slices.DeleteFunc(slices.Clone(r.events), func(e repair.Event) bool { return e.Kind != repair.Acceptable })
+}
+
+func TestACopyUnderAReusableKeyNeedsConsent(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, c *cluster) {
+		ours, theirs, _ := c.asRelease06()
+		var name string
+		for _, dryRun := range []bool{true, false} {
+			r := c.run(dryRun, own("a", ours, ours))
+			copies := r.acceptable()
+			if r.Summary != (repair.Summary{LostBytes: streamBytes}) || len(copies) != 1 || copies[0].Rivals || !repair.IsCopyName(copies[0].Copy) {
+				t.Fatalf("dry run %v: %+v, %+v", dryRun, r.Summary, copies)
+			}
+			name = copies[0].Copy
+		}
+		if copies := c.run(false, own("a", theirs, ours)).acceptable(); len(copies) != 2 || !copies[0].Rivals || !copies[1].Rivals {
+			t.Errorf("two histories: %+v", copies)
+		}
+		c.accept = []string{name}
+		if r := c.run(false, own("a", theirs, ours)); r.err != nil || r.Objects != 1 || len(r.acceptable()) > 0 {
+			t.Errorf("with consent: %+v, %v", r.Summary, r.err)
+		}
+	})
+}
+
+func TestADamagedObjectIsARivalIfAnIntactBlockDiffers(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, c *cluster) {
+		ours, theirs, o := c.asRelease06()
+		flipped, truncated := c.copies(0), c.copies(-1)
+		if err := truncated.Put(t.Context(), o.Key, o.content[:2*coldobject.BlockSize]); err != nil {
+			t.Fatal(err)
+		}
+		for name, damaged := range map[string]objstore.Store{"flipped": flipped, "truncated": truncated} {
+			for old, want := range map[objstore.Store]bool{ours: false, theirs: true} {
+				copies := c.run(false, own("the store", damaged), own("its old versions", old)).acceptable()
+				if len(copies) != 1 || copies[0].Rivals != want {
+					t.Errorf("%s: %+v, want Rivals %v", name, copies, want)
+				}
+			}
+		}
+	})
+}
+
+func TestTheReportSaysWhereAppendsAreJoined(t *testing.T) {
+	for name, test := range map[string]struct{ json, index, want bool }{
+		"no index":                  {want: true},
+		"another copy has an index": {index: true},
+		"messages show their ends":  {json: true},
+	} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			o, store := c.objects[coldobject.Of(0, c.first).Key()], c.copies(-1)
+			if err := store.Put(t.Context(), o.Key, o.content[:len(o.content)-1]); err != nil {
+				t.Fatal(err)
+			}
+			o.JSON = test.json
+			sources := []repair.Source{{Name: "cache", Stores: []objstore.Store{store}, Own: true, Cache: true}}
+			if test.index {
+				sources = append(sources, own("damaged", c.copies(1)))
+			}
+			for _, dryRun := range []bool{true, false} {
+				r := c.run(dryRun, sources...)
+				joined := slices.ContainsFunc(r.events, func(e repair.Event) bool { return e.Joined })
+				if r.err != nil || r.Bytes != streamBytes || joined != test.want {
+					t.Errorf("%s, dry run %v: %v, %+v", name, dryRun, r.err, r.events)
+				}
+			}
+		})
+	}
+}
+
+func TestTheDigestProvesAWholeCopyForABackup(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, c *cluster) {
+		ours, theirs, o := c.asRelease06()
+		m := stream.NewMachine(0)
+		m.Apply(&stream.Command{Op: stream.OpCreate, Name: o.Name, ContentType: stream.DefaultContentType, Expiry: stream.Forever()}, nil)
+		m.Apply(&stream.Command{Op: stream.OpAppend, Name: o.Name, ContentType: stream.DefaultContentType, Data: o.data}, nil)
+		state := m.Freeze()
+		defer state.Release()
+		info, _ := state.Info(o.Name)
+		o.Digest, c.backups = search.NewStream(nil, 0, &info).Digest, []string{"b"}
+		if r := c.run(false, own("a", theirs, ours)); r.err != nil || r.Summary != (repair.Summary{Objects: 1}) {
+			t.Errorf("%+v, %v", r.Summary, r.err)
+		}
+	})
+}
+
+func TestOnlyNeededBytesReturnFromACache(t *testing.T) {
+	for name, test := range map[string]struct {
+		live    int64
+		backups []string
+		want    repair.Summary
+	}{
+		"all are live":      {streamBytes, nil, repair.Summary{Objects: 1}},
+		"some are deleted":  {1, nil, repair.Summary{Bytes: streamBytes}},
+		"a backup has them": {1, []string{"b"}, repair.Summary{Objects: 1}},
+	} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			cache := own("cache", c.copies(-1))
+			cache.Cache, c.backups, c.objects[coldobject.Of(0, c.first).Key()].live = true, test.backups, test.live
+			if r := c.run(false, cache); r.err != nil || r.Summary != test.want {
+				t.Errorf("%s: %+v, %v", name, r.Summary, r.err)
+			}
+		})
+	}
+}
+
+func TestTheCachesOfRelease08AreNotSearched(t *testing.T) {
+	inS3 := objstore.Location{URL: "s3://bucket"}
+	for want, d := range map[string]repair.Description{
+		"[the cache of node 2]":    {Store: inS3, Caches: []string{"1"}, HiddenCaches: []string{"2"}},
+		"[the cache of each node]": {Store: inS3},
+		"[]":                       {},
+	} {
+		var got []string
+		for _, s := range repair.CachesOf(nil, d) {
+			if s.Err != nil {
+				got = append(got, s.Name)
+			}
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%v, want %s", got, want)
+		}
+	}
 }
 
 // After a rollback, release 0.6 used keys again. The stream has no digest that would refute the
@@ -303,9 +452,10 @@ func TestNoRangeIsTakenFromAnotherObjectOfTheSameKey(t *testing.T) {
 	for _, sameSize := range []bool{false, true} {
 		inBubble(t, 1, func(t *testing.T, c *cluster) {
 			c.sized, c.refuses = true, sameSize
-			id, store := coldobject.Of(0, 1), c.copies(-1)
+			_, store, o := c.asRelease06()
+			id := o.Object
 			ranges := []coldobject.Range{{
-				Name: "v1/s0", ID: 7, To: streamBytes, Parts: [][]byte{bytes.Repeat([]byte("x"), streamBytes)}, Ends: []uint64{streamBytes},
+				Name: o.Name, ID: 7, To: streamBytes, Parts: [][]byte{bytes.Repeat([]byte("x"), streamBytes)}, Ends: []uint64{streamBytes},
 			}}
 			if !sameSize {
 				ranges = append(ranges, coldobject.Range{Name: "v1/z", ID: 8, To: 1, Parts: [][]byte{{'z'}}, Ends: []uint64{1}})

@@ -6,12 +6,12 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"ursula/core/base/iolock"
 	"ursula/core/cold/coldobject"
-	"ursula/core/cold/manifest"
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
 )
@@ -22,7 +22,9 @@ type Source struct {
 	Stores []objstore.Store // never written to
 	// Versions says that the objects are from different times. There is a store for each version of
 	// a key.
-	Versions    bool
+	Versions bool
+	// Cache says that the store is a node's cache, whose objects may have holes.
+	Cache       bool
 	Own         bool              // see search.Place
 	SameCluster bool              // see search.Place
 	Replicas    []*search.Replica // see search.Place
@@ -32,7 +34,28 @@ type Source struct {
 // maxFailures is the number of failed reads in a row after which a source is given up.
 const maxFailures = 16
 
-var errUnreachable = errors.New("it does not answer")
+var (
+	errUnreachable = errors.New("it does not answer")
+	errHiddenCache = errors.New("release 0.8 does not let a repair read it")
+)
+
+// CachesOf returns the nodes' caches as sources. They belong after the stores, whose copies are
+// whole.
+func CachesOf(c Cluster, d Description) (all []Source) {
+	for _, node := range d.Caches {
+		store := StoreOf(c, &Copy{Node: node, Store: objstore.Location{URL: CacheURL}})
+		all = append(all, Source{Name: cacheName(node), Stores: []objstore.Store{store}, Own: true, Cache: true})
+	}
+	for _, node := range d.HiddenCaches {
+		all = append(all, Source{Name: cacheName(node), Err: errHiddenCache})
+	}
+	if d.Store.Shared() && len(d.Caches) == 0 { // the node that answers knows of no caches
+		all = append(all, Source{Name: "the cache of each node", Err: errHiddenCache})
+	}
+	return all
+}
+
+func cacheName(node string) string { return "the cache of " + strings.TrimSpace("node "+node) }
 
 // sources are the Sources of a run.
 type sources struct {
@@ -104,33 +127,7 @@ func (s *sources) open(ctx context.Context) {
 			}
 			return false
 		})
-		each.vet(ctx, s.cluster.Identity)
 		s.all = append(s.all, each)
-	}
-}
-
-// vet ends the trust in a source that another cluster has used too, as after the reuse of a prefix.
-// Among old versions, an identity or a root then says nothing about an object, so they are hidden.
-func (s *source) vet(ctx context.Context, own manifest.StoreIdentity) {
-	foreign := func(store objstore.Store) bool {
-		documents, ok := store.(objstore.Conditional)
-		if !ok { // a node has checked what it reads
-			return false
-		}
-		id, err := manifest.ReadIdentity(ctx, documents)
-		if errors.Is(err, objstore.ErrUnavailable) {
-			s.fail(err, true)
-		}
-		return err == nil && own.Store != "" && id.Store != own.Store
-	}
-	if s.givenUp || !s.Own && !s.Versions || !slices.ContainsFunc(s.Stores, foreign) {
-		return
-	}
-	s.Own, s.Stores = false, slices.Clone(s.Stores)
-	for i, store := range s.Stores {
-		if s.Versions {
-			s.Stores[i] = onlyObjects{store}
-		}
 	}
 }
 
@@ -154,6 +151,7 @@ func (s *sources) finder() *finder {
 				Own:         each.Own,
 				SameCluster: each.SameCluster,
 				Replicas:    each.Replicas,
+				Partial:     each.Cache,
 				Mixed:       each.Versions,
 				Namesake:    w.isNamesake,
 				Unproven:    func() { each.unproven.Store(true) },
@@ -258,33 +256,6 @@ func (w watched) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 				w.source.fail(err, true)
 			}
 			if !yield(o, err) {
-				return
-			}
-		}
-	}
-}
-
-// onlyObjects is a store without its documents.
-type onlyObjects struct{ objstore.Store }
-
-func (s onlyObjects) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
-	if _, ok := coldobject.ParseAnyKey(key); !ok {
-		return 0, objstore.ErrNotFound
-	}
-	return s.Store.Get(ctx, key, dst, offset)
-}
-
-func (s onlyObjects) Stat(ctx context.Context, key string) (objstore.Object, error) {
-	if _, ok := coldobject.ParseAnyKey(key); !ok {
-		return objstore.Object{}, objstore.ErrNotFound
-	}
-	return s.Store.Stat(ctx, key)
-}
-
-func (s onlyObjects) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
-	return func(yield func(objstore.Object, error) bool) {
-		for o, err := range s.Store.List(ctx, prefix) {
-			if _, ok := coldobject.ParseAnyKey(o.Key); (ok || err != nil) && !yield(o, err) {
 				return
 			}
 		}

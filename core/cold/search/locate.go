@@ -41,7 +41,34 @@ func (q *query) locate(ctx context.Context) error {
 		}
 		t.claims = append(t.claims, t.claimsOf(&witness{extents: t.extents}, byObject, interval{0, t.Tail}, ByKey)...)
 	}
+	q.infer()
 	return nil
+}
+
+// infer notes the ranges that the objects without an index have if they are those of the state.
+// Their record ends are unknown, unless a proven copy in another place has its index.
+func (q *query) infer() {
+	payloads := make(map[coldobject.ID]uint64)
+	for _, t := range q.targets {
+		for _, x := range t.extents {
+			payloads[x.object] = max(payloads[x.object], x.offset+x.to-x.from)
+		}
+	}
+	for _, t := range q.targets {
+		for _, x := range t.extents {
+			for _, place := range q.places {
+				key := objectKey{place, x.object}
+				if _, ok := q.unindexed.Load(key); !ok {
+					continue
+				}
+				entry, joined := coldobject.Entry{Name: t.Name, ID: t.ID, From: x.from, To: x.to, Offset: x.offset}, !t.JSON
+				if i := slices.IndexFunc(t.claims, func(c claim) bool { return c.in.matches(x) && c.interval == x.interval }); i >= 0 {
+					entry, joined = t.claims[i].in.entry.After(x.from).Before(x.to), false
+				}
+				t.inferred = append(t.inferred, &stored{key, entry, payloads[x.object], joined})
+			}
+		}
+	}
 }
 
 // scan reads the indexes of all other objects.
@@ -105,10 +132,10 @@ func (t *target) claimsOf(w *witness, byObject map[coldobject.ID][]*stored, with
 		for _, s := range byObject[x.object] {
 			c := claim{x.clip(within).clip(s.interval()), s, proof}
 			switch {
-			case c.empty() || !s.matches(x) || s.contested || s.place.otherLeader(t.Origin, s.id):
+			case c.empty() || !s.matches(x) || s.place.doubtful(t.Origin, s.id):
 			case s.place == w.place:
 				claims = append(claims, c)
-			case s.place.sameObject(t.Origin, s.id) && (w.place == nil || w.ours && t.Origin.leader(leadershipOf(s.id)) != ""):
+			case s.place.match(t.Origin, s.id) == Same && (w.place == nil || w.ours && t.Origin.leader(leadershipOf(s.id)) != ""):
 				c.proof = ByKey
 				claims = append(claims, c)
 			}

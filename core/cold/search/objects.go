@@ -30,9 +30,9 @@ type objectKey struct {
 // stored is a range of a wanted incarnation in an object. Nothing says yet which history it is of.
 type stored struct {
 	objectKey
-	entry     coldobject.Entry
-	payload   uint64 // payload size of the object, in bytes
-	contested bool   // see survey.contested
+	entry   coldobject.Entry
+	payload uint64 // payload size of the object, in bytes; without an index, the wanted part
+	joined  bool   // see Found.Joined
 }
 
 func (s *stored) interval() interval { return interval{s.entry.From, s.entry.To} }
@@ -57,6 +57,9 @@ func (q *query) readIndex(ctx context.Context, key objectKey) (ranges []*stored,
 	}
 	index, err := coldobject.ReadIndex(ctx, objstore.Source{Store: key.place.Store, Key: key.id.Key()}, key.id, size)
 	if manifest.IsLost(err) {
+		if key.place.Partial {
+			q.unindexed.Store(key, true)
+		}
 		return nil, nil
 	} else if err != nil {
 		return nil, key.place.wrap(err)
@@ -64,11 +67,7 @@ func (q *query) readIndex(ctx context.Context, key objectKey) (ranges []*stored,
 	payload := payloadOf(index.Entries())
 	for _, e := range index.Entries() {
 		if q.target(e.Name, e.ID) != nil {
-			contested, err := key.place.contested(ctx, key.id, key.id.Key())
-			if err != nil {
-				return nil, err
-			}
-			ranges = append(ranges, &stored{key, e.After(e.From), payload, contested})
+			ranges = append(ranges, &stored{objectKey: key, entry: e.After(e.From), payload: payload})
 		}
 	}
 	return ranges, nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"ursula/core/base/lru"
 	"ursula/core/cold/coldobject"
@@ -33,23 +34,22 @@ func New(places ...Place) *Search {
 }
 
 func (s *Search) survey(ctx context.Context, place int) (*survey, error) {
-	return s.surveys[place].get(ctx, func() (*survey, error) { return takeSurvey(ctx, place, s.places) })
+	return s.surveys[place].get(ctx, func() (*survey, error) { return takeSurvey(ctx, place, s.places[place]) })
 }
 
-// SameObject reports whether the object under a key in a place, by its index in the list, is the
-// one that a state of the origin refers to by that key. The key may be private. The caller must
-// still check that it exists, and verify its checksums.
-func (s *Search) SameObject(ctx context.Context, place int, origin *Origin, key string) (bool, error) {
+// Match says whether the object under a key in a place, by its index in the list, is the one that a
+// state of the origin refers to by that key. The key may be private. The caller must still check
+// that it exists, and verify its checksums.
+func (s *Search) Match(ctx context.Context, place int, origin *Origin, key string) (Match, error) {
 	id, ok := coldobject.ParseAnyKey(key)
 	if !ok {
-		return false, nil
+		return Unrelated, nil
 	}
 	found, err := s.survey(ctx, place)
-	if err != nil || !found.sameObject(origin, id) {
-		return false, err
+	if err != nil {
+		return Unrelated, err
 	}
-	contested, err := found.contested(ctx, id, key)
-	return err == nil && !contested, err
+	return found.match(origin, id), nil
 }
 
 // Find calls visit once for each want, in their order and one call at a time, with the parts that
@@ -91,6 +91,8 @@ type query struct {
 	indexed map[objectKey]bool // the objects whose indexes locate has read
 	memory  int                // memory used by the targets' ranges
 	scanned *once[struct{}]
+
+	unindexed sync.Map // the objectKeys in Partial places whose index cannot be read
 }
 
 // target is a stream with wanted bytes.
@@ -104,9 +106,10 @@ type target struct {
 	unflushed []unflushed
 	located   []*stored // ranges in the objects that the state or a witness names
 	scanned   []*stored // ranges in all other objects, set by query.scan
+	inferred  []*stored // ranges in objects without an index, set by query.infer
 	claims    []claim   // claims about the located ranges
 
-	first, second *once[*verdict] // digest verdicts, without and with the scanned ranges
+	first, second, third *once[*verdict] // digest verdicts, with ever more ranges
 }
 
 // claim says that a part of a stored range has the wanted bytes.
@@ -123,7 +126,7 @@ func newQuery(wants []Want, read ReadFunc) (*query, error) {
 		w := &wants[i]
 		t := q.target(w.Name, w.ID)
 		if t == nil {
-			t = &target{Stream: w.Stream, hasDigest: w.Digest != nil, first: newOnce[*verdict](), second: newOnce[*verdict]()}
+			t = &target{Stream: w.Stream, hasDigest: w.Digest != nil, first: newOnce[*verdict](), second: newOnce[*verdict](), third: newOnce[*verdict]()}
 			var err error
 			if t.digest, err = stream.ResumeDigest(w.Digest, w.JSON); t.hasDigest && err != nil {
 				return nil, fmt.Errorf("%w: stream %q: %w", ErrWant, w.Name, err)
@@ -185,14 +188,30 @@ func (q *query) find(ctx context.Context, w *Want) ([]Found, error) {
 	if err == nil {
 		err = r.take(ctx, second.claims, ByDigest)
 	}
-	if err == nil {
-		proven := slices.Concat(first.claims, second.claims)
-		if !first.refuted && !second.refuted {
-			proven = slices.Concat(proven, t.claims)
-		}
-		r.noteUnproven(all, proven)
+	if err != nil {
+		return nil, err
 	}
-	return r.sorted(), err
+	proven, refuted := slices.Concat(first.claims, second.claims), first.refuted || second.refuted
+	if !refuted {
+		proven = slices.Concat(proven, t.claims)
+	}
+	if len(r.missing) > 0 && len(t.inferred) > 0 { // last, since they may lack the record ends
+		all = slices.Concat(all, t.inferred)
+		byKey := t.claimsOf(&witness{extents: t.extents}, groupByObject(t.inferred), interval{0, t.Tail}, ByKey)
+		third, err := t.third.get(ctx, func() (*verdict, error) { return q.checkDigest(ctx, t, all, slices.Concat(t.claims, byKey)) })
+		if err != nil {
+			return nil, err
+		}
+		if refuted || third.refuted {
+			byKey = nil
+		}
+		proven = slices.Concat(proven, third.claims, byKey)
+		if err := errors.Join(r.take(ctx, third.claims, ByDigest), r.take(ctx, byKey, ByKey)); err != nil {
+			return nil, err
+		}
+	}
+	r.noteUnproven(all, proven)
+	return r.sorted(), nil
 }
 
 // noteUnproven tells the places that have missing bytes without a proof. Missing bytes with one are
@@ -238,7 +257,7 @@ func (r *result) read(ctx context.Context, c claim, all interval) error {
 		} else if data == nil {
 			continue
 		}
-		next := Found{From: at.from, Proof: c.proof, Place: c.in.place.Name, Key: c.in.id.Key()}
+		next := Found{From: at.from, Joined: c.in.joined, Proof: c.proof, Place: c.in.place.Name, Key: c.in.id.Key()}
 		if n := len(r.found); n == 0 || !r.found[n-1].precedes(&next) {
 			r.found = append(r.found, next)
 		}
@@ -250,7 +269,7 @@ func (r *result) read(ctx context.Context, c claim, all interval) error {
 }
 
 func (f *Found) precedes(next *Found) bool {
-	return f.To == next.From && f.Proof == next.Proof && f.Place == next.Place && f.Key == next.Key
+	return f.To == next.From && f.Proof == next.Proof && f.Place == next.Place && f.Key == next.Key && f.Joined == next.Joined
 }
 
 func (r *result) sorted() []Found {

@@ -204,7 +204,9 @@ func TestIntactBlocksOfDamagedCopiesAreJoined(t *testing.T) {
 	h.expect(name, "100-65636 key, 65636-131172 key, 131172-200100 key", second, third)
 }
 
-func TestSameObject(t *testing.T) {
+func TestWhatAKeyProves(t *testing.T) {
+	const no, maybe, same = search.Unrelated, search.Plausible, search.Same
+	wants := map[uint64][]search.Match{counted: {same, maybe, no, no, no, no, no, same, maybe}, random: {same, same, same, same, no, same, no, same, same}}
 	for _, first := range []uint64{counted, random} {
 		h := begin(t, "ours", "leader", first).add(name, a).flush()
 		identified, own := h.copy(nil), h.copy(onlyObjects)
@@ -213,10 +215,12 @@ func TestSameObject(t *testing.T) {
 		rolledBack.Own = true
 		disk := h.copy(onlyObjects)
 		disk.SameCluster = true
-		s := search.New(h.backUp().copy(nil), own, identified, disk, h.copy(onlyObjects), rolledBack, begin(t, "other", "theirs", first).copy(nil))
+		trusted, mixed := own, h.backUp().copy(nil)
+		trusted.Trusted, mixed.Mixed = true, true
+		s := search.New(h.copy(nil), own, identified, disk, h.copy(onlyObjects), rolledBack, begin(t, "other", "theirs", first).copy(nil), trusted, mixed)
 		w := h.wants(name)[0]
-		for place, want := range []bool{true, true, first == random, first == random, false, false, false} {
-			if got, err := s.SameObject(t.Context(), place, w.Origin, w.Object.PrivateKey()); got != want || err != nil {
+		for place, want := range wants[first] {
+			if got, err := s.Match(t.Context(), place, w.Origin, w.Object.PrivateKey()); got != want || err != nil {
 				t.Errorf("%s in place %d: %v, %v", w.Object.Key(), place, got, err)
 			}
 		}
@@ -288,7 +292,7 @@ func TestAWantSurvivesJSON(t *testing.T) {
 
 // Release 0.6 has written a key before and after a rollback. The trim leaves the digest without the
 // first bytes.
-func TestAKeyWithSeveralContentsProvesNothing(t *testing.T) {
+func TestAReusableKeyProvesNothingAmongOldVersions(t *testing.T) {
 	history := func(last string) *history {
 		h := begin(t, "ours", "leader", counted).add(name, a).flush()
 		return h.add(name, last).trim(100).backUp()
@@ -305,16 +309,46 @@ func TestAKeyWithSeveralContentsProvesNothing(t *testing.T) {
 		p.Own, p.Mixed = true, true
 		return p
 	}
-	for withBackup, proven := range map[bool]string{false: "100-200 key", true: "100-200 lineage"} {
-		h.expect(name, proven, version(good, withBackup))
-		h.expect(name, proven, version(good, withBackup), version(good, false), version(good[:50], false), version(nil, false))
-		places := []search.Place{version(other, withBackup), version(good, false)}
-		h.expect(name, "", places...)
-		if same, err := search.New(places...).SameObject(t.Context(), 0, h.wants(name)[0].Origin, key); same || err != nil {
-			t.Errorf("SameObject = %v, %v", same, err)
-		}
+	for _, withBackup := range []bool{false, true} {
+		h.expect(name, "", version(other, withBackup))
+		h.expect(name, "", version(other, withBackup), version(good, false))
 	}
+	unmixed := version(good, true)
+	unmixed.Mixed = false
+	h.expect(name, "100-200 lineage", unmixed)
 	h.expect(name, "100-200 digest", version(other, false), version(good, false), h.copy(func(k string) bool { return k == first }))
+}
+
+func TestBlocksWithoutAnIndexNeedARandomKeyOrTheDigest(t *testing.T) {
+	const block = coldobject.BlockSize
+	long := strings.Repeat("0123456789", 20_000)
+	// cached returns a cache that has the first n bytes of the only object.
+	cached := func(h *history, n int) search.Place {
+		key := h.wants(name)[0].Object.Key()
+		data, _, err := h.store.Read(t.Context(), key, 1<<20)
+		must(t, err)
+		p := search.Place{Store: newStore(t), Own: true, Partial: true}
+		must(t, p.Store.Put(t.Context(), key, data[:n]))
+		return p
+	}
+	const two, all = 2 * (block + 8), 200_000 + 4*8
+	for first, want := range map[uint64]string{random: "0-131072 key", counted: ""} {
+		h := begin(t, "ours", "leader", first).add(name, long).flush()
+		other := begin(t, "ours", "leader", first).add(name, "x"+long[1:]).flush()
+		h.ends[name] = nil
+		h.expect(name, want, cached(h, two))
+		h.expect(name, "0-200000 digest", cached(h, all))
+		h.expect(name, "", cached(other, all))
+	}
+
+	// Another copy has the index, and so the record ends.
+	h := ours(t).add(name, a, long).flush()
+	key, damaged := h.wants(name)[0].Object.Key(), h.copy(nil)
+	data, _, err := h.store.Read(t.Context(), key, 1<<20)
+	must(t, err)
+	data[50]++
+	must(t, damaged.Store.Put(t.Context(), key, data))
+	h.expect(name, "0-65536 digest, 65536-200100 key", cached(h, two), damaged)
 }
 
 // disk returns a copy of the history's data directory.

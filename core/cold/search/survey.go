@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
@@ -27,9 +26,6 @@ type survey struct {
 	checkpoints []*checkpoint
 	leaders     map[leadership][]string // the IDs of the spans that its checkpoints name
 	reader      *coldobject.Reader
-	// rivals lists, for a Mixed place, the other places that may have an object of the state.
-	rivals   []objstore.Store
-	contests sync.Map // see contested
 }
 
 // listed is an object with its stored size.
@@ -43,14 +39,8 @@ type listed struct {
 type checkpoint = manifest.Root
 
 // takeSurvey lists a place, and reads its identity, roots and backups.
-func takeSurvey(ctx context.Context, number int, places []Place) (*survey, error) {
-	place := places[number]
+func takeSurvey(ctx context.Context, number int, place Place) (*survey, error) {
 	s := &survey{Place: place, number: number, leaders: make(map[leadership][]string), reader: coldobject.NewReader()}
-	for i, other := range places {
-		if place.Mixed && i != number && (other.Own || other.Name == place.Name) {
-			s.rivals = append(s.rivals, other.Store)
-		}
-	}
 	for _, r := range place.Replicas {
 		s.noteLeaders(r.Group, r.Lineage)
 	}
@@ -130,12 +120,8 @@ func SharesLog(ctx context.Context, store objstore.Store, root manifest.Root, or
 // recallLineage gives a backup's root the lineage from its metadata entries if it has none, as up
 // to release 0.7.
 func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
-	if len(root.Lineage) > 0 || root.Applied == 0 {
+	if len(root.Lineage) > 0 || root.Applied == 0 || s.Mixed && ReusableKey(coldobject.ID{Object: root.Metadata}) {
 		return nil
-	}
-	id := coldobject.ID{Group: root.Group, Object: root.Metadata}
-	if contested, err := s.contested(ctx, id, id.PrivateKey()); contested || err != nil {
-		return err
 	}
 	metadata, err := cold.ReadMetadata(ctx, s.Store, root)
 	if manifest.IsLost(err) {
@@ -204,15 +190,23 @@ func (s *survey) size(ctx context.Context, id coldobject.ID) (int64, error) {
 	return 0, nil
 }
 
-// otherLeader reports whether an object may be by another leader than the origin's for its term.
-// Two leaders that count from random numbers use different keys, so a place may know both.
+// otherLeader reports whether the place gives a reason to think that an object is by another leader
+// than the origin's for its term. Two leaders that count from random numbers use different keys, so
+// a place may know both.
 func (s *survey) otherLeader(o *Origin, id coldobject.ID) bool {
 	of := leadershipOf(id)
 	ours, theirs := o.leader(of), s.leaders[of]
-	if s.Namesake != nil && !hasRandomNumber(id) && s.Namesake(id.Key()) {
-		return true
+	foreign := ours != "" && len(theirs) > 0 && !slices.Contains(theirs, ours)
+	if !ReusableKey(id) {
+		return foreign && !s.Own
 	}
-	return ours != "" && len(theirs) > 0 && !slices.Contains(theirs, ours) || len(theirs) > 1 && !hasRandomNumber(id)
+	return foreign || len(theirs) > 1 || s.Namesake != nil && s.Namesake(id.Key())
+}
+
+// doubtful reports whether an object may be another one than the place's own checkpoints mean by
+// its key, or than the origin does.
+func (s *survey) doubtful(o *Origin, id coldobject.ID) bool {
+	return s.Mixed && ReusableKey(id) || s.otherLeader(o, id)
 }
 
 // sameLeader reports whether the place knows the origin's leader for the term of an object, and no
@@ -222,21 +216,28 @@ func (s *survey) sameLeader(o *Origin, id coldobject.ID) bool {
 	return slices.Equal(s.leaders[of], []string{o.leader(of)})
 }
 
-// sameObject reports whether the place's object with an ID is the one that the origin means by it.
-func (s *survey) sameObject(o *Origin, id coldobject.ID) bool {
+// match says whether the place's object with an ID is the one that the origin means by it.
+func (s *survey) match(o *Origin, id coldobject.ID) Match {
+	sameLeader := s.sameLeader(o, id)
 	switch {
 	case s.otherLeader(o, id):
-		return false
-	case s.Own, s.sameLeader(o, id):
-		return true
+	case !ReusableKey(id):
+		if s.Own || sameLeader || o != nil && (s.SameCluster || s.id.Store != "" && (s.id.Store == o.Store || s.id.Store == o.Parent)) {
+			return Same
+		}
+	case s.Trusted, sameLeader && !s.Mixed:
+		return Same
+	case s.Own, sameLeader:
+		return Plausible
 	}
-	return o != nil && hasRandomNumber(id) &&
-		(s.SameCluster || s.id.Store != "" && (s.id.Store == o.Store || s.id.Store == o.Parent))
+	return Unrelated
 }
 
-// hasRandomNumber reports whether an object's leadership has begun to count at a random number. Up
-// to release 0.6 it began at 0.
-func hasRandomNumber(id coldobject.ID) bool { return id.Object%(1<<stream.ObjectTermShift) >= 1<<22 }
+// ReusableKey reports whether another history may have used the key of an object, as after a
+// rollback. Up to release 0.6, each leadership began to count at 0.
+func ReusableKey(id coldobject.ID) bool {
+	return id.Object%(1<<stream.ObjectTermShift) < stream.FirstRandomCounter
+}
 
 // conditional lets package manifest read the documents of any store.
 func conditional(s objstore.Store) objstore.Conditional {

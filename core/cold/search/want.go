@@ -75,14 +75,19 @@ type Place struct {
 	// Own says that the cluster itself has used the store: it is its current or a former store,
 	// their old versions, or a node's directory. Such a place needs no identity.
 	Own bool
+	// Trusted says that even a reusable key is proof in this Own place, as it is for every read.
+	// Recovery sets it for the stores that the state was running on.
+	Trusted bool
+	// Partial says that an object may have holes, as in a cache. Without its index, its blocks are
+	// used where the state has the wanted bytes.
+	Partial bool
 	// SameCluster says that the place is in a data directory of the cluster, or in a copy of one.
 	// Such a store has no identity, and this takes its place.
 	SameCluster bool
 	// Replicas are the states in the data directory that has the store.
 	Replicas []*Replica
 	// Mixed says that the objects are from different times, as old versions are, so that its
-	// checkpoints may mean others. The places with the other versions of its keys have the same
-	// Name.
+	// checkpoints may mean others under a reusable key.
 	Mixed bool
 	// Namesake, if set, reports whether the caller has found that the object under a key is not the
 	// one that the state means.
@@ -91,6 +96,16 @@ type Place struct {
 	// positions, for lack of a proof.
 	Unproven func()
 }
+
+// Match says what a key proves of the object that a place has under it.
+type Match int
+
+// The matches.
+const (
+	Unrelated Match = iota // nothing
+	Plausible              // the key is reusable, and nothing else speaks against the object
+	Same                   // it is the object that the state means
+)
 
 // Proof says why found bytes are the wanted ones.
 type Proof string
@@ -109,7 +124,8 @@ const (
 type Found struct {
 	From, To uint64
 	Data     []byte
-	Ends     []uint64 // the positions in (From, To] at which records end, ascending
+	Ends     []uint64 // the positions in (From, To] at which records are known to end, ascending
+	Joined   bool     // the ends of appends are lost, because no copy has an index
 	Proof    Proof
 	Place    string // see Place.Name
 	Key      string // key of the object that had the bytes

@@ -109,11 +109,6 @@ func (q *query) readEntries(ctx context.Context, s *survey, b *tableBlock) (entr
 			return nil, err
 		}
 	}
-	if id := (coldobject.ID{Group: b.group, Object: b.block.Object}); len(entries) > 0 {
-		if contested, err := s.contested(ctx, id, id.Key()); contested || err != nil {
-			return nil, err
-		}
-	}
 	return entries, nil
 }
 
@@ -121,7 +116,7 @@ func (q *query) addEntry(s *survey, b *tableBlock, e stream.Entry) {
 	info := e.Info()
 	if t := q.target(info.Name, info.ID); t != nil && t.is(&info) {
 		sharesLog := slices.ContainsFunc(b.of, t.Origin.sharesLog) &&
-			!s.otherLeader(t.Origin, coldobject.ID{Group: b.group, Object: b.block.Object})
+			!s.doubtful(t.Origin, coldobject.ID{Group: b.group, Object: b.block.Object})
 		t.addWitness(s, b.group, &info, e.Flushed(), sharesLog)
 	}
 }

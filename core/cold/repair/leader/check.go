@@ -6,19 +6,20 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
-// condition is the state of a stored object.
-type condition int
+// condition is the result of a check that a repair can act on.
+type condition = objcheck.Result
 
 const (
-	intact condition = iota
-	missing
-	damaged
+	intact  = objcheck.Intact
+	missing = objcheck.Missing
+	damaged = objcheck.Damaged
 	// unreachable means that only a member which does not answer may have a good copy. A repair
 	// does not wait for it, because a second proven copy does no harm.
-	unreachable
+	unreachable = objcheck.Unreachable
 )
 
 // readStep is how many bytes of an object's payload one request reads.
@@ -34,15 +35,6 @@ type stored struct {
 func (n *Node) open(key string) stored {
 	id, _ := coldobject.ParseAnyKey(key)
 	return stored{objstore.Source{Store: n.options.Objects, Key: key}, id, coldobject.NewReader()}
-}
-
-func (s stored) index(ctx context.Context) (*coldobject.Index, error) {
-	objstore.Forget(s.source.Store, s.source.Key)
-	object, err := s.source.Store.Stat(ctx, s.source.Key)
-	if err != nil {
-		return nil, err
-	}
-	return coldobject.ReadIndex(objstore.ReadOnce(ctx), s.source, s.id, object.Size)
 }
 
 func (s stored) read(ctx context.Context, from, to uint64) ([][]byte, error) {
@@ -78,34 +70,24 @@ func (s stored) eachReadable(ctx context.Context, from, to uint64, visit func(at
 
 // check reads a whole object. An error means that its condition is unknown.
 func (n *Node) check(ctx context.Context, key string) (condition, error) {
-	objstore.Forget(n.options.Objects, key)
-	_, err := cold.Damage{Key: key, Anywhere: true}.Check(ctx, n.options.Objects)
-	switch {
-	case errors.Is(err, objstore.ErrNotFound):
-		return missing, nil
-	case errors.Is(err, objstore.ErrNoCopyInReach):
-		return unreachable, nil
-	case cold.IsLost(err):
-		return damaged, nil
-	}
-	return intact, err
+	_, _, err := objcheck.Whole(ctx, n.options.Objects, key)
+	return conditionAfter(err)
 }
 
-// probe checks only whether an object exists, on any member and in any store. A read would not do:
-// a file that was removed stays readable while it is open.
+// probe checks only whether an object exists, on any member and in any store.
 func (n *Node) probe(ctx context.Context, key string) (condition, error) {
-	objstore.Forget(n.options.Objects, key)
-	object, err := n.options.Objects.Stat(ctx, key)
-	if err == nil && object.Size == 0 { // another member may have a better copy
-		object, err = n.options.Objects.Stat(objstore.Reread(ctx), key)
-	}
-	switch {
-	case errors.Is(err, objstore.ErrNotFound):
-		return missing, nil
-	case errors.Is(err, objstore.ErrNoCopyInReach):
-		return unreachable, nil
-	case err == nil && object.Size == 0:
-		return damaged, nil
+	return conditionAfter(objcheck.Exists(ctx, n.options.Objects, key))
+}
+
+// probeReadable is like probe, but fails for an archived object.
+func (n *Node) probeReadable(ctx context.Context, key string) (condition, error) {
+	return conditionAfter(objcheck.Probe(ctx, n.options.Objects, key))
+}
+
+// conditionAfter returns the result of a check, or its error if that allows no repair.
+func conditionAfter(err error) (condition, error) {
+	if c := objcheck.Of(err); c.Lost() || errors.Is(err, objstore.ErrNoCopyInReach) {
+		return c, nil
 	}
 	return intact, err
 }

@@ -31,6 +31,10 @@ type Options struct {
 	Documents objstore.Conditional // nil without a manifest
 	// Damage returns the part of the list of damage that is in this node's replicas.
 	Damage func() []cold.DamageNote
+	// Record adds proven damage to the list; see audit.Auditor.Record. It may be nil.
+	Record func(context.Context, []cold.DamageNote) error
+	// Archived returns the keys that this node has found archived. It may be nil.
+	Archived func() []string
 	// Origin returns the origin of a group's state, with those of the groups that it was split
 	// from. If it is nil, only the group's own lineage counts.
 	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
@@ -58,6 +62,9 @@ func New(o Options) *Node {
 	}
 	if o.Damage == nil {
 		o.Damage = func() []cold.DamageNote { return nil }
+	}
+	if o.Archived == nil {
+		o.Archived = func() []string { return nil }
 	}
 	return &Node{options: o, surveys: make(map[uint32]*survey)}
 }

@@ -21,7 +21,10 @@ func (n *Node) Objects(ctx context.Context, q repair.Query) (repair.ObjectPage, 
 	if err != nil {
 		return repair.ObjectPage{}, err
 	}
-	page := repair.ObjectPage{Objects: []repair.Object{}, RootLost: s.rootLost, Needed: s.needed}
+	page := repair.ObjectPage{Objects: []repair.Object{}, RootLost: s.needs.RootLost, Needed: s.needed}
+	if q.After == "" {
+		page.Archived = s.archived[:min(len(s.archived), pageSize)]
+	}
 	first, _ := slices.BinarySearch(s.keys, q.After)
 	keys := s.keys[first:]
 	if len(keys) > pageSize {

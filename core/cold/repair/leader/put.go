@@ -59,33 +59,24 @@ func (n *Node) Recovered(ctx context.Context, key string) error {
 	return n.options.Flusher.Recovered(ctx, key)
 }
 
-// needs reports whether a group's state, root or backups need an object that is missing or damaged.
+// needs reports whether a group's state, root or backups need an object.
 func (n *Node) needs(ctx context.Context, g cold.Group, key string) (bool, error) {
-	if id, ok := coldobject.ParseKey(key); ok && g.Refers(id.In(g.ID())) {
+	if cold.StreamsNeed(g, key) {
 		return true, nil
 	}
-	kept := func(s *survey) bool {
-		o := s.lacking[key]
-		return o.Root || slices.ContainsFunc(g.Backups(), func(b cold.BackupNote) bool { return !b.Gone && slices.Contains(o.Backups, b.Name) })
+	var earlier *cold.Needs
+	if s := n.last(g); s != nil {
+		if earlier = s.needs; earlier.Of(key).Any() {
+			return true, nil
+		}
 	}
-	if s := n.last(g); s != nil && kept(s) {
-		return true, nil
-	}
-	s, err := n.survey(ctx, g, []string{key})
-	return err == nil && kept(s), err
-}
-
-// content is an object in memory.
-type content []byte
-
-// ReadAt implements coldobject.Source.
-func (c content) ReadAt(_ context.Context, dst []byte, offset int64) (int, error) {
-	return bytes.NewReader(c).ReadAt(dst, offset)
+	needs, err := cold.ReadNeeds(ctx, n.options.Objects, n.options.Documents, g, earlier)
+	return err == nil && needs.Of(key).Any(), err
 }
 
 // checkFit refuses a copy unless it has the size, and each of the ranges, that a group's state
 // knows of the object. It also refuses one that a stream's digest refutes.
-func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied content) error {
+func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied coldobject.Memory) error {
 	state, object := g.Freeze(), id.In(g.ID())
 	defer state.Release()
 	if size := state.ObjectSize(object); size != 0 && size != int64(len(copied)) {
@@ -115,7 +106,7 @@ func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied conten
 // checkDigests compares a copy with each digest that covers only bytes in it. Up to release 0.6,
 // another history may have used the same key for an object that differs only in its bytes. Other
 // digests would need reads from the store.
-func checkDigests(ctx context.Context, id coldobject.ID, object uint64, copied content, index *coldobject.Index, streams []*stream.Stored) error {
+func checkDigests(ctx context.Context, id coldobject.ID, object uint64, copied coldobject.Memory, index *coldobject.Index, streams []*stream.Stored) error {
 	var size uint64
 	for _, e := range index.Entries() {
 		size = max(size, e.Offset+e.To-e.From)

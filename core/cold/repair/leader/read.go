@@ -25,19 +25,20 @@ func (n *Node) Read(ctx context.Context, r repair.Read) (repair.Part, error) {
 
 // ReadFrom reads a part of a cold object or of a backup's part from a store, past its caches.
 func ReadFrom(ctx context.Context, store objstore.Store, r repair.Read) (repair.Part, error) {
+	ctx = objstore.Unreported(ctx)
 	if _, ok := coldobject.ParseAnyKey(r.Key); !ok && !manifest.IsBackupKey(r.Key) {
 		return repair.Part{}, refuse("%q is not the key of a cold object or of a backup's part", r.Key)
 	}
 	if r.Offset < 0 || r.Length < 0 || r.Length > repair.MaxRead {
 		return repair.Part{}, refuse("a read has no negative offset, and 0 to %d bytes", repair.MaxRead)
 	}
-	objstore.Forget(store, r.Key)
+	ctx = objstore.Direct(ctx)
 	object, err := store.Stat(ctx, r.Key)
 	if err != nil || r.Length == 0 || r.Offset >= object.Size {
 		return repair.Part{Size: object.Size}, err
 	}
 	data := make([]byte, min(int64(r.Length), object.Size-r.Offset))
-	read, err := store.Get(objstore.ReadOnce(ctx), r.Key, data, r.Offset)
+	read, err := store.Get(ctx, r.Key, data, r.Offset)
 	if err != nil && err != io.EOF {
 		return repair.Part{}, err
 	}
@@ -46,6 +47,7 @@ func ReadFrom(ctx context.Context, store objstore.Store, r repair.Read) (repair.
 
 // ReadStream implements repair.Cluster.
 func (n *Node) ReadStream(ctx context.Context, s *search.Stream, from, to uint64) (data []byte, err error) {
+	ctx = objstore.Unreported(ctx)
 	if to < from || to-from > search.MaxRead {
 		return nil, refuse("a read of a stream has 0 to %d bytes", search.MaxRead)
 	}
@@ -68,7 +70,7 @@ func (n *Node) ReadStream(ctx context.Context, s *search.Stream, from, to uint64
 		if at := span.Cold; at != nil {
 			parts, err = n.open(coldobject.At(*at).Key()).read(ctx, at.Offset, at.Offset+span.To-span.From)
 		}
-		if span.Inherited != nil || cold.IsLost(err) || errors.Is(err, objstore.ErrNoCopyInReach) {
+		if span.Inherited != nil || cold.IsLost(err) || errors.Is(err, objstore.ErrNoCopyInReach) || errors.Is(err, objstore.ErrArchived) {
 			return nil, gone
 		} else if err != nil {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/repair"
 	"ursula/core/stream"
 )
@@ -113,7 +114,7 @@ func (m *mover) indexOf(ctx context.Context, object uint64) (*coldobject.Index, 
 	if known || m.conditions[object] != damaged {
 		return index, nil
 	}
-	index, err := m.open(m.key(object)).index(ctx)
+	index, err := objcheck.Index(ctx, m.options.Objects, m.key(object))
 	if err != nil && !cold.IsLost(err) {
 		return nil, err
 	}

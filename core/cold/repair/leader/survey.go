@@ -11,8 +11,8 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
-	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/repair"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -27,13 +27,15 @@ const (
 )
 
 // survey has what a group lacked at one time, in about 200 bytes for each such object. It is
-// immutable. What it lists may have come back since, or may no longer be needed.
+// immutable, and kept only for the later pages of its query: the next survey starts from the list
+// of damage. What it lists may have come back since, or may no longer be needed.
 type survey struct {
 	term     uint64
 	keys     []string // sorted
 	lacking  map[string]repair.Object
 	needed   []string // keys of the query's suspects that are needed
-	rootLost bool
+	needs    *cold.Needs
+	archived []string // needed, and not among lacking
 	expiry   *time.Timer
 }
 
@@ -78,8 +80,45 @@ func (n *Node) surveyFor(ctx context.Context, q repair.Query) (cold.Group, *surv
 	if s := n.last(g); s != nil && q.After != "" {
 		return g, s, nil
 	}
+	if q.DryRun {
+		ctx = objstore.Unreported(ctx)
+	}
 	s, err := n.survey(ctx, g, q.Suspects)
+	if err == nil && !q.DryRun {
+		err = n.record(ctx, g, s)
+	}
+	if err == nil {
+		n.keep(g.ID(), s)
+	}
 	return g, s, err
+}
+
+// record adds the objects that a survey has proven lost to the list of damage. A backup's part is
+// not a cold object, and each survey and listing of backups reads it anyway.
+func (n *Node) record(ctx context.Context, g cold.Group, s *survey) error {
+	if n.options.Record == nil || len(s.keys) == 0 {
+		return nil
+	}
+	// An object may have been deleted rightly during the survey.
+	needs, err := cold.ReadNeeds(ctx, n.options.Objects, n.options.Documents, g, s.needs)
+	if err != nil {
+		return err
+	}
+	var notes []cold.DamageNote
+	for _, key := range s.keys {
+		o, need, d := s.lacking[key], needs.Of(key), cold.Damage{Key: key}
+		if o.Unreachable || !need.Any() {
+			continue
+		}
+		if d.Anywhere = o.Damaged; o.Damaged {
+			// With the place of the damage, a recheck takes one request.
+			if at, err := d.Check(ctx, n.options.Objects); cold.IsLost(err) {
+				d = at
+			}
+		}
+		notes = append(notes, cold.DamageNote{Damage: d, Group: g.ID(), BackupOnly: need.BackupOnly()})
+	}
+	return n.options.Record(ctx, notes)
 }
 
 // surveyor makes one survey.
@@ -87,7 +126,7 @@ type surveyor struct {
 	*Node
 	group    cold.Group
 	found    *survey
-	needed   map[string]repair.Object
+	sizes    map[string]int64 // of all needed objects, by key; 0 if the state does not know it
 	suspects map[string]bool
 }
 
@@ -97,7 +136,7 @@ type surveyor struct {
 func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*survey, error) {
 	v := surveyor{
 		Node: n, group: g, found: &survey{term: g.Term(), lacking: make(map[string]repair.Object)},
-		needed: make(map[string]repair.Object), suspects: make(map[string]bool),
+		sizes: make(map[string]int64), suspects: make(map[string]bool),
 	}
 	for _, key := range suspects {
 		v.suspects[key], v.suspects[coldobject.PrivatePrefix+key] = true, true
@@ -105,18 +144,19 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 	for _, note := range n.options.Damage() {
 		v.suspects[note.Key] = v.suspects[note.Key] || !note.Missing()
 	}
-	if last := n.last(g); last != nil { // nothing else may know of the damage that it has found
-		for key, o := range last.lacking {
-			v.suspects[key] = v.suspects[key] || o.Damaged || o.Unreachable
-		}
-	}
 	state := g.Freeze()
-	state.EachObject(func(object uint64, live stream.Live) {
-		v.need(coldobject.Of(g.ID(), object).Key(), func(o *repair.Object) { o.Size, o.Bytes = state.ObjectSize(object), live.Bytes })
+	state.EachObject(func(object uint64, _ stream.Live) {
+		v.sizes[coldobject.Of(g.ID(), object).Key()] = state.ObjectSize(object)
 	})
 	state.Release()
-	if n.options.Documents != nil {
-		if err := errors.Join(v.addRoot(ctx), v.addBackups(ctx)); err != nil {
+	needs, err := cold.ReadNeeds(ctx, n.options.Objects, n.options.Documents, g, nil)
+	if err != nil {
+		return nil, err
+	}
+	v.found.needs = needs
+	v.add(needs.RootKeys...)
+	for _, part := range needs.Parts {
+		if err := v.addPart(ctx, part); err != nil {
 			return nil, err
 		}
 	}
@@ -124,51 +164,20 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 		return nil, err
 	}
 	for _, key := range suspects {
-		if v.needed[key].Key != "" || v.needed[coldobject.PrivatePrefix+key].Key != "" {
+		if needs.Of(key).Any() || needs.Of(coldobject.PrivatePrefix+key).Any() {
 			v.found.needed = append(v.found.needed, key)
 		}
 	}
 	v.found.keys = slices.Sorted(maps.Keys(v.found.lacking))
-	n.keep(g.ID(), v.found)
 	return v.found, nil
 }
 
-func (v *surveyor) need(key string, describe func(*repair.Object)) {
-	o := v.needed[key]
-	o.Key = key
-	describe(&o)
-	v.needed[key] = o
-}
-
-func (v *surveyor) addRoot(ctx context.Context) error {
-	root, err := manifest.ReadRoot(ctx, v.options.Documents, v.group.ID())
-	if v.found.rootLost = manifest.IsLost(err); v.found.rootLost {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	for _, key := range root.Keys() {
-		v.need(key, func(o *repair.Object) { o.Root = true })
-	}
-	return nil
-}
-
-func (v *surveyor) addBackups(ctx context.Context) error {
-	for _, note := range v.group.Backups() {
-		if note.To == 0 || note.Gone {
-			continue
-		}
-		part, err := manifest.ReadBackup(ctx, v.options.Documents, note.BackupID, v.group.ID())
-		if err == nil {
-			err = v.addPart(ctx, note.Name, &part.Root)
-		} else if manifest.IsLost(err) {
-			err = v.addLostPart(ctx, note, !errors.Is(err, objstore.ErrNotFound))
-		}
-		if err != nil {
-			return err
+func (v *surveyor) add(keys ...string) {
+	for _, key := range keys {
+		if _, known := v.sizes[key]; !known {
+			v.sizes[key] = 0
 		}
 	}
-	return nil
 }
 
 func (v *surveyor) addLostPart(ctx context.Context, note cold.BackupNote, exists bool) error {
@@ -186,25 +195,20 @@ func (v *surveyor) addLostPart(ctx context.Context, note cold.BackupNote, exists
 	return nil
 }
 
-// addPart adds what a backup's part needs. If a table is lost, the objects that the tables name are
-// unknown.
-func (v *surveyor) addPart(ctx context.Context, backup string, root *manifest.Root) error {
-	keys := root.Keys()
-	objects, err := deletion.StreamObjects(ctx, v.options.Objects, root)
-	if err != nil && !manifest.IsLost(err) {
-		return err
+// addPart adds what a backup's part needs.
+func (v *surveyor) addPart(ctx context.Context, part cold.PartNeeds) error {
+	if part.Lost != nil {
+		return v.addLostPart(ctx, part.BackupNote, !errors.Is(part.Lost, objstore.ErrNotFound))
 	}
-	for _, key := range keys {
-		if id, _ := coldobject.ParseAnyKey(key); err != nil || key == id.PrivateKey() {
+	for _, key := range part.Keys {
+		if id, _ := coldobject.ParseAnyKey(key); part.TablesLost || key == id.PrivateKey() {
 			// Nothing has read an object with a private key.
 			v.suspects[key] = true
 		}
 	}
-	for _, object := range objects {
-		keys = append(keys, coldobject.Of(root.Group, object).Key())
-	}
-	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
-		v.need(key, func(o *repair.Object) { o.Backups = append(o.Backups, backup) })
+	v.add(part.Keys...)
+	for _, object := range part.Objects {
+		v.add(coldobject.Of(v.group.ID(), object).Key())
 	}
 	return nil
 }
@@ -215,25 +219,28 @@ func (v *surveyor) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, key := range v.options.Archived() { // some archives do not show in listings
+		delete(listed, key)
+	}
 	var unlisted, suspects []string
-	for _, key := range slices.Sorted(maps.Keys(v.needed)) {
+	for _, key := range slices.Sorted(maps.Keys(v.sizes)) {
 		switch size, ok := listed[key]; {
-		case v.suspects[key], ok && (size == 0 || size != v.needed[key].Size && v.needed[key].Size != 0):
+		case v.suspects[key], ok && (size == 0 || size != v.sizes[key] && v.sizes[key] != 0):
 			suspects = append(suspects, key)
 		case !ok:
 			unlisted = append(unlisted, key)
 		}
 	}
-	if err := v.examine(ctx, unlisted, parallelProbes, v.probe); err != nil {
+	if err := v.examine(ctx, unlisted, parallelProbes, v.probeReadable); err != nil {
 		return err
 	}
 	return v.examine(ctx, suspects, parallelChecks, v.check)
 }
 
-// list returns the sizes of the needed objects that the store lists.
+// list returns the sizes of the needed objects that the store lists, unless as archived.
 func (v *surveyor) list(ctx context.Context) (map[string]int64, error) {
 	prefixes, listed := make(map[string]bool), make(map[string]int64)
-	for key := range v.needed {
+	for key := range v.sizes {
 		id, _ := coldobject.ParseAnyKey(key)
 		if key == id.PrivateKey() {
 			prefixes[coldobject.PrivatePrefix+coldobject.Prefix(id.Group)] = true
@@ -246,7 +253,7 @@ func (v *surveyor) list(ctx context.Context) (map[string]int64, error) {
 			if err != nil {
 				return nil, err
 			}
-			if _, needed := v.needed[object.Key]; needed {
+			if _, needed := v.sizes[object.Key]; needed && !object.Archived {
 				listed[object.Key] = object.Size
 			}
 		}
@@ -260,7 +267,9 @@ func (v *surveyor) examine(ctx context.Context, keys []string, parallel int, rea
 	all.SetLimit(parallel)
 	for i := 0; i < len(keys) && running.Err() == nil; i++ {
 		all.Go(func() (err error) {
-			conditions[i], err = read(running, keys[i])
+			if conditions[i], err = read(running, keys[i]); objcheck.Of(err) == objcheck.Archived {
+				conditions[i], err = objcheck.Archived, nil
+			}
 			return err
 		})
 	}
@@ -268,7 +277,11 @@ func (v *surveyor) examine(ctx context.Context, keys []string, parallel int, rea
 		return err
 	}
 	for i, key := range keys {
-		if o := v.needed[key]; conditions[i] != intact {
+		if conditions[i] == objcheck.Archived {
+			v.found.archived = append(v.found.archived, key)
+		} else if conditions[i] != intact {
+			need := v.found.needs.Of(key)
+			o := repair.Object{Key: key, Size: v.sizes[key], Root: need.Root, Backups: need.Backups}
 			o.Damaged, o.Unreachable = conditions[i] == damaged, conditions[i] == unreachable
 			v.found.lacking[key] = o
 		}

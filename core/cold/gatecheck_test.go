@@ -298,7 +298,7 @@ func TestGateCountsOnlyCompleteBackups(t *testing.T) {
 	})
 }
 
-func TestGateInspectsAnIdleGroup(t *testing.T) {
+func TestGateChecksAnIdleGroup(t *testing.T) {
 	inWorlds(t, []string{"no backups"}, func(t *testing.T, w *world, _ string) {
 		key := w.stored(t, "v1/a")
 		w.restartWith(t, w.store, time.Hour)
@@ -339,7 +339,7 @@ func (s slowListing) List(ctx context.Context, prefix string) iter.Seq2[objstore
 }
 
 func TestGateTakesNoDeletedBackupForDamaged(t *testing.T) {
-	inWorlds(t, []string{"during an inspection"}, func(t *testing.T, w *world, _ string) {
+	inWorlds(t, []string{"during a gate check"}, func(t *testing.T, w *world, _ string) {
 		w.stored(t, "v1/a")
 		w.restartWith(t, slowListing{w.store}, testInterval)
 		pass(3 * testGrace)

@@ -13,24 +13,24 @@ import (
 	"ursula/core/stream"
 )
 
-// maxExamined is the maximum number of objects that one background task examines.
-const maxExamined = 64
+// maxScanned is the maximum number of objects that one job scans.
+const maxScanned = 64
 
-// examination holds the progress and results of the search of a group's cold objects for deleted
+// erasureScan holds the progress and results of the search of a group's cold objects for deleted
 // bytes, so that compaction can remove them. It runs once a day, and normally covers a subset of
 // the objects (see erasureSchedule).
-type examination struct {
-	day   int64    // day of the last examination, in days since 1970; 0 before the first
-	term  uint64   // term in which the last examination began
-	left  []uint64 // objects still to examine today
+type erasureScan struct {
+	day   int64    // day of the last erasure scan, in days since 1970; 0 before the first
+	term  uint64   // term in which the last erasure scan began
+	left  []uint64 // objects still to scan today
 	marks compaction.Marks
 	// failed are the objects whose reads have failed without proof of damage. They are left out
 	// until the other work is done.
 	failed []uint64
-	missed outage // the next examination also covers the windows that began in it
-	all    bool   // the next examination covers all objects, not only that day's subset
-	// clean means that the examination is done, and compaction has no readable stale object left to
-	// copy live bytes from.
+	missed outage // the next erasure scan also covers the windows that began in it
+	all    bool   // the next erasure scan covers all objects, not only that day's subset
+	// clean means that the erasure scan is done, and compaction has no readable stale object left
+	// to copy live bytes from.
 	clean bool
 }
 
@@ -39,20 +39,20 @@ type examination struct {
 type outage struct{ from, to int64 }
 
 // due reports whether a new search of the group's objects for deleted bytes should start. That is
-// the case if a new day has begun since the last search, or after examineAll or examineMissed. The
+// the case if a new day has begun since the last search, or after scanAll or scanMissed. The
 // first search does not depend on this method; it starts with the group's first compaction.
-func (e *examination) due(now time.Time) bool {
+func (e *erasureScan) due(now time.Time) bool {
 	return e.all || e.missed != outage{} || e.day != 0 && e.day != dayOf(now)
 }
 
-// examineMissed is like examineAll, for the objects whose windows began during an outage.
-func (r *replica) examineMissed(o outage) {
-	r.compaction.examination.missed, r.compaction.due = o, time.Time{}
+// scanMissed is like scanAll, for the objects whose windows began during an outage.
+func (r *replica) scanMissed(o outage) {
+	r.compaction.erasureScan.missed, r.compaction.due = o, time.Time{}
 }
 
-// examineAll schedules a search for deleted bytes in all of the group's objects. The search starts
+// scanAll schedules a search for deleted bytes in all of the group's objects. The search starts
 // as soon as this node leads the group.
-func (r *replica) examineAll() { r.compaction.examination.all, r.compaction.due = true, time.Time{} }
+func (r *replica) scanAll() { r.compaction.erasureScan.all, r.compaction.due = true, time.Time{} }
 
 // tables returns the cold objects that hold the tables of the group's latest checkpoint. It returns
 // nil if this node has not claimed the root that describes that checkpoint (see rootClaimer).
@@ -63,9 +63,9 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// firstDay returns the day on which the oldest window began that the given day's examination
+// firstDay returns the day on which the oldest window began that the given day's erasure scan
 // covers.
-func (e *examination) firstDay(s erasureSchedule, day int64, term uint64) int64 {
+func (e *erasureScan) firstDay(s erasureSchedule, day int64, term uint64) int64 {
 	first := day - s.window + 1
 	if e.day != 0 && e.term == term {
 		// No other leader has covered the days in between, on which the store may have failed.
@@ -78,9 +78,9 @@ func (e *examination) firstDay(s erasureSchedule, day int64, term uint64) int64 
 	return first
 }
 
-// beginExamination selects the objects to search for deleted bytes today, unless that is done.
-func (r *replica) beginExamination(s erasureSchedule, now time.Time, state *stream.Snapshot) {
-	e, day, term := &r.compaction.examination, dayOf(now), r.Term()
+// beginErasureScan selects the objects to search for deleted bytes today, unless that is done.
+func (r *replica) beginErasureScan(s erasureSchedule, now time.Time, state *stream.Snapshot) {
+	e, day, term := &r.compaction.erasureScan, dayOf(now), r.Term()
 	if day == e.day && !e.due(now) {
 		return
 	}
@@ -103,20 +103,20 @@ func (r *replica) beginExamination(s erasureSchedule, now time.Time, state *stre
 }
 
 // postpone leaves an object out, because it cannot be read now.
-func (e *examination) postpone(object uint64) {
+func (e *erasureScan) postpone(object uint64) {
 	e.failed = append(e.failed, object)
 	e.left = slices.DeleteFunc(e.left, func(other uint64) bool { return other == object })
 }
 
 // retry requeues the postponed objects, and reports whether there were any.
-func (e *examination) retry() bool {
+func (e *erasureScan) retry() bool {
 	failed := len(e.failed) > 0
 	e.left, e.failed = slices.Compact(slices.Sorted(slices.Values(append(e.left, e.failed...)))), nil
 	return failed
 }
 
 // planning returns the marks for a compaction's plan, which must skip the postponed objects.
-func (e *examination) planning() compaction.Marks {
+func (e *erasureScan) planning() compaction.Marks {
 	marks := e.marks
 	marks.Unreadable = maps.Clone(marks.Unreadable)
 	for _, object := range e.failed {
@@ -125,18 +125,19 @@ func (e *examination) planning() compaction.Marks {
 	return marks
 }
 
-// examine starts a background task that checks the next batch of objects, and records which of them
-// are stale. An object is stale if it holds deleted or trimmed bytes, or if it holds a table that
-// the root no longer references.
-func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
+// scanBatch checks the next batch of objects, releases l, and records which of
+// them are stale. An object is stale if it holds deleted or trimmed bytes, or if it holds a table
+// that the root no longer references.
+func (c *compactor) scanBatch(ctx context.Context, r *replica, l frozenGroup) {
 	tables, from := r.tables(), source{c.store, r.ID()}
-	objects := r.compaction.examination.left[:min(len(r.compaction.examination.left), maxExamined)]
+	objects := r.compaction.erasureScan.left[:min(len(r.compaction.erasureScan.left), maxScanned)]
 	var stale, lost []uint64
-	c.tasks.start(func() error {
+	err := r.jobs.call(func() error {
 		defer l.pin.Release()
 		defer l.state.Release()
 		ctx, job := c.pace.begin(objstore.ReadOnce(ctx), pacer.Compaction, compaction.MaxBytes)
 		defer job.End()
+		needs := &stream.Needs{Snapshot: l.state}
 		for _, object := range objects {
 			job.Yield()
 			index, err := from.index(ctx, object, l.state.ObjectSize(object))
@@ -146,35 +147,33 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 			if err != nil {
 				c.reader.report(err)
 				lost = append(lost, object)
-			} else if isStale(job, index, l.state, object, slices.Contains(tables, object)) {
+			} else if isStale(job, index, needs, object, slices.Contains(tables, object)) {
 				stale = append(stale, object)
 			}
 		}
 		return l.state.Err()
-	}, func(err error) {
-		if err != nil {
-			c.pauseCompaction(ctx, r, err)
-			return
-		}
-		r.compaction.examination.left = r.compaction.examination.left[len(objects):]
-		for _, object := range lost {
-			r.compaction.examination.marks.Unreadable[object] = true
-			if slices.Contains(tables, object) {
-				r.dropTables()
-			}
-		}
-		for _, object := range stale {
-			r.compaction.examination.marks.Stale[object] = true
-			r.rewriteTables = r.rewriteTables || slices.Contains(tables, object)
-		}
-		c.kick()
 	})
+	if err != nil {
+		c.pauseCompaction(ctx, r, err)
+		return
+	}
+	r.compaction.erasureScan.left = r.compaction.erasureScan.left[len(objects):]
+	for _, object := range lost {
+		r.compaction.erasureScan.marks.Unreadable[object] = true
+		if slices.Contains(tables, object) {
+			r.dropTables()
+		}
+	}
+	for _, object := range stale {
+		r.compaction.erasureScan.marks.Stale[object] = true
+		r.rewriteTables = r.rewriteTables || slices.Contains(tables, object)
+	}
 }
 
 // isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint table that is
 // no longer in use. Only the root knows which tables are in use; the group's state does not. So the
 // caller sets hasTable if the current root references a table in this object.
-func isStale(job *pacer.Job, index *coldobject.Index, state *stream.Snapshot, object uint64, hasTable bool) bool {
+func isStale(job *pacer.Job, index *coldobject.Index, needs *stream.Needs, object uint64, hasTable bool) bool {
 	var bytes int64
 	for _, e := range index.Entries() {
 		if e.Name != tableName {
@@ -183,11 +182,11 @@ func isStale(job *pacer.Job, index *coldobject.Index, state *stream.Snapshot, ob
 			return true
 		}
 	}
-	if state.LiveIn(object).Bytes == bytes { // the usual case, which needs no lookup of a stream
+	if needs.LiveIn(object).Bytes == bytes { // the usual case, which needs no lookup of a stream
 		return false
 	}
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		job.Yield()
-		return e.Name != tableName && !state.Needs(e.Name, e.ID, e.From)
+		return e.Name != tableName && !needs.From(e.Name, e.ID, e.From)
 	})
 }

@@ -17,34 +17,33 @@ import (
 )
 
 const (
-	maxInspections = 4 // limit on concurrent inspections
+	maxGateChecks = 4 // limit on concurrent gate checks
 
 	// Findings allow deletions for half of the grace period, within these limits.
 	minFindingsAge, maxFindingsAge = 20 * time.Second, 30 * time.Minute
 )
 
-// inspector schedules the inspections that the groups' deletion gates depend on
-// (deletion.Inspector). They run in the background, separately from compactions, which would delay
-// them.
-type inspector struct {
+// gateChecker schedules the gate checks that the groups' deletion gates depend on
+// (deletion.GateChecker). They have their own slots, because compactions would delay them.
+type gateChecker struct {
 	options  *Options
 	claim    *atomic.Pointer[claim]
 	replicas *replicaSet
 	log      *slog.Logger
 	count    *FlushStats
 	tables   *deletion.TableCache
-	tasks    [maxInspections]taskRunner
+	slots    *jobSlots
 	turn     int // round-robin counter that selects the next group
 
 	complete map[manifest.BackupID]bool // the backups in which some group has found all parts
 }
 
-// inspectionState is the inspector's state for one group.
-type inspectionState struct {
-	reader   deletion.Inspector // belongs to the task while one is running
+// gateCheckState is the gateChecker's state for one group.
+type gateCheckState struct {
+	reader   deletion.GateChecker // belongs to the job while one is running
 	running  bool
-	begun    int      // number of inspections started
-	wanted   bool     // another inspection must begin
+	begun    int      // number of gate checks started
+	wanted   bool     // another gate check must begin
 	deleting bool     // the next one must check the garbage, even if none is due by then
 	saved    bool     // a checkpoint has saved the roots of all groups as a backup
 	listed   []string // deletion.Request.Damaged of the last one that began
@@ -54,16 +53,16 @@ type inspectionState struct {
 	// The remaining fields describe the findings that the group's gate has.
 	term    uint64 // 0 if there are none
 	at      time.Time
-	ended   int                          // the value of begun for the inspection that produced them
+	ended   int                          // the value of begun for the gate check that produced them
 	backups map[manifest.BackupID]uint64 // see deletion.Request
-	changed time.Time                    // when an inspection first had these backups
+	changed time.Time                    // when a gate check first had these backups
 	damaged int64                        // Reader.Damaged
 	vetoed  int                          // number of objects that were due but vetoed
 	awaited bool                         // objects were due, and the sweeper has had no turn since
 }
 
-// failure describes why the last inspection has failed, or returns "".
-func (s *inspectionState) failure() string {
+// failure describes why the last gate check has failed, or returns "".
+func (s *gateCheckState) failure() string {
 	if s.err == nil {
 		return ""
 	}
@@ -75,68 +74,53 @@ func manifestOf(o *Options, c *claim) deletion.Manifest {
 	return deletion.Manifest{Objects: o.Store, Documents: c.roots, Identity: c.store, Groups: o.Groups()}
 }
 
-// poll takes the results of the inspections that have ended, and drops those of earlier terms.
-func (in *inspector) poll() {
+// refresh drops the findings of earlier terms, asks for gate checks after roots were saved, and
+// sets the gauges.
+func (in *gateChecker) refresh() {
 	if in.options.Manifest == nil {
 		return
 	}
-	for i := range in.tasks {
-		if in.tasks[i].busy() {
-			in.tasks[i].poll()
-		}
-	}
-	saved := slices.ContainsFunc(in.replicas.all, func(r *replica) bool { return r.inspection.saved })
+	saved := slices.ContainsFunc(in.replicas.all, func(r *replica) bool { return r.gateCheck.saved })
 	for _, r := range in.replicas.all {
-		s := &r.inspection
+		s := &r.gateCheck
 		s.wanted, s.saved = s.wanted || saved, false
-		if s.term != 0 && s.term != r.Term() {
-			s.term, s.vetoed = 0, 0
-			r.gate.Update(deletion.Findings{})
-		}
+		r.dropOutdatedFindings()
 		if !s.running && !r.Leads() {
-			s.reader = deletion.Inspector{}
+			s.reader = deletion.GateChecker{}
 		}
 	}
 	in.measure()
 }
 
-// inspect starts the inspections that are due.
-func (in *inspector) inspect(ctx context.Context) {
+// dropOutdatedFindings closes the group's gate if its findings are of an earlier term.
+func (r *replica) dropOutdatedFindings() {
+	if s := &r.gateCheck; s.term != 0 && s.term != r.Term() {
+		s.term, s.vetoed = 0, 0
+		r.gate.Update(deletion.Findings{})
+	}
+}
+
+// startDue starts the gate checks that are due.
+func (in *gateChecker) startDue(ctx context.Context) {
 	for range in.replicas.all {
-		task := in.freeTask()
-		if task == nil {
+		if in.slots.full() {
 			break
 		}
 		in.turn++
 		r, now := in.replicas.all[in.turn%len(in.replicas.all)], time.Now()
 		if due := in.due(r, now); !due.IsZero() && !now.Before(due) {
-			in.start(ctx, r, task)
+			r.gateCheck.running = true
+			in.slots.start(func() {
+				in.check(ctx, r)
+				r.gateCheck.running = false
+			})
 		}
 	}
 }
 
-func (in *inspector) freeTask() *taskRunner {
-	for i := range in.tasks {
-		if !in.tasks[i].busy() {
-			return &in.tasks[i]
-		}
-	}
-	return nil
-}
-
-// abandon waits for the running inspections, and drops their results.
-func (in *inspector) abandon() {
-	for i := range in.tasks {
-		in.tasks[i].abandon()
-	}
-	for _, r := range in.replicas.all {
-		r.inspection.running = false
-	}
-}
-
-// due returns the time of a group's next inspection, or the zero time.
-func (in *inspector) due(r *replica, now time.Time) time.Time {
-	s, m := &r.inspection, in.options.Manifest
+// due returns the time of a group's next gate check, or the zero time.
+func (in *gateChecker) due(r *replica, now time.Time) time.Time {
+	s, m := &r.gateCheck, in.options.Manifest
 	switch {
 	case r.published == nil || r.published.term != r.Term() || s.running || s.pause.Paused(now):
 		return time.Time{}
@@ -160,13 +144,13 @@ func (in *inspector) due(r *replica, now time.Time) time.Time {
 }
 
 // retry returns how long a hold or a veto lasts until it is checked again.
-func (in *inspector) retry() time.Duration {
+func (in *gateChecker) retry() time.Duration {
 	return max(min(in.options.Manifest.Grace, in.options.Manifest.Interval), time.Second)
 }
 
-// nextDue returns when the next inspection can start, or the zero time.
-func (in *inspector) nextDue(now time.Time) (next time.Time) {
-	if in.freeTask() != nil {
+// nextDue returns when the next gate check can start, or the zero time.
+func (in *gateChecker) nextDue(now time.Time) (next time.Time) {
+	if !in.slots.full() {
 		for _, r := range in.replicas.all {
 			next = earlier(next, in.due(r, now))
 		}
@@ -176,20 +160,20 @@ func (in *inspector) nextDue(now time.Time) (next time.Time) {
 
 // maxAge returns how long a group's findings allow deletions. They expire early once a read has met
 // damage.
-func (in *inspector) maxAge(r *replica) time.Duration {
-	if r.inspection.damaged != in.options.Reader.Damaged() {
+func (in *gateChecker) maxAge(r *replica) time.Duration {
+	if r.gateCheck.damaged != in.options.Reader.Damaged() {
 		return minFindingsAge
 	}
 	return min(max(in.options.Manifest.Grace/2, minFindingsAge), maxFindingsAge)
 }
 
-// cleared returns those keys that recent findings allow to delete, and asks for an inspection of
+// cleared returns those keys that recent findings allow to delete, and asks for a gate check of
 // the others.
-func (in *inspector) cleared(r *replica, keys []string) []string {
+func (in *gateChecker) cleared(r *replica, keys []string) []string {
 	if in.options.Manifest == nil {
 		return keys
 	}
-	s, due := &r.inspection, len(keys)
+	s, due := &r.gateCheck, len(keys)
 	stale := !s.awaited && time.Since(s.at) > in.maxAge(r)
 	s.awaited = false
 	keys = slices.DeleteFunc(keys, func(key string) bool { return stale || !r.gate.Clears(key) })
@@ -199,10 +183,10 @@ func (in *inspector) cleared(r *replica, keys []string) []string {
 	return keys
 }
 
-// renew is called after deletions. It asks for the next inspection in time, so that they do not
+// renew is called after deletions. It asks for the next gate check in time, so that they do not
 // pause under load.
-func (in *inspector) renew(r *replica) {
-	if s := &r.inspection; in.options.Manifest != nil && !s.running && time.Since(s.at) > in.maxAge(r)/2 {
+func (in *gateChecker) renew(r *replica) {
+	if s := &r.gateCheck; in.options.Manifest != nil && !s.running && time.Since(s.at) > in.maxAge(r)/2 {
 		s.wanted, s.deleting = true, true
 	}
 }
@@ -226,8 +210,12 @@ func onlyShared(state *stream.Snapshot) []uint64 {
 	return slices.DeleteFunc(state.Objects(), func(object uint64) bool { return hasObject(used, object) })
 }
 
-func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
-	s, p, pins, state := &r.inspection, r.published, r.pinned(), r.Freeze()
+// check is the job that runs a group's gate check, and gives the findings to its gate.
+func (in *gateChecker) check(ctx context.Context, r *replica) {
+	if !r.inClaimedTerm() {
+		return
+	}
+	s, p, pins, state := &r.gateCheck, r.published, r.pinned(), r.Freeze()
 	request := deletion.Request{Group: r.ID(), Term: p.term, Objects: state.Objects(), Shared: onlyShared(state), Backups: boundsOf(pins.notes)}
 	state.Release()
 	request.Damaged = corruptKeys(r.Damage())
@@ -243,48 +231,49 @@ func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
 		// One reading of the tables also serves the objects that will be due soon.
 		request.Candidates = slices.Collect(maps.Keys(p.unneeded))
 	}
-	s.running, s.wanted, s.deleting = true, false, false
+	s.wanted, s.deleting = false, false
 	s.begun++
 	s.reader.Tables = in.tables
 	var found deletion.Findings
-	task.start(func() (err error) {
-		found, err = s.reader.Inspect(ctx, manifestOf(in.options, in.claim.Load()), request)
+	s.err = r.jobs.call(func() (err error) {
+		found, err = s.reader.Check(ctx, manifestOf(in.options, in.claim.Load()), request)
 		return err
-	}, func(err error) {
-		s.running, s.err = false, err
-		switch {
-		case r.Term() != request.Term || ctx.Err() != nil:
-		case err != nil:
-			in.failed(r, err)
-		default:
-			bounds := boundsOf(r.Backups()) // a backup that was deleted meanwhile looks damaged
-			maps.DeleteFunc(found.Backups, func(id manifest.BackupID, _ deletion.Backup) bool { return bounds[id] != request.Backups[id] })
-			if !maps.Equal(s.backups, request.Backups) {
-				s.changed = began
-			}
-			s.term, s.at, s.backups, s.damaged, s.vetoed = request.Term, time.Now(), request.Backups, damaged, 0
-			s.ended, s.awaited = s.begun, len(due) > 0
-			s.wanted = s.wanted || found.Unfinished
-			in.update(r, found)
-			// If the backups have changed, the next inspection follows at once.
-			if maps.Equal(request.Backups, bounds) {
-				in.postpone(s, p, found.Vetoes, due)
-				in.adopt(ctx, r)
-			}
-		}
 	})
+	if r.Term() != request.Term || ctx.Err() != nil {
+		return
+	}
+	if s.err != nil {
+		in.failed(r, s.err)
+		return
+	}
+	bounds := boundsOf(r.Backups()) // a backup that was deleted meanwhile looks damaged
+	maps.DeleteFunc(found.Backups, func(id manifest.BackupID, _ deletion.Backup) bool { return bounds[id] != request.Backups[id] })
+	if !maps.Equal(s.backups, request.Backups) {
+		s.changed = began
+	}
+	s.term, s.at, s.backups, s.damaged, s.vetoed = request.Term, time.Now(), request.Backups, damaged, 0
+	s.awaited = len(due) > 0
+	s.wanted = s.wanted || found.Unfinished
+	in.update(r, found)
+	// If the backups have changed, the next gate check follows at once.
+	if maps.Equal(request.Backups, bounds) {
+		in.postpone(s, p, found.Vetoes, due)
+		in.adopt(ctx, r)
+	}
+	// A scrub that waits for this check must see the adopted backups.
+	s.ended = s.begun
 }
 
-func (in *inspector) failed(r *replica, err error) {
-	r.inspection.wanted = true
-	first := r.inspection.pause.Fail(time.Now())
+func (in *gateChecker) failed(r *replica, err error) {
+	r.gateCheck.wanted = true
+	first := r.gateCheck.pause.Fail(time.Now())
 	if first {
 		in.log.Warn("cannot check what the store needs; deletions wait", "group", r.ID(), "err", err)
 	}
 }
 
 // update gives findings to the group's gate, and logs what is new.
-func (in *inspector) update(r *replica, found deletion.Findings) {
+func (in *gateChecker) update(r *replica, found deletion.Findings) {
 	for id, b := range found.Backups {
 		if b.Damaged && !r.gate.Findings().Backups[id].Damaged {
 			in.log.Error("a backup is damaged", "backup", id.Name, "group", r.ID())
@@ -308,7 +297,7 @@ func (in *inspector) update(r *replica, found deletion.Findings) {
 }
 
 // postpone handles the vetoes against objects that have passed their grace periods and all pins.
-func (in *inspector) postpone(s *inspectionState, p *published, vetoes map[string]deletion.Veto, due []string) {
+func (in *gateChecker) postpone(s *gateCheckState, p *published, vetoes map[string]deletion.Veto, due []string) {
 	at := time.Now().Add(in.retry())
 	for _, key := range due {
 		v, vetoed := vetoes[key]
@@ -325,22 +314,25 @@ func (in *inspector) postpone(s *inspectionState, p *published, vetoes map[strin
 
 // adopt commits a BackupNote for each backup created by deletion.Manifest.SaveRoots. From then on
 // it is like any other backup.
-func (in *inspector) adopt(ctx context.Context, r *replica) {
+func (in *gateChecker) adopt(ctx context.Context, r *replica) {
 	for id, b := range r.gate.Findings().Backups {
-		if _, noted := r.inspection.backups[id]; noted || !deletion.IsSaved(id) || b.To == 0 || r.backoff.unsettled {
+		if _, noted := r.gateCheck.backups[id]; noted || !deletion.IsSaved(id) || b.To == 0 || r.backoff.unsettled {
 			continue
 		}
 		if err := r.NoteBackup(ctx, BackupNote{BackupID: id, To: b.To}); err != nil {
 			in.failed(r, err)
 			return
 		}
+		if r.Term() != r.gateCheck.term {
+			return
+		}
 	}
-	r.inspection.pause.Succeed()
+	r.gateCheck.pause.Succeed()
 }
 
 // measure sets the gauges. A backup counts as complete if it has all parts, and is undamaged in all
-// groups that this node has inspected.
-func (in *inspector) measure() {
+// groups that this node has checked.
+func (in *gateChecker) measure() {
 	var missing, groups int
 	var newest int64
 	whole, damaged := make(map[manifest.BackupID]int), make(map[manifest.BackupID]bool)
@@ -350,7 +342,7 @@ func (in *inspector) measure() {
 		for parts, complete := range r.gate.Findings().Complete {
 			in.complete[parts.Backup] = in.complete[parts.Backup] || complete
 		}
-		if r.inspection.term != 0 {
+		if r.gateCheck.term != 0 {
 			missing, groups = missing+r.gate.Hold(), groups+1
 		}
 		for id, b := range r.gate.Findings().Backups {
@@ -359,7 +351,7 @@ func (in *inspector) measure() {
 			}
 			if b.Damaged {
 				damaged[id] = true
-			} else if r.inspection.backups[id] != 0 && !deletion.IsSaved(id) {
+			} else if r.gateCheck.backups[id] != 0 && !deletion.IsSaved(id) {
 				whole[id]++
 			}
 		}

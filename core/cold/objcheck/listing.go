@@ -1,9 +1,8 @@
-package deletion
+package objcheck
 
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 
@@ -14,18 +13,9 @@ import (
 // probesPerListing is about how many reads cost as much as one page of a listing.
 const probesPerListing = 12
 
-// probe returns nil if an object exists. Unlike Stat, it bypasses all caches.
-func probe(ctx context.Context, store objstore.Store, key string) error {
-	_, err := store.Get(objstore.ReadOnce(ctx), key, make([]byte, 1), 0)
-	if err == io.EOF {
-		return objstore.ErrNotFound // an empty object counts as missing
-	}
-	return err
-}
-
-// listing tells which cold objects exist, and lists each directory only once. It takes 8 bytes for
+// Listing tells which cold objects exist, and lists each directory only once. It takes 8 bytes for
 // each listed object.
-type listing struct {
+type Listing struct {
 	store   objstore.Store
 	listed  map[listRequest]bool
 	present map[directory][]uint64 // sorted
@@ -54,18 +44,19 @@ func locate(key string) (dir directory, object uint64, ok bool) {
 	return directory{id.Group, strings.HasPrefix(key, coldobject.PrivatePrefix)}, id.Object, ok
 }
 
-func newListing(store objstore.Store) *listing {
-	return &listing{store, make(map[listRequest]bool), make(map[directory][]uint64), make(map[string]bool)}
+// NewListing returns a Listing of a store. It makes no request yet.
+func NewListing(store objstore.Store) *Listing {
+	return &Listing{store, make(map[listRequest]bool), make(map[directory][]uint64), make(map[string]bool)}
 }
 
 // list records the objects of a directory that have a prefix.
-func (l *listing) list(ctx context.Context, dir directory, prefix string) error {
+func (l *Listing) list(ctx context.Context, dir directory, prefix string) error {
 	found := slices.Clip(l.present[dir])
 	for o, err := range l.store.List(ctx, prefix) {
 		if err != nil {
 			return err
 		}
-		if in, object, ok := locate(o.Key); ok && in == dir && o.Size > 0 { // as in probe
+		if in, object, ok := locate(o.Key); ok && in == dir && o.Size > 0 { // as in Exists
 			found = append(found, object)
 		}
 	}
@@ -75,7 +66,7 @@ func (l *listing) list(ctx context.Context, dir directory, prefix string) error 
 }
 
 // listOnce lists a directory, unless that has been done.
-func (l *listing) listOnce(ctx context.Context, r listRequest) error {
+func (l *Listing) listOnce(ctx context.Context, r listRequest) error {
 	if l.listed[r] {
 		return nil
 	}
@@ -85,22 +76,22 @@ func (l *listing) listOnce(ctx context.Context, r listRequest) error {
 }
 
 // found reports whether a request so far has shown that an object exists.
-func (l *listing) found(key string) bool {
+func (l *Listing) found(key string) bool {
 	dir, object, ok := locate(key)
 	_, listed := slices.BinarySearch(l.present[dir], object)
 	return ok && listed || l.probed[key]
 }
 
-// lists reports whether the current store lists an object with stream bytes.
-func (l *listing) lists(ctx context.Context, id coldobject.ID) (bool, error) {
+// Lists reports whether the current store lists an object with stream bytes.
+func (l *Listing) Lists(ctx context.Context, id coldobject.ID) (bool, error) {
 	dir := directory{group: id.Group}
 	err := l.listOnce(ctx, listRequest{directory: dir})
 	_, listed := slices.BinarySearch(l.present[dir], id.Object)
 	return listed, err
 }
 
-// unlisted returns the keys that the store does not list, or lists as empty.
-func (l *listing) unlisted(ctx context.Context, keys []string) (left []string, err error) {
+// Unlisted returns the keys that the store does not list, or lists as empty.
+func (l *Listing) Unlisted(ctx context.Context, keys []string) (left []string, err error) {
 	for _, key := range keys {
 		if dir, _, ok := locate(key); ok {
 			if err := l.listOnce(ctx, listRequest{dir, objstore.IsListAll(ctx)}); err != nil {
@@ -114,18 +105,18 @@ func (l *listing) unlisted(ctx context.Context, keys []string) (left []string, e
 	return left, nil
 }
 
-// missing returns the sorted keys of the objects that cannot be read anywhere. It lists former
+// Missing returns the sorted keys of the objects that cannot be read anywhere. It lists former
 // stores only if the current one lacks a key, because they may be permanently lost. Listings omit
 // objects on peers and those being migrated, so it confirms the result with reads, up to the first
 // object that is really missing.
-func (l *listing) missing(ctx context.Context, keys []string) ([]string, error) {
-	keys, err := l.unlisted(ctx, keys)
+func (l *Listing) Missing(ctx context.Context, keys []string) ([]string, error) {
+	keys, err := l.Unlisted(ctx, keys)
 	if err == nil {
-		keys, err = l.unlisted(objstore.ListAll(ctx), keys)
+		keys, err = l.Unlisted(objstore.ListAll(ctx), keys)
 	}
 	slices.Sort(keys)
 	for i, key := range keys {
-		switch err := probe(ctx, l.store, key); {
+		switch err := Exists(ctx, l.store, key); {
 		case errors.Is(err, objstore.ErrNotFound):
 			return keys[i:], nil
 		case err != nil:
@@ -136,24 +127,24 @@ func (l *listing) missing(ctx context.Context, keys []string) ([]string, error) 
 	return nil, err
 }
 
-// missingOf is like missing, for a group's object numbers and further keys. It makes keys only for
-// unlisted objects.
-func (l *listing) missingOf(ctx context.Context, group uint32, objects []uint64, keys ...string) ([]string, error) {
+// MissingOf is like Missing, for a group's object numbers and further keys. It makes keys only for
+// Unlisted objects.
+func (l *Listing) MissingOf(ctx context.Context, group uint32, objects []uint64, keys ...string) ([]string, error) {
 	for _, object := range objects {
 		id := coldobject.Of(group, object)
-		if listed, err := l.lists(ctx, id); err != nil {
+		if listed, err := l.Lists(ctx, id); err != nil {
 			return nil, err
 		} else if !listed {
 			keys = append(keys, id.Key())
 		}
 	}
-	return l.missing(ctx, keys)
+	return l.Missing(ctx, keys)
 }
 
-// require fails with objstore.ErrNotFound if one of some tables' objects is missing. It lists no
+// Require fails with objstore.ErrNotFound if one of some tables' objects is missing. It lists no
 // whole directory. The objects of a large table have consecutive numbers, so one request can list
 // up to 256 of them by their common prefix.
-func (l *listing) require(ctx context.Context, keys []string) error {
+func (l *Listing) Require(ctx context.Context, keys []string) error {
 	keys = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(keys))), l.found)
 	prefixOf := func(key string) string { return key[:len(key)-len("00.cold")] }
 	for i, key := range keys {
@@ -167,7 +158,7 @@ func (l *listing) require(ctx context.Context, keys []string) error {
 		if l.found(key) {
 			continue
 		}
-		if err := probe(ctx, l.store, key); err != nil {
+		if err := Exists(ctx, l.store, key); err != nil {
 			return err
 		}
 		l.probed[key] = true

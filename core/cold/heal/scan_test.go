@@ -29,16 +29,16 @@ func (l large) List(ctx context.Context, prefix string) iter.Seq2[objstore.Objec
 	}
 }
 
-// patrol runs a new Patrol for some time.
-func (m *member) patrol(t *testing.T, files vfs.FS, d time.Duration) heal.PatrolStats {
+// checksumScan runs a new ChecksumScan for some time.
+func (m *member) checksumScan(t *testing.T, files vfs.FS, d time.Duration) heal.ChecksumScanStats {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	p := heal.NewPatrol(heal.PatrolOptions{Objects: large{m.disk}, Healer: m.Store, FS: files, File: "patrol.json", Log: slog.New(slog.DiscardHandler)})
+	p := heal.NewChecksumScan(heal.ChecksumScanOptions{Objects: large{m.disk}, Healer: m.Store, FS: files, File: "patrol.json", Log: slog.New(slog.DiscardHandler)})
 	p.Run(ctx)
 	return p.Stats()
 }
 
-func TestPatrolReadsEverythingWithinTwoWeeks(t *testing.T) {
+func TestChecksumScanReadsEverythingWithinTwoWeeks(t *testing.T) {
 	for name, schedule := range map[string]struct{ up, down time.Duration }{
 		"always up": {30 * day, 0}, "daily restarts": {day, 0}, "by day only": {day / 3, 2 * day / 3}, "down for days": {2 * day, 2 * day},
 	} {
@@ -68,7 +68,9 @@ func TestPatrolReadsEverythingWithinTwoWeeks(t *testing.T) {
 					return nil
 				}
 				for time.Since(began) < 30*day {
-					a.patrol(t, files, schedule.up)
+					// Passes begin after whole days. A stop at that instant could interrupt a read,
+					// which the next run would repeat.
+					a.checksumScan(t, files, schedule.up+time.Millisecond)
 					time.Sleep(schedule.down)
 				}
 				for key := range last {
@@ -84,7 +86,7 @@ func TestPatrolReadsEverythingWithinTwoWeeks(t *testing.T) {
 	}
 }
 
-func TestPatrolHealsOrReports(t *testing.T) {
+func TestChecksumScanHealsOrReports(t *testing.T) {
 	for want, faults := range map[heal.Finding][]fault{heal.Intact: {in(3), intact}, heal.Lost: {in(3)}} {
 		synctest.Test(t, func(t *testing.T) {
 			c, files := newCluster(t, true, faults...), faultfs.New()
@@ -92,7 +94,7 @@ func TestPatrolHealsOrReports(t *testing.T) {
 				t.Fatal(err)
 			}
 			a := c.members[0]
-			s := a.patrol(t, files, time.Hour)
+			s := a.checksumScan(t, files, time.Hour)
 			if a.finding(c.key) != want || a.has(t, c.key, c.content) != (want == heal.Intact) || s.Left != 0 || s.Read == 0 || s.Age != 3600 {
 				t.Errorf("finding %d, want %d: %+v", a.finding(c.key), want, s)
 			}
@@ -100,7 +102,7 @@ func TestPatrolHealsOrReports(t *testing.T) {
 	}
 }
 
-func TestPatrolPassesAnUnreadableObject(t *testing.T) {
+func TestChecksumScanPassesAnUnreadableObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, false, intact)
 		a, next := c.members[0], build(t, 2, false)
@@ -113,7 +115,7 @@ func TestPatrolPassesAnUnreadableObject(t *testing.T) {
 			}
 			return nil
 		}
-		if s := a.patrol(t, faultfs.New(), day); s.Unreadable != 1 || a.finding(c.key) != heal.Intact || a.finding(next.key) != heal.Lost {
+		if s := a.checksumScan(t, faultfs.New(), day); s.Unreadable != 1 || a.finding(c.key) != heal.Intact || a.finding(next.key) != heal.Lost {
 			t.Errorf("findings %d and %d: %+v", a.finding(c.key), a.finding(next.key), s)
 		}
 	})
@@ -124,7 +126,7 @@ func TestCheckNowHealsOrLists(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, true, faults...)
 			a, all := c.members[0], func(string) bool { return true }
-			p := heal.NewPatrol(heal.PatrolOptions{Objects: a.disk, Healer: a.Store})
+			p := heal.NewChecksumScan(heal.ChecksumScanOptions{Objects: a.disk, Healer: a.Store})
 			finish := func(run string) heal.Pass {
 				if p.CheckNow(run, all, nil).Done {
 					t.Errorf("run %s was answered by an earlier pass", run)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/formats"
 	"ursula/core/base/pacer"
 	"ursula/core/base/stats"
 	"ursula/core/cold/coldobject"
@@ -31,17 +30,17 @@ const (
 	// planEvery is how often a pass adapts its rate to the objects that have come and gone.
 	planEvery = 24 * time.Hour
 
-	// patrolPause is the pause after a start and after a failure. It is also the time between two
+	// scanPause is the pause after a start and after a failure. It is also the time between two
 	// writes of the cursor.
-	patrolPause = time.Minute
+	scanPause = time.Minute
 	// maxTries is how often an unreadable object is tried before the pass leaves it out.
 	maxTries = 3
 
 	maxCursorBytes = 4 << 10
 )
 
-// PatrolOptions configure a Patrol. All but Pacer are required.
-type PatrolOptions struct {
+// ChecksumScanOptions configure a ChecksumScan. All but Pacer are required.
+type ChecksumScanOptions struct {
 	Objects objstore.Store // the node's own directory
 	Healer  *Store
 	FS      vfs.FS
@@ -50,11 +49,11 @@ type PatrolOptions struct {
 	Log     *slog.Logger
 }
 
-// Patrol reads all cold objects of a directory in the order of their keys, again and again, and has
-// damaged ones healed.
-type Patrol struct {
-	options PatrolOptions
-	count   PatrolStats
+// ChecksumScan reads all cold objects of a directory in the order of their keys, again and again,
+// and has damaged ones healed.
+type ChecksumScan struct {
+	options ChecksumScanOptions
+	count   ChecksumScanStats
 	covered atomic.Pointer[time.Time] // cursor.Covered; nil before Run
 
 	mu     sync.Mutex // guards the state of CheckNow
@@ -67,8 +66,8 @@ type Patrol struct {
 	saved  time.Time
 }
 
-// cursor is how far the patrol has got. Losing it only begins a new pass, so it has neither a
-// version nor a checksum.
+// cursor is how far the checksum scan has got. Losing it only begins a new pass, so it has neither
+// a version nor a checksum.
 type cursor struct {
 	Began time.Time `json:"began"`           // start of the latest pass
 	After string    `json:"after,omitempty"` // the last key that it has read
@@ -78,19 +77,19 @@ type cursor struct {
 	Covered time.Time `json:"covered"`
 }
 
-// PatrolStats describe a Patrol's progress.
-type PatrolStats struct {
+// ChecksumScanStats describe a ChecksumScan's progress.
+type ChecksumScanStats struct {
 	Read       stats.Counter // bytes, cumulative
 	Unreadable stats.Counter // objects that were left out, cumulative
 	Left       stats.Counter // bytes that the current pass has yet to read
 	Age        stats.Counter // seconds since the last complete pass began, or else the first pass
 }
 
-// NewPatrol returns a Patrol. It does nothing until Run.
-func NewPatrol(o PatrolOptions) *Patrol { return &Patrol{options: o} }
+// NewChecksumScan returns a ChecksumScan. It does nothing until Run.
+func NewChecksumScan(o ChecksumScanOptions) *ChecksumScan { return &ChecksumScan{options: o} }
 
 // Stats returns the current statistics.
-func (p *Patrol) Stats() PatrolStats {
+func (p *ChecksumScan) Stats() ChecksumScanStats {
 	s := stats.Snapshot(&p.count)
 	if covered := p.covered.Load(); covered != nil {
 		s.Age.Store(int64(max(time.Since(*covered), 0) / time.Second))
@@ -99,10 +98,10 @@ func (p *Patrol) Stats() PatrolStats {
 }
 
 // Run works until ctx is done. It may be called once.
-func (p *Patrol) Run(ctx context.Context) {
+func (p *ChecksumScan) Run(ctx context.Context) {
 	p.load()
-	for pause := patrolPause; backoff.Sleep(ctx, pause) == nil; {
-		pause = patrolPause
+	for pause := scanPause; backoff.Sleep(ctx, pause) == nil; {
+		pause = scanPause
 		if p.cursor.Done {
 			if left := time.Until(p.cursor.Began.Add(passTime)); left > 0 {
 				pause = left
@@ -119,7 +118,7 @@ func (p *Patrol) Run(ctx context.Context) {
 }
 
 // advance goes on with the pass until it is complete, or needs a new plan.
-func (p *Patrol) advance(ctx context.Context) error {
+func (p *ChecksumScan) advance(ctx context.Context) error {
 	var objects, bytes int64
 	err := p.each(ctx, func(_ coldobject.ID, object objstore.Object) bool {
 		objects, bytes = objects+1, bytes+object.Size
@@ -143,7 +142,7 @@ func (p *Patrol) advance(ctx context.Context) error {
 		}
 		bytes = max(bytes-object.Size, 0)
 		p.count.Left.Store(bytes)
-		if p.cursor.After = object.Key; time.Since(p.saved) >= patrolPause {
+		if p.cursor.After = object.Key; time.Since(p.saved) >= scanPause {
 			p.save()
 		}
 		return true
@@ -157,7 +156,7 @@ func (p *Patrol) advance(ctx context.Context) error {
 }
 
 // each visits the cold objects after the cursor, until visit returns false.
-func (p *Patrol) each(ctx context.Context, visit func(coldobject.ID, objstore.Object) bool) error {
+func (p *ChecksumScan) each(ctx context.Context, visit func(coldobject.ID, objstore.Object) bool) error {
 	for object, err := range p.options.Objects.List(ctx, "") {
 		if err != nil {
 			return err
@@ -170,10 +169,10 @@ func (p *Patrol) each(ctx context.Context, visit func(coldobject.ID, objstore.Ob
 }
 
 // check reads one object, and has it healed if that fails. It returns false if ctx has ended.
-func (p *Patrol) check(ctx context.Context, id coldobject.ID, object objstore.Object) bool {
+func (p *ChecksumScan) check(ctx context.Context, id coldobject.ID, object objstore.Object) bool {
 	for try := 1; ; try++ {
 		err := p.read(ctx, id, object)
-		if err == nil || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, formats.ErrNewer) {
+		if !isBad(err) {
 			return true
 		}
 		if ctx.Err() != nil {
@@ -187,17 +186,17 @@ func (p *Patrol) check(ctx context.Context, id coldobject.ID, object objstore.Ob
 			p.options.Log.Error("a local cold object cannot be read; check this node's disk", "key", object.Key, "err", err)
 			return true
 		}
-		if backoff.Sleep(ctx, patrolPause) != nil {
+		if backoff.Sleep(ctx, scanPause) != nil {
 			return false
 		}
 	}
 }
 
-func (p *Patrol) read(ctx context.Context, id coldobject.ID, object objstore.Object) error {
-	job := p.options.Pacer.Begin(pacer.Patrol, object.Size, nil)
+func (p *ChecksumScan) read(ctx context.Context, id coldobject.ID, object objstore.Object) error {
+	job := p.options.Pacer.Begin(pacer.ChecksumScan, object.Size, nil)
 	defer job.End()
 	src := pacedSource{objstore.Source{Store: p.options.Objects, Key: object.Key}, job, &p.count.Read}
-	return verify(pacer.With(objstore.ReadOnce(ctx), job), p.options.Objects, src, id, object.Key)
+	return verify(pacer.With(objstore.Direct(ctx), job), p.options.Objects, src, id, object.Key)
 }
 
 // pacedSource pauses after each read while the node is busy.
@@ -216,7 +215,7 @@ func (s pacedSource) ReadAt(ctx context.Context, dst []byte, offset int64) (int,
 }
 
 // load reads the cursor. One from the future is dropped, because it would put off the next pass.
-func (p *Patrol) load() {
+func (p *ChecksumScan) load() {
 	content, err := vfs.ReadFile(p.options.FS, p.options.File, maxCursorBytes)
 	if err == nil {
 		err = json.Unmarshal(content, &p.cursor)
@@ -231,7 +230,7 @@ func (p *Patrol) load() {
 	p.covered.Store(new(p.cursor.Covered))
 }
 
-func (p *Patrol) save() {
+func (p *ChecksumScan) save() {
 	p.saved = time.Now()
 	content, err := json.Marshal(p.cursor)
 	if err == nil {

@@ -12,15 +12,16 @@ import (
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
-// maxReading is how long one inspection spends on the tables of backups, apart from finishing a
-// part. An inspection that has spent as long on any tables checks the store once more, since what
+// maxReading is how long one gate check spends on the tables of backups, apart from finishing a
+// part. A gate check that has spent as long on any tables checks the store once more, since what
 // it saw first is old by then.
 const maxReading = time.Minute
 
-// Request is the leader's view of its group at the start of an inspection.
+// Request is the leader's view of its group at the start of a gate check.
 type Request struct {
 	Group      uint32
 	Term       uint64
@@ -32,11 +33,11 @@ type Request struct {
 	// Backups maps each backup that the state knows to the highest object number that it may need,
 	// or to 0 while the group's part is being written or deleted.
 	Backups map[manifest.BackupID]uint64
-	// Complete caches Findings.Complete from earlier inspections of any group, to avoid reading all
+	// Complete caches Findings.Complete from earlier gate checks of any group, to avoid reading all
 	// parts again.
 	Complete map[Parts]bool
 	// AcceptLoss gives up the objects that descendants lack now. They cause no veto in this
-	// inspection or later ones.
+	// gate check or later ones.
 	AcceptLoss bool
 }
 
@@ -46,7 +47,7 @@ type Parts struct {
 	Count  int
 }
 
-// Findings are the result of an inspection.
+// Findings are the result of a gate check.
 type Findings struct {
 	// Missing holds the sorted keys of the objects that the state needs and the store lacks.
 	Missing []string
@@ -58,7 +59,7 @@ type Findings struct {
 	Complete  map[Parts]bool
 	TableLost bool  // the group's root has a missing or damaged table
 	Corrupt   error // the error of reading that table, if it was read
-	// Unfinished is true if the tables of some backups are left for the next inspection. Such a
+	// Unfinished is true if the tables of some backups are left for the next gate check. Such a
 	// backup may have no entry in Backups, and the candidates that it may need are neither cleared
 	// nor vetoed.
 	Unfinished bool
@@ -84,11 +85,11 @@ type Backup struct {
 	Damaged bool   // the part, or something that it needs, is missing or damaged
 }
 
-// Inspector finds the objects of one group that the store's roots and backups need. It remembers
+// GateChecker finds the objects of one group that the store's roots and backups need. It remembers
 // what each part of a backup needs, in about a byte for each object. The zero value is ready. It is
 // not safe for concurrent use.
-type Inspector struct {
-	Tables *TableCache // may be shared with other inspectors; if nil, Inspect creates one
+type GateChecker struct {
+	Tables *TableCache // may be shared with other gate checkers; if nil, Check creates one
 
 	parts     map[partID]partNeeds
 	predating map[manifest.BackupID]bool // backups from before the group was split off
@@ -104,13 +105,13 @@ type verifiedRoot struct {
 	accepted []string // keys
 }
 
-// inspection is one pass over the store.
-type inspection struct {
-	*Inspector
+// gateCheck is one pass over the store.
+type gateCheck struct {
+	*GateChecker
 	Manifest
 	request   Request
 	found     Findings
-	listing   *listing
+	listing   *objcheck.Listing
 	undecided map[string]coldobject.ID // the group's own candidates that have no veto so far
 
 	reading   time.Duration // spent on tables
@@ -123,9 +124,9 @@ type inspection struct {
 	rootless bool
 }
 
-// Inspect clears or vetoes each candidate, and looks for missing objects and damaged backups. It
+// Check clears or vetoes each candidate, and looks for missing objects and damaged backups. It
 // fails if the store does, or if the group has a later leader.
-func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findings, error) {
+func (in *GateChecker) Check(ctx context.Context, m Manifest, r Request) (Findings, error) {
 	if in.Tables == nil {
 		in.Tables = NewTableCache(nil)
 	}
@@ -133,10 +134,10 @@ func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findin
 		in.parts, in.predating = make(map[partID]partNeeds), make(map[manifest.BackupID]bool)
 		in.unrelated, in.verified = make(map[uint32]bool), make(map[uint32]verifiedRoot)
 	}
-	i := &inspection{Inspector: in, Manifest: m, request: r, allowance: maxReading, unreadable: make(map[partID]error)}
+	i := &gateCheck{GateChecker: in, Manifest: m, request: r, allowance: maxReading, unreadable: make(map[partID]error)}
 	err := i.run(ctx)
 	if err == nil && i.reading >= maxReading {
-		i = &inspection{Inspector: in, Manifest: m, request: r, unreadable: i.unreadable}
+		i = &gateCheck{GateChecker: in, Manifest: m, request: r, unreadable: i.unreadable}
 		err = i.run(ctx)
 	}
 	if err != nil {
@@ -145,9 +146,9 @@ func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findin
 	return i.found, nil
 }
 
-func (i *inspection) run(ctx context.Context) error {
+func (i *gateCheck) run(ctx context.Context) error {
 	r := &i.request
-	i.listing, i.undecided = newListing(i.Objects), make(map[string]coldobject.ID)
+	i.listing, i.undecided = objcheck.NewListing(i.Objects), make(map[string]coldobject.ID)
 	i.found = Findings{Vetoes: make(map[string]Veto), Backups: make(map[manifest.BackupID]Backup), cleared: make(map[string]bool)}
 	i.found.Complete = make(map[Parts]bool)
 	for _, key := range r.Candidates {
@@ -160,9 +161,9 @@ func (i *inspection) run(ctx context.Context) error {
 	// The order matters. The root shows that no later leader has deleted the missing objects, and a
 	// root is saved as a backup before it is replaced.
 	var err error
-	i.found.Missing, err = i.listing.missingOf(ctx, r.Group, r.Objects)
+	i.found.Missing, err = i.listing.MissingOf(ctx, r.Group, r.Objects)
 	if err == nil {
-		lost, _ := i.listing.missingOf(ctx, r.Group, r.Tables) // an outage is no damage
+		lost, _ := i.listing.MissingOf(ctx, r.Group, r.Tables) // an outage is no damage
 		i.found.TableLost = len(lost) > 0
 	}
 	if err == nil && (i.needsRoots() || len(i.found.Missing) > 0) {
@@ -180,10 +181,10 @@ func (i *inspection) run(ctx context.Context) error {
 
 // pruneAccepted forgets the accepted loss of each descendant's object that is back in the store,
 // since it can be lost again.
-func (i *inspection) pruneAccepted(ctx context.Context) error {
+func (i *gateCheck) pruneAccepted(ctx context.Context) error {
 	for _, group := range slices.Sorted(maps.Keys(i.verified)) {
 		last := i.verified[group]
-		lost, err := i.listing.unlisted(ctx, last.accepted)
+		lost, err := i.listing.Unlisted(ctx, last.accepted)
 		if err != nil {
 			return err
 		}
@@ -195,7 +196,7 @@ func (i *inspection) pruneAccepted(ctx context.Context) error {
 // checkRoots calls readRoots, and drops from Missing the shared objects that no root needs. A
 // descendant releases an object only after its backups are deleted, and a damaged backup must not
 // cause a hold.
-func (i *inspection) checkRoots(ctx context.Context) error {
+func (i *gateCheck) checkRoots(ctx context.Context) error {
 	shared := make(map[string]bool)
 	for _, object := range i.request.Shared {
 		id := coldobject.Of(i.request.Group, object)
@@ -216,15 +217,15 @@ func (i *inspection) checkRoots(ctx context.Context) error {
 }
 
 // needsRoots reports whether reading further roots can have an effect.
-func (i *inspection) needsRoots() bool { return len(i.undecided) > 0 || i.request.AcceptLoss }
+func (i *gateCheck) needsRoots() bool { return len(i.undecided) > 0 || i.request.AcceptLoss }
 
 // mayShare reports whether another group may descend from this one, and so reference its objects.
-func (i *inspection) mayShare(group uint32) bool {
+func (i *gateCheck) mayShare(group uint32) bool {
 	return group > i.request.Group && int(group) >= i.Identity.Groups && !i.unrelated[group]
 }
 
 // readRoots collects the vetoes of the group's root, and of its possible descendants' roots.
-func (i *inspection) readRoots(ctx context.Context) error {
+func (i *gateCheck) readRoots(ctx context.Context) error {
 	self := i.request.Group
 	own, err := manifest.ReadRoot(ctx, i.Documents, self)
 	switch {
@@ -283,7 +284,7 @@ func (i *inspection) readRoots(ctx context.Context) error {
 // older copy of the store, any candidate may have the only bytes. Once the root has been intact,
 // its own leader saves it before a loss, unless the root itself is lost. The next checkpoint is
 // then a full one, so the check is repeated only after those.
-func (i *inspection) keepForDescendant(ctx context.Context, root *manifest.Root) error {
+func (i *gateCheck) keepForDescendant(ctx context.Context, root *manifest.Root) error {
 	veto := Veto{Group: root.Group}
 	err := i.keepNeeds(ctx, root, veto)
 	last, verified := i.verified[root.Group]
@@ -307,23 +308,23 @@ func (i *inspection) keepForDescendant(ctx context.Context, root *manifest.Root)
 }
 
 // missingIn returns the sorted keys of the objects that a root's streams need and the store lacks.
-func (i *inspection) missingIn(ctx context.Context, root *manifest.Root) ([]string, error) {
+func (i *gateCheck) missingIn(ctx context.Context, root *manifest.Root) ([]string, error) {
 	var failed error
 	unlisted, err := i.needed(ctx, root, func(object uint64) bool {
 		listed := false
 		if failed == nil {
-			listed, failed = i.listing.lists(ctx, coldobject.Of(root.Group, object))
+			listed, failed = i.listing.Lists(ctx, coldobject.Of(root.Group, object))
 		}
 		return !listed && failed == nil
 	})
 	if err := cmp.Or(failed, err); err != nil {
 		return nil, err
 	}
-	return i.listing.missingOf(ctx, root.Group, unlisted)
+	return i.listing.MissingOf(ctx, root.Group, unlisted)
 }
 
 // keepNeeds vetoes what a group's current root needs. If that is unknown, it vetoes everything.
-func (i *inspection) keepNeeds(ctx context.Context, root *manifest.Root, v Veto) error {
+func (i *gateCheck) keepNeeds(ctx context.Context, root *manifest.Root, v Veto) error {
 	candidates := make(map[uint64]bool, len(i.undecided))
 	for _, id := range i.undecided {
 		candidates[id.In(root.Group)] = true
@@ -338,13 +339,13 @@ func (i *inspection) keepNeeds(ctx context.Context, root *manifest.Root, v Veto)
 }
 
 // needed calls Manifest.needed, and records how long that takes.
-func (i *inspection) needed(ctx context.Context, root *manifest.Root, matters func(object uint64) bool) ([]uint64, error) {
+func (i *gateCheck) needed(ctx context.Context, root *manifest.Root, matters func(object uint64) bool) ([]uint64, error) {
 	defer func(began time.Time) { i.reading += time.Since(began) }(time.Now())
 	return i.Manifest.needed(ctx, i.Tables, i.listing, root, matters)
 }
 
 // keepNamed vetoes a root's own keys, and the given sorted objects of its streams.
-func (i *inspection) keepNamed(root *manifest.Root, objects []uint64, v Veto) {
+func (i *gateCheck) keepNamed(root *manifest.Root, objects []uint64, v Veto) {
 	tables := slices.Sorted(slices.Values(root.Keys()))
 	for key, id := range i.undecided {
 		if _, found := slices.BinarySearch(objects, id.In(root.Group)); found || has(tables, key) {
@@ -353,7 +354,7 @@ func (i *inspection) keepNamed(root *manifest.Root, objects []uint64, v Veto) {
 	}
 }
 
-func (i *inspection) keepUpTo(bound uint64, v Veto) {
+func (i *gateCheck) keepUpTo(bound uint64, v Veto) {
 	for key, id := range i.undecided {
 		if id.Object <= bound {
 			i.keep(key, v)
@@ -361,7 +362,7 @@ func (i *inspection) keepUpTo(bound uint64, v Veto) {
 	}
 }
 
-func (i *inspection) keep(key string, v Veto) {
+func (i *gateCheck) keep(key string, v Veto) {
 	i.found.Vetoes[key] = v
 	delete(i.found.cleared, key)
 	delete(i.undecided, key)

@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ursula/control/placement"
+	"ursula/core/base/quantity"
+)
+
+// Warnings lists what needs an operator, but leaves the status healthy: an overdue scheduled
+// backup, and members with different schedules. Scripts wait for a healthy status between the steps
+// of a rollout, which may be what brings the schedule or its fix.
+func Warnings(s Status) []string {
+	warnings := []string{}
+	var overdue *placement.BackupSchedule
+	var schedules []string
+	nodes := make(map[string][]string) // by schedule
+	for _, m := range s.Members {
+		if !m.Reachable {
+			continue
+		}
+		b := m.Health.Backups
+		if b.Overdue && (overdue == nil || b.Last.After(overdue.Last)) {
+			overdue = &b
+		}
+		text := "none"
+		if b.Interval != 0 {
+			text = fmt.Sprintf("every %s, keep %d", quantity.FormatDuration(time.Duration(b.Interval)*time.Second), b.Keep)
+		}
+		if !slices.Contains(schedules, text) {
+			schedules = append(schedules, text)
+		}
+		nodes[text] = append(nodes[text], m.ID)
+	}
+	if overdue != nil && overdue.Last.IsZero() {
+		warnings = append(warnings, "a scheduled backup is overdue: none is known to have been completed")
+	} else if overdue != nil {
+		warnings = append(warnings, "a scheduled backup is overdue: the last one was completed at "+utc(overdue.Last))
+	}
+	if len(schedules) > 1 {
+		for i, text := range schedules {
+			schedules[i] = fmt.Sprintf("%s (node %s)", text, strings.Join(nodes[text], ", "))
+		}
+		warnings = append(warnings, "the nodes' backup schedules differ, and only that of the leader of group 0 applies: "+strings.Join(schedules, "; "))
+	}
+	return warnings
+}

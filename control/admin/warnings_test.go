@@ -1,0 +1,43 @@
+package admin_test
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"ursula/control/admin"
+	"ursula/control/placement"
+)
+
+func TestBackupSchedulesCauseWarningsAndNoProblems(t *testing.T) {
+	fine := placement.BackupSchedule{Interval: 60, Keep: 7, Last: time.Unix(0, 0)}
+	late, never := fine, placement.BackupSchedule{Interval: 60, Keep: 7, Overdue: true}
+	late.Overdue = true
+	for _, c := range []struct {
+		members []placement.BackupSchedule
+		want    []string
+	}{
+		{[]placement.BackupSchedule{{}, {}}, nil},
+		{[]placement.BackupSchedule{fine, fine}, nil},
+		{[]placement.BackupSchedule{never, late}, []string{"a scheduled backup is overdue: the last one was completed at 1970-01-01T00:00:00Z"}},
+		{[]placement.BackupSchedule{{}, never, never}, []string{
+			"a scheduled backup is overdue: none is known to have been completed",
+			"the nodes' backup schedules differ, and only that of the leader of group 0 applies: none (node 0); every 1m, keep 7 (node 1, 2)",
+		}},
+	} {
+		var s admin.Status
+		s.Members = []placement.MemberStatus{{}} // an unreachable member reports nothing
+		for i, b := range c.members {
+			var m placement.MemberStatus
+			m.ID, m.Reachable, m.Health.Backups = strconv.Itoa(i), true, b
+			s.Members = append(s.Members, m)
+			if problems := admin.HealthProblems(m.Health); len(problems) > 0 {
+				t.Errorf("%+v would block a rollout: %q", b, problems)
+			}
+		}
+		if got := admin.Warnings(s); !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %q, want %q", c.members, got, c.want)
+		}
+	}
+}
