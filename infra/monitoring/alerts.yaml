@@ -283,6 +283,13 @@ groups:
         annotations:
           summary: "The newest complete backup is more than eight days old."
           runbook: docs/operate/troubleshooting.md#a-backup-is-damaged-or-old
+      - alert: UrsulaBackupOverdue
+        expr: max by (cluster) (ursula_backup_overdue) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A scheduled backup is overdue, or was never made."
+          runbook: docs/operate/daily-backups.md#a-backup-is-overdue
       - alert: UrsulaStoreExpensive
         expr: |
           2592000 * sum by (cluster) (5e-6 * rate(ursula_store_request_duration_seconds_count{operation=~"put|list"}[6h])

@@ -128,6 +128,20 @@ tests:
         exp_samples:
           - {labels: '{cluster="kept"}', value: 1}
 
+  - name: an overdue backup is reported across a change of leader, and the wait for a first backup is not
+    interval: 1m
+    input_series:
+      - {series: 'ursula_backup_overdue{cluster="overdue", instance="a"}', values: "1x9 0x10"}
+      - {series: 'ursula_backup_overdue{cluster="overdue", instance="b"}', values: "0x9 1x10"}
+      - {series: 'ursula_backup_overdue{cluster="new", instance="c"}', values: "_x15 1x4"}
+      - {series: 'ursula_backup_overdue{cluster="caught-up", instance="d"}', values: "1x16 0x3"}
+      - {series: 'ursula_backup_overdue{cluster="off", instance="e"}', values: "0x20"}
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="UrsulaBackupOverdue", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{cluster="overdue"}', value: 1}
+
   - name: a Prometheus without any server says so
     interval: 1m
     alert_rule_test:

@@ -14,7 +14,10 @@ import (
 
 	"ursula/core/node"
 	"ursula/core/objstore/observed"
+	"ursula/integration/lib/testtier"
 )
+
+const _ = testtier.SlowPackage
 
 // TestReleasedMetricsComeFromTheirFields gives each field of a snapshot its own value, and checks
 // which of them each released metric reports.
@@ -29,6 +32,7 @@ func TestReleasedMetricsComeFromTheirFields(t *testing.T) {
 		"ursula_streams_expired":                  n.Expired,
 		"ursula_streams_cached":                   n.Cached,
 		"ursula_state_memory_bytes":               n.State,
+		"ursula_lists_memory_bytes":               n.Lists,
 		"ursula_streams_limit":                    n.StreamLimit,
 		"ursula_streams_usage_percent":            n.StreamUsage,
 		"ursula_clock_jumps_total":                n.ClockJumps,
@@ -86,6 +90,7 @@ func TestReleasedMetricsComeFromTheirFields(t *testing.T) {
 		"ursula_backups_damaged":                  f.DamagedBackups,
 		"ursula_backups_automatic":                f.AutomaticBackups,
 		"ursula_backup_age_seconds":               f.BackupAge,
+		"ursula_backup_overdue":                   h.BackupOverdue,
 		"ursula_health_problems":                  h.Problems,
 		"ursula_store_failing":                    h.StoreFailing,
 		"ursula_store_lag_seconds":                h.Lag,

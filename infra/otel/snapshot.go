@@ -24,7 +24,7 @@ type Snapshot struct {
 	Connections   conns.Stats
 	Subscriptions subscription.Stats
 	Heal          heal.Stats
-	Patrol        heal.PatrolStats
+	ChecksumScan  heal.ChecksumScanStats
 	Health        Health
 	Violations    invariants.Counts
 
@@ -50,6 +50,7 @@ type Health struct {
 	MissingObjects int64
 	DamagedRoots   int64
 	FilesUnusable  int64
+	BackupOverdue  int64
 
 	CertificateRemaining int64 // seconds, or Absent
 	CertificateExpiring  int64

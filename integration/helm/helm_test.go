@@ -13,8 +13,11 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
+
+const _ = testtier.Processes
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
@@ -38,6 +41,9 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"image=u,auth.insecure=true,nodes.count=2":                            "count",
 		"image=u,auth.insecure=true,nodes.count=7":                            "S3",
 		"image=u,auth.insecure=true,nodes.updateStrategy=Never":               "updateStrategy",
+		"image=u,auth.insecure=true,backup.interval=24h":                      "backup.interval needs settings.cold",
+		"image=u,auth.insecure=true,backup.interval=daily":                    "interval",
+		"image=u,auth.insecure=true,backup.keep=0":                            "keep",
 		"image=u,auth.insecure=true,settings.peers=a":                         "sets peers itself",
 		"image=u,auth.insecure=true,recovery.from=store":                      "needs settings.cold",
 		"image=u,auth.insecure=true,recovery.from=data-prod-ursula-1":         "change nodes.storage.name",

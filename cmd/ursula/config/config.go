@@ -17,6 +17,7 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/base/redact"
 	"ursula/core/cold"
+	"ursula/core/cold/backup"
 	"ursula/core/feed"
 	"ursula/core/httpapi"
 	"ursula/core/node/setup"
@@ -117,11 +118,12 @@ type Config struct {
 
 	Data          string // directory of journal, snapshots and cold objects
 	Engine        setup.Engine
-	Groups        int        // 0: one for each core; fixed once Data has been created
-	SegmentBytes  int64      // size of one journal segment
-	JournalShards int        // most journal shards; 0: by the number of cores
-	Room          setup.Room // free disk space that a member needs to lead; zero: the default
-	Drill         bool       // run without deliveries, expiry, retention and compaction by key
+	Groups        int             // 0: one for each core; fixed once Data has been created
+	SegmentBytes  int64           // size of one journal segment
+	JournalShards int             // most journal shards; 0: by the number of cores
+	Room          setup.Room      // free disk space that a member needs to lead; zero: the default
+	Backups       backup.Schedule // scheduled backups; off without an interval
+	Drill         bool            // run without deliveries, expiry, retention and compaction by key
 
 	LongPollTimeout time.Duration
 	SSERotate       time.Duration // age at which a live connection is ended cleanly
@@ -307,6 +309,7 @@ func Default() Config {
 		DrainTimeout:    10 * time.Second,
 		Hot:             Hot{Bytes: 256 * mib, FlushAt: 0.5, EvictAt: 0.75, RejectAt: 1},
 		Cold:            Cold{Interval: 5 * time.Minute, Grace: time.Hour, Compress: ColdCompressAuto, CacheBytes: gib, EraseWithin: cold.DefaultEraseWithin},
+		Backups:         backup.Schedule{Keep: defaultBackupKeep},
 		Limits: Limits{
 			Body:          httpapi.DefaultMaxBody,
 			InflightBytes: httpapi.DefaultInFlight,

@@ -139,6 +139,10 @@ func groups() []group {
 				func(c *Config) value { return durationOf(&c.Cold.Grace) }},
 			{"erase-within", "deadline for erasing deleted bytes from the object store, from 7d to 365d and the same on all nodes; a longer one rewrites objects less often",
 				func(c *Config) value { return erasureDeadlineOf(&c.Cold.EraseWithin) }},
+			{"backup-interval", "interval between scheduled backups in the object store, at least 1m and the same on all nodes; 0: none",
+				func(c *Config) value { return durationOf(&c.Backups.Interval) }},
+			{"backup-keep", "number of scheduled backups to keep, from 1 to 1000 and the same on all nodes; needs backup-interval",
+				func(c *Config) value { return intOf(&c.Backups.Keep) }},
 			{"cold-compress", "compress new cold objects with zstd: on, off, or auto (on, unless edges or Lambda functions of release 0.2 may read them)",
 				func(c *Config) value {
 					return oneOf(&c.Cold.Compress, ColdCompressAuto, ColdCompressOn, ColdCompressOff)

@@ -83,7 +83,7 @@ func loadSources(flags *pflag.FlagSet) (Loaded, error) {
 	l.applyOTel(os.Environ())
 	l.Config.Cold.Local = l.Config.Cold.Local || emptyColdFlag(flags)
 	l.warnOfIneffective(v, flags, path)
-	return l, errors.Join(l.Config.Validate(), l.checkEmptyAccess(flags, text))
+	return l, errors.Join(l.Config.Validate(), l.checkEmptyAccess(flags, text), l.checkBackupKeep())
 }
 
 // hasAgentVariables reports whether the environment has the variables that every agent sets for its

@@ -35,6 +35,7 @@ func (c Config) Validate() error {
 		c.validateTimes(),
 		c.validateWatermarks(),
 		c.validateCold(),
+		c.validateBackups(),
 		c.validateCompression(),
 		c.Limits.validate(),
 		c.validateCluster(),

@@ -93,6 +93,10 @@ func (c Config) whyIneffective(name string) string {
 		return "without an s3:// store in cold"
 	case strings.HasPrefix(name, "s3-") && !c.Cold.Store.Shared() && (is("s3-kms-key") || !c.hasRemoteFiles()):
 		return "without an s3:// store in cold, unless objects are still moving away from one"
+	case is("backup-keep") && c.Backups.Interval == 0:
+		return "while backup-interval is 0"
+	case is("backup-interval") && c.Drill:
+		return "in a drill"
 	case is("trace-sample") && !c.Traces.Enabled() && !c.Traces.NoTraces:
 		return "without otlp-endpoint"
 	case is("otlp-secret") && c.Traces.Endpoint+c.Traces.TracesURL+c.Traces.MetricsURL == "":

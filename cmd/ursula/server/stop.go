@@ -21,6 +21,7 @@ const (
 	stopWebhooks
 	stopMemberLoops
 	stopSecretLookup
+	stopBackups
 	stopScrub
 	stopMonitor
 	stopStores

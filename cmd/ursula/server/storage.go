@@ -80,6 +80,9 @@ func (s *storage) openNode(ctx context.Context, o node.Options) (err error) {
 		return err
 	}
 	s.stops[stopNode] = s.closeNode
+	if s.config.Backups.Interval != 0 && s.node.Cold().Backups == nil {
+		return fmt.Errorf("backup-interval: %w", manifest.ErrNone)
+	}
 	if s.config.Drill {
 		s.log.Warn("this is a drill: subscriptions deliver nothing, and expiry, retention and compaction by key are off")
 	}
@@ -108,8 +111,8 @@ func (s *storage) startWatchdog(start func(watchdog.Options) *watchdog.Watchdog)
 	s.onStop(stopWatchdog, s.watchdog.Close)
 }
 
-// startStores starts store migration, health monitoring and scrubs on an open node, and their admin
-// API. peers may be nil.
+// startStores starts store migration, health monitoring, scheduled backups and scrubs on an open
+// node, and their admin API. peers may be nil.
 func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Status) {
 	n, parts, groups := s.node, s.node.Cold(), s.node.ReplicaSet()
 	catalog := node.Catalog{Groups: groups}
@@ -136,6 +139,7 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 		Obstacles:        parts.Obstacles,
 		Interval:         s.config.Cold.Interval,
 		AutomaticBackups: parts.AutomaticBackups,
+		Backups:          s.startBackups(),
 		HeartbeatFailing: parts.Heartbeat.Failing,
 	}, status)
 	scrubs := scrub.Start(scrub.Options{

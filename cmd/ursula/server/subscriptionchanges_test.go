@@ -113,20 +113,21 @@ func TestSubscriptionsWakeForStreamsElsewhere(t *testing.T) {
 	endpoint.withhold = "some/9"
 	must(client.Create(t.Context(), "__ds/subscriptions/sub",
 		fmt.Appendf(nil, `{"type":"webhook","pattern":"some/*","streams":["one"],"webhook":{"url":%q}}`, endpoint.url), wire.Type("application/json")))
-	driver, _ := nodes[0].node.ReplicaSet().LeaderOfHome("sub/sub")
-	paths, far := []string{"one"}, 0
-	for i := range 10 {
-		paths = append(paths, fmt.Sprintf("some/%d", i))
-	}
-	for _, s := range nodes {
-		for _, path := range paths {
-			if s.config.Cluster.NodeID == driver && !s.node.ReplicaSet().Has(stream.Name("v1/"+path)) {
-				far++
-			}
+	driver := -1
+	await(t, func() (bool, string) {
+		driver = slices.IndexFunc(nodes, func(s running) bool {
+			_, here := s.node.ReplicaSet().LeaderOfHome("sub/sub")
+			return here
+		})
+		return driver >= 0, "no node drives the subscription"
+	})
+	isFar := func(path string) bool { return !nodes[driver].node.ReplicaSet().Has(stream.Name("v1/" + path)) }
+	paths := []string{"one"}
+	for i := 0; i < 10 || !slices.ContainsFunc(paths, isFar); i++ {
+		if i == 200 {
+			t.Fatal("the driver has all groups")
 		}
-	}
-	if far == 0 {
-		t.Fatal("the driver has all groups")
+		paths = append(paths, fmt.Sprintf("some/%d", i))
 	}
 	tails := make(map[string]string)
 	for round := range 3 {

@@ -45,7 +45,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 		TailWatches:   int64(s.feed.Watches()),
 		ObjectsToMove: s.stores.Remaining(),
 	}
-	snapshot.Heal, snapshot.Patrol = s.stores.HealStats()
+	snapshot.Heal, snapshot.ChecksumScan = s.stores.HealStats()
 	if s.stores.Cache != nil {
 		snapshot.Cache, snapshot.S3 = s.stores.Cache.Stats(), true
 	}

@@ -16,6 +16,11 @@ auth:
 # If a rule of the policy has administer, list the network of your Prometheus in trusted-scrapers.
 settings: {}
 
+# Scheduled backups, which need settings.cold in S3: see docs/operate/daily-backups.md.
+backup:
+  interval: "" # such as 24h; empty is off
+  keep: 7
+
 # Sources of environment variables for nodes and edges, such as a Secret with AWS credentials.
 envFrom: []
 

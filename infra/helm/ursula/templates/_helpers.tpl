@@ -45,7 +45,7 @@ resources:
 stale-reads
 {{- else -}}
 engine replicas replace-after hot-bytes flush-at evict-at reject-at cold-interval cold-grace erase-within cold-compress s3-kms-key
-segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cache-streams allow-loopback-webhooks drill
+segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cache-streams allow-loopback-webhooks drill backup-interval backup-keep
 {{- end -}}
 {{- end -}}
 
@@ -58,6 +58,10 @@ segment-bytes journal-shards unfit-below fit-above expiry-grace max-streams cach
 {{- if $auth.policy }}{{ $_ := set $flags "policy" "/etc/ursula/auth/policy.toml" }}{{ end -}}
 {{- if $auth.urlKey }}{{ $_ := set $flags "url-key" "/etc/ursula/auth/url.key" }}{{ end -}}
 {{- else if or $auth.policy $auth.urlKey }}{{ fail "auth.policy and auth.urlKey need auth.secret" -}}
+{{- end -}}
+{{- if and (eq (index . 1) "node") (ne (($values.backup).interval | default "0") "0") -}}
+{{- if not (hasPrefix "s3://" (toString ($role.settings.cold | default $values.settings.cold))) }}{{ fail "backup.interval needs settings.cold in S3" }}{{ end -}}
+{{- $_ := merge $flags (dict "backup-interval" $values.backup.interval "backup-keep" ($values.backup.keep | default 7)) -}}
 {{- end -}}
 {{- $shared := deepCopy $values.settings -}}
 {{- range regexSplit `\s+` (include "ursula.foreignSettings" (index . 1)) -1 }}{{ $_ := unset $shared . }}{{ end -}}
