@@ -123,10 +123,20 @@ func s3Call(r *http.Request) awsCall {
 	if !strings.Contains(name, "/") {
 		actions = map[string]string{"GET": "ListBucket", "HEAD": "ListBucket"}
 	}
-	action := "s3:" + cmp.Or(actions[r.Method], r.Method)
-	for parameter := range r.URL.Query() {
+	action, query := "s3:"+cmp.Or(actions[r.Method], r.Method), r.URL.Query()
+	switch {
+	case action == "s3:GetObject" && query.Has("versionId"):
+		action = "s3:GetObjectVersion"
+		query.Del("versionId")
+	case action == "s3:ListBucket" && query.Has("versions"):
+		action = "s3:ListBucketVersions"
+		query.Del("versions")
+		query.Del("key-marker")
+		query.Del("version-id-marker")
+	}
+	for parameter := range query {
 		if !slices.Contains(strings.Fields("x-id list-type prefix delimiter start-after max-keys continuation-token encoding-type"), parameter) {
-			action += "?" + parameter // such as versionId, which needs another permission
+			action += "?" + parameter // such as tagging, which needs another permission
 		}
 	}
 	return awsCall{action, "arn:aws:s3:::" + name, map[string]string{"s3:if-none-match": r.Header.Get("If-None-Match")}}
@@ -196,6 +206,7 @@ func TestARoleDeniesWhatItsPolicyDoesNotAllow(t *testing.T) {
 		{"GET", "/b/cold/private/1", "", false},
 		{"GET", "/b/deploy/1", "", false},
 		{"GET", "/b?list-type=2", "", false},
+		{"GET", "/b/cold/g/1?tagging", "", false},
 		{"DELETE", "/b/cold/1", "", false},
 		{"PUT", "/b/1", "*", true},
 		{"PUT", "/b/1", "", false},

@@ -2,7 +2,7 @@
 # install.sh DIR: installs into DIR what the tests of terraform/ need, unless it is there.
 #
 #   DIR/tools/plugins  the providers, laid out as a filesystem_mirror (conda-forge; 1.4 GB)
-#   DIR/tools/bin      tflint and shellcheck (conda-forge)
+#   DIR/tools/bin      tflint, shellcheck and actionlint (conda-forge)
 #   DIR/python         moto and the AWS CLI (PyPI)
 #   DIR/cli/bin        terraform, if the PATH has none of 1.11 or newer (conda-forge's build, which
 #                      HashiCorp's licence allows for use like this)
@@ -17,6 +17,7 @@ tools=(
     'terraform-provider-random[version=3.9.0,sha256=d502e018529db6294116ccee3cbae32208364ff47daaa02008ec9b773bfb255b]'
     'tflint[version=0.62.1,sha256=c1dbd6945e6025bfc939ba4cfc9e211d51a9dcce5f69597169b7812b63aa2d6e]'
     'shellcheck[version=0.11.0,sha256=09335c4ce927c3c47ffbe4f13c18b21cc0bf7b661dba8f7caba699f9e9f26bf3]'
+    'actionlint[version=1.7.12,sha256=1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209]'
 )
 
 recent() {

@@ -6,18 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"testing"
-
-	"ursula/integration/lib/harness"
 )
-
-// longOnly skips a test with costly applies, except in the long run.
-func longOnly(t *testing.T) {
-	t.Helper()
-	if !harness.Long() {
-		t.Skip("runs in `make test-long`")
-	}
-}
 
 // intercept returns another URL of the account, at which a function may change each response.
 func (a *account) intercept(edit func(action string, response []byte) []byte) string {

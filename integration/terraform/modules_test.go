@@ -6,7 +6,11 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
+	"ursula/integration/manual"
 )
+
+const _ = testtier.OwnTarget
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
@@ -25,7 +29,7 @@ func TestModules(t *testing.T) {
 	all := prepare(t, "modules", unreachable)
 	all.copyModules()
 	all.attachProvider()
-	for _, module := range []string{"network", "storage", "nodes", "load-balancer", "telemetry", "edge", "lambda"} {
+	for _, module := range []string{"network", "storage", "nodes", "load-balancer", "telemetry", "edge", "lambda", "backup-copy"} {
 		t.Run(module, func(t *testing.T) {
 			w := all.in(t)
 			w.dir = filepath.Join(all.dir, module)
@@ -37,11 +41,13 @@ func TestModules(t *testing.T) {
 	}
 }
 
-// TestValidate lets Terraform itself choose and start the providers, as it does for users.
+// TestValidate lets Terraform itself choose and start the providers, as it does for users. The
+// example has the manual's job that copies backups.
 func TestValidate(t *testing.T) {
 	t.Parallel()
 	w := prepare(t, "examples/production", unreachable)
 	w.copyModules()
+	write(t, filepath.Join(w.dir, "backup-copy.tf"), manual.Read(t, "docs/operate/daily-backups.md").Section("Copy on AWS")[0].Text)
 	w.run("init", "-backend=false")
 	if out := w.run("validate", "-no-color"); strings.Contains(out, "Warning") {
 		t.Error(out)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // machines are the resources that start, end or readdress a machine when they change.
@@ -96,7 +97,7 @@ func testChanges(t *testing.T, w *workspace, aws *account) {
 	})
 
 	t.Run("another version", func(t *testing.T) {
-		longOnly(t) // TestUpgradeFromRelease applies one
+		testtier.LongOnly(t) // TestUpgradeFromRelease applies one
 		changes := w.in(t).plan("-var", "dist="+w.build("next", "0.9.1"))
 		if touched := machines(changes); len(touched) > 0 {
 			t.Errorf("machines are touched: %q", touched)
@@ -120,6 +121,17 @@ func testChanges(t *testing.T, w *workspace, aws *account) {
 		changes := w.in(t).plan("-var", "compress_sse=true")
 		if want := []string{"update module.nodes.aws_s3_object.cluster"}; !slices.Equal(changes, want) {
 			t.Errorf("it changes %q, want %q", changes, want)
+		}
+	})
+
+	t.Run("scheduled backups", func(t *testing.T) {
+		changes := w.in(t).plan("-var", "backup_keep=3")
+		if want := []string{"update module.nodes.aws_s3_object.cluster"}; !slices.Equal(changes, want) {
+			t.Errorf("another number changes %q, want %q", changes, want)
+		}
+		changes = w.in(t).plan("-var", "backup_interval=0")
+		if len(machines(changes)) > 0 || !slices.Contains(changes, `delete module.telemetry.aws_cloudwatch_metric_alarm.health["backup-overdue-a"]`) {
+			t.Errorf("turning them off touches machines, or leaves the alarms: %q", changes)
 		}
 	})
 

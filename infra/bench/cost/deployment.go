@@ -27,8 +27,8 @@ func clusterFor(cores float64) Cluster {
 // outputs.
 const (
 	secretPoll    = 4  // seconds between two reads of a secret
-	serverMetrics = 19 // metrics of each node, and of all edges together
-	nodeAlarms    = 19 // alarms per node
+	serverMetrics = 20 // metrics of each node, and of all edges together
+	nodeAlarms    = 20 // alarms per node
 )
 
 // Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one

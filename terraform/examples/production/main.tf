@@ -28,6 +28,8 @@ module "nodes" {
   program           = { dist = var.dist }
   edges             = var.edges
   remove_policy     = var.remove_policy
+  backup_interval   = var.backup_interval
+  backup_keep       = var.backup_keep
   bucket            = module.storage.bucket
   subnets           = module.network.subnets
   security_group_id = module.network.security_groups.node
@@ -125,5 +127,6 @@ module "telemetry" {
   otlp_secret        = var.otlp_secret
   otlp_secret_header = var.otlp_secret_header
 
+  scheduled_backups       = module.nodes.scheduled_backups
   internal_load_balancers = module.internal_load_balancer[*].load_balancer
 }

@@ -166,3 +166,15 @@ variable "version_days" {
   type        = number
   default     = null
 }
+
+variable "backup_interval" {
+  description = "Time between scheduled backups, such as 24h (docs/operate/daily-backups.md). Default, or 0: no scheduled backups."
+  type        = string
+  default     = null
+}
+
+variable "backup_keep" {
+  description = "Number of scheduled backups that the cluster keeps. Default: 7."
+  type        = number
+  default     = null
+}

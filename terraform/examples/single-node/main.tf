@@ -28,6 +28,8 @@ module "nodes" {
   nodes             = local.nodes
   instance_type     = local.instance_type
   program           = { dist = var.dist }
+  backup_interval   = var.backup_interval
+  backup_keep       = var.backup_keep
   bucket            = module.storage.bucket
   subnets           = module.network.subnets
   security_group_id = module.network.security_groups.node

@@ -9,7 +9,10 @@ locals {
   secret  = "${var.name}/ca"
   edges   = "${var.name}/edge"
 
-  serve = merge({ "log-format" = "json" }, var.settings, {
+  # Without a schedule the settings are absent, because any change of them restarts the nodes.
+  backups = var.backup_interval == "0" ? {} : { "backup-interval" = var.backup_interval, "backup-keep" = tostring(var.backup_keep) }
+
+  serve = merge({ "log-format" = "json" }, var.settings, local.backups, {
     "cold"            = "s3://${var.bucket}/cold"
     "s3-region"       = data.aws_region.here.region
     "trusted-proxies" = join(",", var.subnets[*].cidr)

@@ -135,6 +135,30 @@ variable "settings" {
   }
 }
 
+variable "backup_interval" {
+  description = "Time between scheduled backups, such as 24h (docs/operate/daily-backups.md). Default, or 0: no scheduled backups."
+  type        = string
+  default     = "0"
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^(0|[1-9][0-9]*[mhd])$", var.backup_interval))
+    error_message = "backup_interval is 0, or a whole number of minutes, hours or days, such as 24h."
+  }
+}
+
+variable "backup_keep" {
+  description = "Number of scheduled backups that the cluster keeps."
+  type        = number
+  default     = 7
+  nullable    = false
+
+  validation {
+    condition     = contains(range(1, 1001), var.backup_keep)
+    error_message = "backup_keep is a whole number from 1 to 1000."
+  }
+}
+
 variable "files" {
   description = "File contents by name. Settings refer to them as s3://BUCKET/deploy/files/NAME, and to secrets as secret:ARN."
   type        = map(string)

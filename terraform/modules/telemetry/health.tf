@@ -2,7 +2,9 @@
 # their metrics and the dashboard shows them, whatever the input metrics lists.
 
 locals {
-  health_alarms = {
+  health_alarms = { for name, alarm in local.all_health_alarms : name => alarm if name != "backup-overdue" || var.scheduled_backups }
+
+  all_health_alarms = {
     "store-failing" = {
       text      = "cannot use the object store. Its log has the error."
       metric    = "ursula_store_failing"
@@ -20,7 +22,7 @@ locals {
       edges     = false
     }
     "missing-objects" = {
-      text      = "needs objects that are missing or damaged in the object store."
+      text      = "needs objects that are missing or damaged in the object store. Old versions expire, so repair soon. See docs/operate/aws-runbooks.md#repair-lost-objects."
       metric    = "ursula_store_missing_objects"
       direction = "above"
       threshold = 0
@@ -28,7 +30,7 @@ locals {
       edges     = false
     }
     "deletions-held" = {
-      text      = "leads a group that deletes nothing, because objects are missing. See docs/operate/troubleshooting.md#deletions-are-held."
+      text      = "leads a group that deletes nothing, because objects are missing. See docs/operate/aws-runbooks.md#repair-lost-objects."
       metric    = "ursula_cold_missing_objects"
       direction = "above"
       threshold = 0
@@ -36,8 +38,16 @@ locals {
       edges     = false
     }
     "damaged-backup" = {
-      text      = "found a backup that cannot be restored in full. See docs/operate/troubleshooting.md#a-backup-is-damaged-or-old."
+      text      = "found a backup that cannot be restored in full. See docs/operate/aws-runbooks.md#repair-lost-objects."
       metric    = "ursula_backups_damaged"
+      direction = "above"
+      threshold = 0
+      minutes   = 15
+      edges     = false
+    }
+    "backup-overdue" = {
+      text      = "reports that a scheduled backup is overdue, or was never made. See docs/operate/daily-backups.md#a-backup-is-overdue."
+      metric    = "ursula_backup_overdue"
       direction = "above"
       threshold = 0
       minutes   = 15
@@ -52,7 +62,7 @@ locals {
       edges     = false
     }
     "damaged-root" = {
-      text      = "found a damaged manifest root in the object store. A restore would fail."
+      text      = "found a damaged manifest root in the object store. A restore would fail. See docs/operate/aws-runbooks.md#repair-lost-objects."
       metric    = "ursula_store_damaged_roots"
       direction = "above"
       threshold = 0

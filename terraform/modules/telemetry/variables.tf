@@ -29,6 +29,13 @@ variable "edges" {
   default     = false
 }
 
+variable "scheduled_backups" {
+  description = "Whether the nodes make scheduled backups. Only then are the metric and the alarms for an overdue backup created and billed."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
 variable "load_balancer" {
   description = "Name of the load balancer in CloudWatch's metrics."
   type        = string

@@ -79,6 +79,45 @@ run "policy_and_scrapers" {
   }
 }
 
+run "no_backups_by_default" {
+  command = plan
+
+  variables {
+    backup_interval = null
+    backup_keep     = 3
+  }
+  assert {
+    condition     = join(" ", keys(local.serve)) == "cold log-format s3-region trusted-proxies" && !output.scheduled_backups
+    error_message = "A deployment without a schedule keeps its settings."
+  }
+}
+
+run "backups" {
+  command = plan
+
+  variables {
+    backup_interval = "24h"
+  }
+  assert {
+    condition     = local.serve["backup-interval"] == "24h" && local.serve["backup-keep"] == "7" && output.scheduled_backups
+    error_message = "The nodes get the schedule."
+  }
+  assert {
+    condition     = !anytrue([for key in keys(output.settings) : startswith(key, "backup-")])
+    error_message = "Edges and the Lambda do not get it."
+  }
+}
+
+run "bad_backups" {
+  command = plan
+
+  variables {
+    backup_interval = "daily"
+    backup_keep     = 0
+  }
+  expect_failures = [var.backup_interval, var.backup_keep]
+}
+
 run "built_program" {
   command = plan
 

@@ -73,6 +73,37 @@ run "store_and_certificates" {
   }
 }
 
+run "no_schedule" {
+  command = plan
+
+  assert {
+    condition     = !strcontains("${local.files["collector.yaml"]} ${join(" ", local.charts[*].title)}", "ursula_backup_overdue")
+    error_message = "A deployment without a schedule keeps its collector and its dashboard."
+  }
+}
+
+run "scheduled_backups" {
+  command = plan
+
+  variables {
+    metrics           = ["ursula_streams"]
+    edges             = true
+    scheduled_backups = true
+  }
+  assert {
+    condition     = join(" ", [for name, alarm in aws_cloudwatch_metric_alarm.health : name if alarm.metric_name == "ursula_backup_overdue"]) == "backup-overdue-a backup-overdue-b backup-overdue-c"
+    error_message = "Each node has the alarm."
+  }
+  assert {
+    condition     = can(regex("^(${local.collectors.node.receivers["prometheus/ursula"].config.scrape_configs[0].metric_relabel_configs[0].regex})$", "ursula_backup_overdue"))
+    error_message = "The collector keeps the gauge."
+  }
+  assert {
+    condition     = toset(keys(aws_cloudwatch_metric_alarm.health["backup-overdue-a"].dimensions)) == toset(local.aws_exporters["awsemf/ursula"].metric_declarations[0].dimensions[0])
+    error_message = "The collector sends the dimensions that the alarm has."
+  }
+}
+
 run "conditions" {
   command = plan
 

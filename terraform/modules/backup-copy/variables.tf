@@ -1,0 +1,62 @@
+variable "name" {
+  description = "Name of the cluster, and the prefix of all resource names."
+  type        = string
+
+  validation {
+    condition     = can(regex("^[a-z][a-z0-9-]{0,19}$", var.name))
+    error_message = "name has 1 to 20 lower-case letters, digits and hyphens, and begins with a letter."
+  }
+}
+
+variable "bucket" {
+  description = "S3 bucket of the cluster."
+  type        = string
+}
+
+variable "destination" {
+  description = "Store for the copies, as s3://BUCKET/PREFIX. The bucket must exist, and may be in another region or account."
+  type        = string
+
+  validation {
+    condition     = can(regex("^s3://[a-z0-9.-]+(/[\\w.-]+)+$", var.destination)) && !startswith(var.destination, "s3://${var.bucket}/")
+    error_message = "destination is a prefix in another bucket than the cluster's, such as s3://other-bucket/ursula-1."
+  }
+}
+
+variable "release" {
+  description = "Version of the program, which is the tag of its image. Run push-image.sh first."
+  type        = string
+}
+
+variable "repository" {
+  description = "Repository of the image in ECR."
+  type        = string
+  default     = "ursula"
+}
+
+variable "vpc_id" {
+  description = "Id of the VPC."
+  type        = string
+}
+
+variable "subnet_ids" {
+  description = "Public subnets in which the task may run."
+  type        = list(string)
+}
+
+variable "alarms_topic_arn" {
+  description = "SNS topic that gets the alarm."
+  type        = string
+}
+
+variable "kms_key_arns" {
+  description = "KMS keys of the two buckets, if they have any."
+  type        = list(string)
+  default     = []
+}
+
+variable "memory" {
+  description = "Memory of the task in MiB: a multiple of 1024 from 2048 to 8192."
+  type        = number
+  default     = 2048
+}
