@@ -3,6 +3,7 @@
 # infra/bench/goals finds the results by the names of their reports and targets.
 source integration/bench/helpers.sh
 source integration/bench/floor.sh
+source integration/bench/forks.sh
 source integration/bench/soak.sh
 source integration/bench/tokens.sh
 source integration/bench/tonbo.sh

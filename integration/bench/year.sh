@@ -111,7 +111,7 @@ under_load() {
 heap() {
     curl -sSf -o "$results/heap.$1.pprof" "$(admin "$1")/debug/pprof/heap?gc=1"
     curl -sSf "$(admin "$1")/metrics" | awk '$1 == "go_memstats_heap_alloc_bytes" { sum += $2 }
-        $1 ~ /^ursula_(hot|state_memory|cold_cache_memory)_bytes$/ { sum -= $2 } END { printf "%.0f\n", sum }'
+        $1 ~ /^ursula_(hot|state_memory|lists_memory|cold_cache_memory)_bytes$/ { sum -= $2 } END { printf "%.0f\n", sum }'
 }
 
 # take_over ROUND moves the leader, and with it the subscription. The CPU time includes work that a job does not wait for.

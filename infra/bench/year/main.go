@@ -1,9 +1,10 @@
-// Command year is the client behind integration/bench/year.sh. It is not released, so its flags may
-// change.
+// Command year is the client behind year.sh and forks.sh in integration/bench. It is not released,
+// so its flags may change.
 //
 //	year load TARGET FLAGS    writes streams, and prints a line for each: its path, and the SHA-256 of what was acknowledged
 //	year verify TARGET        reads the streams of such lines on standard input, and fails if one differs
 //	year job TARGET           adds a job to the subscription "workers", claims it and acknowledges it
+//	year forks TARGET FLAGS   creates, reads or deletes many forks of a few sources
 //	year goals DIRECTORY      prints the reports in a directory against their goals
 //
 // TARGET is as for `ursula bench compare`. Requests are repeated at the next node until they
@@ -28,7 +29,7 @@ func main() {
 }
 
 func run(args []string) error {
-	usage := errors.New("usage: year load TARGET FLAGS | verify TARGET | job TARGET | goals DIRECTORY")
+	usage := errors.New("usage: year load TARGET FLAGS | verify TARGET | job TARGET | forks TARGET FLAGS | goals DIRECTORY")
 	if len(args) < 2 {
 		return usage
 	}
@@ -48,6 +49,8 @@ func run(args []string) error {
 		return runLoad(target, args[2:])
 	case "verify":
 		return verify(target, os.Stdin)
+	case "forks":
+		return runForks(target, args[2:])
 	case "job":
 		return doJob(newClient(target, 0))
 	}
