@@ -27,7 +27,7 @@ import (
 
 // reference starts the protocol's reference server, and returns its URL.
 func reference(t *testing.T) string {
-	cmd := exec.CommandContext(t.Context(), "node", harness.Path(t, "integration", "peer", "server.js"))
+	cmd := exec.CommandContext(t.Context(), "node", harness.Path(t, "integration", "bench", "servers", "server.js"))
 	output, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -2,12 +2,10 @@ package client
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,12 +18,14 @@ import (
 	"ursula/integration/lib/deployment"
 	"ursula/integration/lib/flaky"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestSDKBasics runs the main suites of edge/sdk, in a project outside the checkout, against
 // servers that want credentials.
 func TestSDKBasics(t *testing.T) {
+	testtier.Basic(t)
 	harness.ParallelBusy(t)
 	runSDK(t, installPacked(t, ""), basicSuites())
 }
@@ -58,7 +58,7 @@ func browserSuites() []string { return []string{"browser", "cache", "chat", "tab
 func runSDK(t *testing.T, project string, suites []string, more ...string) {
 	var onCluster, onOneNode []string
 	for _, suite := range suites {
-		if harness.Long() || slices.Contains([]string{"appends", "browser", "client", "presence"}, suite) {
+		if testtier.IsLong() || slices.Contains([]string{"appends", "browser", "client", "presence"}, suite) {
 			onCluster = append(onCluster, suite)
 		} else {
 			onOneNode = append(onOneNode, suite)
@@ -87,13 +87,13 @@ func runSDK(t *testing.T, project string, suites []string, more ...string) {
 // overrides it.
 func modelSeeds(usual, long string) string {
 	const name = "URSULA_MODEL_SEEDS"
-	return name + "=" + cmp.Or(os.Getenv(name), harness.Scale(usual, long))
+	return name + "=" + cmp.Or(os.Getenv(name), testtier.Scale(usual, long))
 }
 
 // modelHistories returns the variable that selects the model's fixed histories by their titles. A
 // long run has all.
 func modelHistories(usual string) string {
-	return "URSULA_MODEL_HISTORIES=" + harness.Scale(usual, "")
+	return "URSULA_MODEL_HISTORIES=" + testtier.Scale(usual, "")
 }
 
 // TestSDKWithTheLowestPeers installs the lowest versions of Yjs and Loro that the package accepts.
@@ -106,7 +106,7 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 		}
 	}
 	suites := []string{"model", "presence", "providers"}
-	runOnOneNode(t, project, "", harness.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds("13", "13-16"), modelHistories("^rich text|difference|shallow|^waiting|import"))
+	runOnOneNode(t, project, "", testtier.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds("13", "13-16"), modelHistories("^rich text|difference|shallow|^waiting|import"))
 }
 
 // TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,
@@ -118,7 +118,7 @@ func TestSDKWithReleases(t *testing.T) {
 		runOnOneNode(t, project, harness.Release(t, harness.ThirdRelease), all, thirdRelease, modelSeeds("17", "17-20"), modelHistories("earlier|^waiting"))
 	})
 	t.Run("last release", func(t *testing.T) {
-		runOnOneNode(t, project, harness.Earlier(t), harness.Scale([]string{"presence", "providers", "appends"}, all), modelSeeds("21", "21-24"))
+		runOnOneNode(t, project, harness.Earlier(t), testtier.Scale([]string{"presence", "providers", "appends"}, all), modelSeeds("21", "21-24"))
 	})
 }
 
@@ -270,22 +270,4 @@ func installPacked(t *testing.T, peerSuffix string) string {
 		install(name, name+peerSuffix)
 	}
 	return project
-}
-
-// runIn returns the output of a program that must succeed.
-func runIn(t *testing.T, dir string, env []string, program string, args ...string) string {
-	t.Helper()
-	deadline := time.Now().Add(harness.Scale(10*time.Minute, 40*time.Minute))
-	if last, ok := t.Deadline(); ok && last.Before(deadline.Add(15*time.Second)) {
-		deadline = last.Add(-15 * time.Second) // in time to show the output
-	}
-	ctx, cancel := context.WithDeadline(t.Context(), deadline)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, append(os.Environ(), env...), 10*time.Second
-	output, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %q: %v\n%s", program, args, err, output)
-	}
-	return string(output)
 }

@@ -1,12 +1,15 @@
 // @ursula/sdk/ai. The chat example's tests run it with the AI SDK and the official transport.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { stream as read } from "@durable-streams/client";
 import { Bucket, signUrl } from "@ursula/sdk";
 import { answerHeader, chatTransport, closeIfAbandoned, closeIfStale, resumable, writeAnswer } from "@ursula/sdk/ai";
 import { backoff, bucket, create, fresh, json, lossy, secret, server, token, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
+
+beforeEach(ignoreStalls);
 
 const delta = (text) => ({ type: "text-delta", id: "t", delta: text });
 const words = ["a", "b", "c", "d"].map(delta);

@@ -8,6 +8,8 @@ import { bucket, fresh, killNode, secret, server, token, until } from "./setup.j
 const browser = await launch();
 after(() => browser.close());
 
+const errorsOf = (page) => page.evaluate(() => window.editor.errors);
+
 test("three pages converge while nodes are killed and one of them is reloaded offline", async (t) => {
   const names = { yjs: fresh(), loro: fresh() };
   const site = await serve("page.js", async (request, response) => {
@@ -32,6 +34,7 @@ test("three pages converge while nodes are killed and one of them is reloaded of
   away.disconnect();
   await typeEverywhere(10);
   await pages[2].evaluate(() => window.editor.stored());
+  assert.deepEqual(await errorsOf(pages[2]), []);
   await visit(away, pages[2]);
   await Promise.all([killNode(), typeEverywhere(10)]);
   away.online = true;
@@ -50,10 +53,6 @@ test("three pages converge while nodes are killed and one of them is reloaded of
     const { headers } = await fetch(bucket.stream(name).url, { method: "HEAD", headers: { Authorization: `Bearer ${token}` } });
     assert.equal(headers.get("Stream-Record-Next"), `${words.length}`, "each edit is one message");
   }
-  // On a busy machine, even a renewed URL can expire before its request arrives, and IndexedDB can take 5 s. Providers must report
-  // both (providers.test.js, invariants.test.js), and recover. The refusal of a HEAD has no body, and so no reason.
-  const stall = /the signed URL has expired|^UrsulaError: 401 : |^TimeoutError: the storage timed out$/;
   for (const page of pages) await page.waitForFunction(() => window.editor.healthy(), undefined, { polling: 20 });
-  const errors = await Promise.all(pages.map((page) => page.evaluate(() => window.editor.errors)));
-  assert.deepEqual(errors.flat().filter((error) => !stall.test(error)), []);
+  for (const page of pages) assert.deepEqual(await errorsOf(page), []);
 });

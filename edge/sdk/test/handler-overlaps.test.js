@@ -1,10 +1,13 @@
 // A tab whose user acts before the previous request has ended.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { site, stacks, tab, textsOf } from "./handler-site.js";
 import { until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
 import { Backend } from "./tools.js";
+
+beforeEach(ignoreStalls);
 
 const plain = (value) => JSON.parse(JSON.stringify(value));
 const converges = (chat, backend) => until(async () => chat.status === "ready" && isDeepStrictEqual(plain(chat.messages), (await backend.history()).messages));

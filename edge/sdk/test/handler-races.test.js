@@ -1,9 +1,12 @@
 // chatHandler and chatClient, with requests that are late, lost, overtaken or too large.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { answerIn, namesIn, question, site, stacks, tab, textsOf } from "./handler-site.js";
 import { bucket, fresh, json, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
 import { Backend } from "./tools.js";
+
+beforeEach(ignoreStalls);
 
 const submit = { trigger: "submit-message" };
 const nested = (depth) => JSON.parse("[".repeat(depth) + "]".repeat(depth));

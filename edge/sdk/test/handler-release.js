@@ -1,9 +1,12 @@
 // A page of an earlier release, whose source is in URSULA_TEST_RELEASE, with chatHandler as its backend.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { tool } from "./documents.js";
+import { ignoreStalls } from "./stalls.js";
 import { behaviour, converse } from "./tools-user.js";
 import { Backend, chatOf, scriptOf, stackOf, withHandler } from "./tools.js";
+
+beforeEach(ignoreStalls);
 
 const { URSULA_TEST_RELEASE: release, URSULA_TEST_SDK: sdk } = process.env;
 

@@ -1,11 +1,14 @@
 // chatHandler and chatClient, with pages that behave and with pages that do not. tools.test.js has the reloads of chats with tools.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { Bucket } from "@ursula/sdk";
 import { chatTransport } from "@ursula/sdk/ai";
 import { all, answerIn, asUser, base, namesIn, question, site, stacks, tab, textsOf } from "./handler-site.js";
 import { bucket, fresh, json, server, token, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
 import { Backend, chatOf } from "./tools.js";
+
+beforeEach(ignoreStalls);
 
 for (const [version, { ai }] of Object.entries(stacks)) {
   test(`AI SDK ${version}: tabs share questions, an answer in progress, stops, edits and regenerations`, async (t) => {

@@ -1,12 +1,15 @@
 // The cases that the model does not reach: sizes, traffic, and what only one of the CRDTs has.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { Bucket, indexedDbStorage, signUrl } from "@ursula/sdk";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
 import { base64, kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
 import { backoff, bucket, create, fresh, json, secret, server, token, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
+
+beforeEach(ignoreStalls);
 
 const noise = (length) => randomBytes(length / 2).toString("hex");
 const limitTo = (bytes) => (_, init) => (init.method === "POST" && init.body.length > bytes ? new Response("<html>", { status: 413 }) : undefined);

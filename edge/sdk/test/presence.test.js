@@ -1,6 +1,6 @@
 // Yjs awareness and Loro's ephemeral store.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Bucket, signUrl } from "@ursula/sdk";
@@ -9,6 +9,9 @@ import { kinds, openOfficial, read, readAnew, tool } from "./documents.js";
 import { crdts } from "./model-crdts.js";
 import { Page } from "./model-page.js";
 import { backoff, bucket, fresh, thirdRelease, secret, server, token, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
+
+beforeEach(ignoreStalls);
 
 const { Awareness } = tool("y-protocols/awareness");
 

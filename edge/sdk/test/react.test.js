@@ -1,11 +1,14 @@
 // The hook of docs/use/document-editors.md, as the page has it.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { connectYjs } from "@ursula/sdk/yjs";
 import { Doc } from "yjs";
 import { kinds, memoryStorage, read, readAnew, tool } from "./documents.js";
 import { bucket, fresh, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
+
+beforeEach(ignoreStalls);
 
 const window = new (tool("happy-dom").Window)();
 const { document } = window;

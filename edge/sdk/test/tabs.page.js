@@ -2,7 +2,7 @@
 import { Bucket, indexedDbStorage, Stream } from "@ursula/sdk";
 import { connectYjs } from "@ursula/sdk/yjs";
 import * as Y from "yjs";
-import { flush } from "./flush.js";
+import { flush, withIndexedDb } from "./patience.js";
 
 const { server, token, crdt } = Object.fromEntries(new URLSearchParams(location.search));
 const { connectLoro, LoroDoc } = crdt === "loro" ? await import("./tabs.loro.js") : {};
@@ -15,7 +15,7 @@ function open(kind, name, { initial, alone } = {}) {
   const type = (words) => (text.insert(text.length, words), doc.commit?.());
   if (initial) type(initial);
   const stream = alone ? new Stream(bucket.stream(name).url, options) : bucket.stream(name);
-  const provider = (kind === "yjs" ? connectYjs : connectLoro)(doc, stream, { storage: indexedDbStorage(name), onError() {} });
+  const provider = (kind === "yjs" ? connectYjs : connectLoro)(doc, stream, withIndexedDb(name, () => {}));
   return (window.doc = { provider, type, read: () => text.toString(), map: () => doc.getMap("m").toJSON() });
 }
 

@@ -1,10 +1,13 @@
 // A chat with tools that is reloaded at any chunk equals the undisturbed chat, with each supported version of the AI SDK.
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 import { chatTransport } from "@ursula/sdk/ai";
 import { bucket, create, json, token, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
 import { behaviour, converse } from "./tools-user.js";
 import { Backend, chatOf, scriptOf, stackOf, withHandler } from "./tools.js";
+
+beforeEach(ignoreStalls);
 
 // Each is a seed, the number of its calls, and the distance between two reloads.
 const long = process.env.URSULA_TEST_LONG === "1";

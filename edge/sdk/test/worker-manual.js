@@ -123,7 +123,7 @@ test("attempts and pauses are shared by all workers, and the status shows them",
   const [id, calls] = [await subscribe(), []];
   await create(`${id}/bad`, json, "0");
   const handler = ({ attempt }) => {
-    calls.push({ attempt, at: performance.now() });
+    calls.push({ attempt, at: 1000 * process.uptime() });
     throw new Error("x".repeat(1000));
   };
   const first = start(t, id, { handler });
@@ -312,7 +312,7 @@ test("deleting, replacing or expiring a stream aborts its handler, also when no 
   let tries = 0;
   for (; !began.includes("expired"); tries++) { // a slow machine may let it expire before its turn
     const stream = bucket.stream(`${id}/expired`);
-    await stream.handle().create({ contentType: json, body: '"expired"', expiresAt: new Date(Date.now() + 2000).toISOString() });
+    await stream.handle().create({ contentType: json, body: '"expired"', expiresAt: new Date(new Date().getTime() + 2000).toISOString() });
     await until(async () => began.includes("expired") || !(await call("HEAD", `${id}/expired`)).ok);
   }
   await until(() => began.length === 3);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Bucket } from "@ursula/sdk";
 import { backoff, bucket, create, fresh, json, server, token, until } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
 
 export const range = (count, from = 0) => Array.from({ length: count }, (_, n) => from + n);
 export const aborted = (signal) => signal.aborted || once(signal, "abort");
@@ -28,6 +29,7 @@ export async function subscribe(leaseMs = longLeaseMs) {
 
 // Starts a worker that records its batches after the handler, and its errors.
 export function start(t, id, { handler, fetch, from = new Bucket(server, { token, backoff, fetch }), ...options } = {}) {
+  if (!(options.leaseMs < 30_000)) ignoreStalls(t); // a stop waits only 3 s for the release, without which the lease stays
   const [stop, batches, errors] = [new AbortController(), [], []];
   const done = from.work(id, { ...configOf(id), signal: stop.signal, onError: (error, name) => errors.push({ error, name }), ...options }, async (work) => {
     await handler?.(work);

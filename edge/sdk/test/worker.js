@@ -245,13 +245,13 @@ test("two workers handle 2,000 streams once each, a bounded number at a time", a
 });
 
 test("a refusal, a deleted subscription, or an onError that throws ends the call", async (t) => {
-  const id = await subscribe(1000);
+  const [id, short] = [await subscribe(), await subscribe(1000)];
   await assert.rejects(start(t, id, { from: new Bucket(server, { token: "wrong" }) }).done, { status: 401 });
   await assert.rejects(start(t, id, { pattern: "other/*" }).done, { code: "subscription-already-exists" });
   await assert.rejects(start(t, id, { concurrency: 0 }).done, TypeError);
-  await create(`${id}/a`, json, "1");
-  await assert.rejects(start(t, id, { leaseMs: 1000, handler: () => assert.fail("broken"), onError: (error) => Promise.reject(error) }).done, /broken/);
-  await assert.rejects(start(t, id, { leaseMs: 1000, handler: () => call("DELETE", `__ds/subscriptions/${id}`) }).done, { code: "subscription-not-found" });
+  for (const name of [id, short]) await create(`${name}/a`, json, "1");
+  await assert.rejects(start(t, id, { handler: () => assert.fail("broken"), onError: (error) => Promise.reject(error) }).done, /broken/);
+  await assert.rejects(start(t, short, { leaseMs: 1000, handler: () => call("DELETE", `__ds/subscriptions/${short}`) }).done, { code: "subscription-not-found" });
 });
 
 test("a server without the worker extension keeps the waiting jobs, and onError says which options it ignores", async (t) => {
