@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Runs shellcheck and tflint, which must be on the PATH, and ruff and mypy, which must be on the
 # PYTHONPATH, on the files that were added after the release 0.2. Older files are not held to these checks.
-# mypy also needs the packages that those files import on the PYTHONPATH.
+# mypy also needs the packages that those files import on the PYTHONPATH. It also runs actionlint, eslint and tsc.
 set -euo pipefail
-CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/.."
+CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # A file that has moved since the release is still old.
 old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filter=R 070537e -- '*.sh' '*.tf' '*.py')
@@ -24,6 +24,17 @@ mapfile -t modules < <(added '*.py')
 python3 -m ruff check --quiet --no-cache "${modules[@]}" || status=1
 python3 -m ruff format --quiet --no-cache --diff "${modules[@]}" || status=1
 python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache "${modules[@]}" || status=1
+
+actionlint || status=1
+
+sdk=$PWD/edge/sdk
+(cd "$sdk" && npm run --silent lint) || status=1
+for dir in integration/{contract/drivers,sessions/typescript,manual/api,compat/api} docs/examples/{agent,inbox,webhook,chat,text}; do
+    (cd "$dir" && "$sdk/node_modules/.bin/eslint" --config "$sdk/eslint.config.js" .) || status=1
+done
+for dir in docs/examples/{chat,text}; do
+    (cd "$dir" && "$sdk/node_modules/.bin/tsc") || status=1
+done
 
 echo "checked ${#scripts[@]} shell scripts, ${#sources[@]} Terraform files and ${#modules[@]} Python files"
 exit "$status"
