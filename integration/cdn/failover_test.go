@@ -15,6 +15,7 @@ import (
 	"ursula/integration/cluster"
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -173,13 +174,14 @@ func (f failover) verify(writers []*writer) {
 }
 
 // restart stops each node as soon as the one before is ready. Meanwhile, readers reconnect through
-// every proxy as an EventSource does, which gives up after any status but 200.
+// every proxy as an EventSource does, which gives up after any status but 200, and writers
+// append through every proxy.
 func (f failover) restart() {
 	t := f.t
-	f.cluster.AwaitReady()
+	writers := f.writers("restarted")
 	offset := must(t, f.direct.Create, "s", "x").Next()
-	var readers sync.WaitGroup
-	defer readers.Wait()
+	var clients sync.WaitGroup
+	defer clients.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var reconnects []func()
@@ -192,22 +194,49 @@ func (f failover) restart() {
 			}
 		}
 		reconnects = append(reconnects, reconnect)
-		readers.Go(func() {
+		clients.Go(func() {
 			for harness.Sleep(ctx, 50*time.Millisecond) {
 				reconnect()
 			}
 		})
 	}
-	for range harness.Scale(2, 5) {
+	appendToAll := func() {
+		for _, w := range writers {
+			w.send()
+		}
+	}
+	clients.Go(func() {
+		for harness.Sleep(ctx, pace) {
+			appendToAll()
+		}
+	})
+	for range testtier.Scale(2, 5) {
 		for _, node := range f.cluster.Nodes() {
+			appendToAll() // so that the node is likely to stop with requests in progress
 			node.Terminate()
 			node.Wait(t.Context())
+			for range f.cluster.Nodes() { // so that the proxy meets the stopped node
+				appendToAll()
+			}
 			for _, reconnect := range reconnects {
-				for range f.cluster.Nodes() { // so that the proxy meets the stopped node
+				for range f.cluster.Nodes() {
 					reconnect()
 				}
 			}
 			node.Restart()
+		}
+	}
+	stop()
+	clients.Wait()
+	f.verify(writers)
+	for _, w := range writers {
+		counts := map[int]int{}
+		for _, status := range w.statuses {
+			counts[status]++
+		}
+		t.Logf("%s during restarts, appends by status: %v", w.name, counts)
+		if counts[http.StatusNoContent] == 0 {
+			t.Errorf("%s has acknowledged no append during the restarts", w.name)
 		}
 	}
 }
@@ -252,6 +281,20 @@ type writer struct {
 
 func message(i int) string { return fmt.Sprintf("<%d>", i) }
 
+// send starts the next append, and does not wait for its response.
+func (w *writer) send() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i := len(w.statuses)
+	w.statuses = append(w.statuses, 0)
+	w.sent.Go(func() {
+		reply, _ := w.client().Append(w.t.Context(), w.stream, []byte(message(i)))
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.statuses[i] = reply.Status
+	})
+}
+
 // appendUntilSteady appends without waiting for responses, until enough appends in a row have
 // succeeded. It returns how long after its start the first of those was sent. Other appends may
 // still be open.
@@ -260,15 +303,9 @@ func (w *writer) appendUntilSteady(ctx context.Context) (time.Duration, error) {
 	for i := 0; harness.Sleep(ctx, min(time.Duration(i), 1)*pace); i++ {
 		w.mu.Lock()
 		statuses := slices.Clone(w.statuses)
-		w.statuses = append(w.statuses, 0)
 		w.mu.Unlock()
 		times = append(times, time.Now())
-		w.sent.Go(func() {
-			reply, _ := w.client().Append(w.t.Context(), w.stream, []byte(message(i)))
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.statuses[i] = reply.Status
-		})
+		w.send()
 		first := 0
 		for j, status := range statuses {
 			if status != http.StatusNoContent {
