@@ -17,6 +17,7 @@ import (
 
 	"ursula/integration/cluster"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -58,11 +59,11 @@ func TestEveryOperationKeepsToTheBudgets(t *testing.T) {
 			if delete(unused, kind); len(all[kind]) == 0 {
 				t.Errorf("%s has no case that takes it to its limits", id)
 			}
-			if id != kind && exists[kind] && !harness.Long() {
+			if id != kind && exists[kind] && !testtier.IsLong() {
 				continue
 			}
 			for i, prepare := range all[kind] {
-				for _, nodes := range []int{1, 3}[:harness.Scale(1, 2)] {
+				for _, nodes := range []int{1, 3}[:testtier.Scale(1, 2)] {
 					t.Run(fmt.Sprintf("%s/%d/%dnodes", id, i, nodes), func(t *testing.T) {
 						harness.Parallel(t)
 						s := newSite(t, nodes, method, template)
@@ -90,7 +91,7 @@ type site struct {
 
 func newSite(t *testing.T, nodes int, method, template string) *site {
 	program, args := limited(t, 256*mib), []string{"--groups", "3", "--pprof", "--allow-loopback-webhooks"}
-	s := &site{method: method, template: template, nameBytes: 1021, clients: harness.Scale(40, 200)}
+	s := &site{method: method, template: template, nameBytes: 1021, clients: testtier.Scale(40, 200)}
 	if nodes == 1 {
 		s.load = newLoad(t, harness.Start(t, harness.Config{Binary: program, Args: args}))
 	} else {
@@ -119,7 +120,8 @@ func (s *site) heap(server *harness.Server) (live, counted float64) {
 			s.t.Fatalf("%v does not answer, and may have been killed: %v", server, err)
 		}
 	}
-	return server.Metric("go_memstats_heap_alloc_bytes"), server.Metric("ursula_hot_bytes") + server.Metric("ursula_state_memory_bytes")
+	return server.Metric("go_memstats_heap_alloc_bytes"), server.Metric("ursula_hot_bytes") + server.Metric("ursula_state_memory_bytes") +
+		server.Metric("ursula_lists_memory_bytes")
 }
 
 // wantUncountedWithin waits until background work has freed its buffers. It gives up before the
@@ -159,11 +161,11 @@ type pressure struct {
 }
 
 // repeats returns how many requests each client sends.
-func repeats() int { return harness.Scale(2, 10) }
+func repeats() int { return testtier.Scale(2, 10) }
 
 func (s *site) press(p pressure) {
 	rounds := repeats()
-	if len(p.request(0).body) > 2*mib && !harness.Long() {
+	if len(p.request(0).body) > 2*mib && !testtier.IsLong() {
 		rounds = 1
 	}
 	transport := &http.Transport{MaxIdleConnsPerHost: s.clients, DisableCompression: true}

@@ -16,8 +16,8 @@ import (
 // underLoad makes appends of 100 bytes at random times and to random streams, each at its leader.
 // It returns their median latency, and the TCP segments between nodes for each. The first second
 // does not count, so that ticks have begun if they will.
-func (f *floor) underLoad(rate int) (median time.Duration, segments float64) {
-	const streams, measured = 300, 1200
+func (f *floor) underLoad(rate, measured int) (median time.Duration, segments float64) {
+	const streams = 300
 	var all sync.WaitGroup
 	leaders := make([]*Server, streams)
 	path := func(i int) string { return fmt.Sprint("/v1/stream/s", i) }
@@ -49,29 +49,32 @@ func (f *floor) underLoad(rate int) (median time.Duration, segments float64) {
 		})
 	}
 	all.Wait()
-	return slices.Sorted(slices.Values(times[rate:]))[measured/2], float64(sent.Load()) / measured
+	return slices.Sorted(slices.Values(times[rate:]))[measured/2], float64(sent.Load()) / float64(measured)
 }
 
 func TestFloorUnderLoad(t *testing.T) {
 	const trip, rate = time.Millisecond, 2000
 	for _, c := range []struct {
-		sync   time.Duration
-		shards int
-		limit  time.Duration
+		sync    time.Duration
+		shards  int
+		appends int
+		limit   time.Duration
 	}{
-		{100 * time.Microsecond, 1, 1400 * time.Microsecond},
+		{100 * time.Microsecond, 1, 1200, 1400 * time.Microsecond},
 		// A single journal syncs without a pause at this rate, so an entry takes two syncs. An
-		// append first waits for half of the entry before its own, which makes three.
-		{time.Millisecond, 1, 3250 * time.Microsecond},
-		{2 * time.Millisecond, 1, 6300 * time.Microsecond},
-		{time.Millisecond, 3, 3000 * time.Microsecond},
-		{2 * time.Millisecond, 3, 4500 * time.Microsecond},
+		// append first waits for half of the entry before its own, which makes three. The
+		// phases of the nodes' syncs move the median by up to 5% for about a second at a time, so
+		// these cases measure for four.
+		{time.Millisecond, 1, 8000, 3250 * time.Microsecond},
+		{2 * time.Millisecond, 1, 8000, 6300 * time.Microsecond},
+		{time.Millisecond, 3, 1200, 3000 * time.Microsecond},
+		{2 * time.Millisecond, 3, 1200, 4500 * time.Microsecond},
 	} {
 		t.Run(fmt.Sprintf("S=%v,shards=%d", c.sync, c.shards), func(t *testing.T) {
 			p := floorPlan(c.sync)
 			p.Edges, p.Config.JournalShards = 0, c.shards
 			playFloor(t, p, trip, func(f *floor) {
-				median, _ := f.underLoad(rate)
+				median, _ := f.underLoad(rate, c.appends)
 				f.Report("median append at the leader, %d a second, R = %v, S = %v, --journal-shards %d: %v",
 					rate, trip, c.sync, c.shards, median.Round(10*time.Microsecond))
 				if median > c.limit {
@@ -89,7 +92,7 @@ func TestFloorYieldsToThePriceOfHeavyTraffic(t *testing.T) {
 	p := floorPlan(100 * time.Microsecond)
 	p.Edges = 0
 	playFloor(t, p, time.Millisecond, func(f *floor) {
-		median, segments := f.underLoad(rate)
+		median, segments := f.underLoad(rate, 1200)
 		f.Report("median append at the leader, %d a second, R = 1ms, S = 100µs, with ticks: %v, and %.2f segments between nodes for each",
 			rate, median.Round(10*time.Microsecond), segments)
 		if segments > limit {
