@@ -316,7 +316,7 @@ func (in *gateChecker) postpone(s *gateCheckState, p *published, vetoes map[stri
 // it is like any other backup.
 func (in *gateChecker) adopt(ctx context.Context, r *replica) {
 	for id, b := range r.gate.Findings().Backups {
-		if _, noted := r.gateCheck.backups[id]; noted || !deletion.IsSaved(id) || b.To == 0 || r.backoff.unsettled {
+		if _, noted := r.gateCheck.backups[id]; noted || !adoptable(id, b) || r.backoff.unsettled {
 			continue
 		}
 		if err := r.NoteBackup(ctx, BackupNote{BackupID: id, To: b.To}); err != nil {
@@ -328,6 +328,21 @@ func (in *gateChecker) adopt(ctx context.Context, r *replica) {
 		}
 	}
 	r.gateCheck.pause.Succeed()
+}
+
+func adoptable(id manifest.BackupID, b deletion.Backup) bool {
+	return deletion.IsSaved(id) && b.To != 0
+}
+
+// awaitsAdoption reports whether the last gate check has found a saved backup that has no note yet.
+func (r *replica) awaitsAdoption() bool {
+	bounds := boundsOf(r.Backups())
+	for id, b := range r.gate.Findings().Backups {
+		if _, noted := bounds[id]; !noted && adoptable(id, b) {
+			return true
+		}
+	}
+	return false
 }
 
 // measure sets the gauges. A backup counts as complete if it has all parts, and is undamaged in all

@@ -311,6 +311,14 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 		// A failed Sweep begins another grace period.
 		p.unneeded[key] = earlier(p.unneeded[key], time.Now().Add(scrubPause))
 	}
+	// The next steps know backups by their notes. Deletions do not wait for a note, because a full
+	// disk refuses it.
+	if r.awaitsAdoption() {
+		why = cmp.Or(why, "recording a saved backup")
+		if c := &r.gateCheck; !c.running && time.Since(c.at) >= scrubPause {
+			c.wanted = true
+		}
+	}
 	if why != "" {
 		return s.wait(cmp.Or(r.gateCheck.failure(), why))
 	}
