@@ -51,6 +51,7 @@ type attemptState string
 const (
 	stateRequested attemptState = "requested" // some groups may lack its note
 	stateWriting   attemptState = "writing"   // its notes must not be written again
+	stateAbandoned attemptState = "abandoned" // its deletion may be under way, so it never counts
 	stateComplete  attemptState = "complete"
 	stateDamaged   attemptState = "damaged"
 )

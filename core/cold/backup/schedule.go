@@ -245,11 +245,19 @@ func (s *Scheduler) advance(ctx context.Context, r *record) (changed bool, _ err
 		if err != nil {
 			return false, err
 		}
-		s.finish(r, restorable)
+		s.finish(r, restorable && a.State != stateAbandoned)
 		return true, nil
-	case stalled || status.Deleted:
+	case a.State == stateAbandoned || status.Deleted:
 		// It stays pending until its last note is gone, so that attempts do not pile up.
 		return false, s.remove(ctx, all, a.BackupID)
+	case stalled:
+		// The record comes first. Otherwise the backup could be completed and replace an older one,
+		// before a delayed deletion removes it too.
+		if err := s.checkNoDamage(ctx); err != nil {
+			return false, err
+		}
+		a.State = stateAbandoned
+		return true, nil
 	}
 	return false, nil
 }
@@ -265,7 +273,7 @@ func (s *Scheduler) finish(r *record, restorable bool) {
 		s.Log.Info("a scheduled backup is complete", "backup", a.Name)
 	} else {
 		a.State, r.Retry = stateDamaged, true
-		s.Log.Error("a scheduled backup is damaged, and will be retried", "backup", a.Name)
+		s.Log.Error("a scheduled backup is damaged or abandoned, and will be retried", "backup", a.Name)
 	}
 	s.pruned = time.Time{}
 }
