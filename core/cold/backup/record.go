@@ -97,20 +97,23 @@ func (r *record) tooSoon(interval time.Duration) bool {
 	return false
 }
 
-// surplus returns the finished backups that newer ones have replaced. A backup replaces a complete
-// one only if restorable accepts it. Extra backups replace only each other, so that jumps of a
-// clock cannot displace the regular ones.
+// surplus returns the finished backups that newer ones have replaced. A backup replaces another
+// only if restorable accepts it. Extra backups replace no regular ones, so that jumps of a clock
+// cannot displace those.
+//
+// The exception is a full record, in which the second newest damaged backup makes room for a retry.
 func surplus(backups []attempt, keep int, restorable func(attempt) bool) (replaced []attempt) {
-	var regular, kept int
+	var regular, kept, damaged int
 	var extras []attempt
-	newest := true
 	for _, a := range slices.Backward(backups) {
 		switch {
 		case !a.finished():
-			continue
-		case regular >= keep, a.State == stateDamaged && !newest:
+		case regular >= keep, a.State == stateDamaged && kept > 0:
 			replaced = append(replaced, a)
 		case a.State == stateDamaged:
+			if damaged++; damaged == 2 && len(backups) >= keep+maxHeld {
+				replaced = append(replaced, a)
+			}
 		case a.Extra && kept > 0:
 			extras = append(extras, a)
 		case restorable(a):
@@ -118,7 +121,6 @@ func surplus(backups []attempt, keep int, restorable func(attempt) bool) (replac
 				regular++
 			}
 		}
-		newest = false
 	}
 	room := min(max(keep-kept, 0), len(extras))
 	return append(replaced, extras[room:]...)

@@ -344,17 +344,41 @@ func TestAnIncompleteBackupIsAbandonedAndRetried(t *testing.T) {
 	})
 }
 
-func TestDamagedBackupsAreRetriedAndReplaceNoCompleteOne(t *testing.T) {
+func TestDamagedBackupsAreRetriedAndReplaceNoOther(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		s, _ := c.filled()
 		c.inject(faults{lacking: true})
 		time.Sleep(interval + 10*time.Minute)
-		c.want(6, 0, 1, 2, 5)
+		c.want(6, 0, 1, 2, 3, 4, 5)
 		c.wantOverdue(s, true)
 		c.inject(faults{})
 		time.Sleep(15 * time.Minute)
 		c.want(7, 1, 2, 6)
 		c.wantOverdue(s, false)
+	})
+}
+
+func TestDamagedBackupsAtTheLimitLeaveRoomForARetry(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.inject(faults{lacking: true})
+		s, _ := c.start(0)
+		for range 110 {
+			time.Sleep(80 * time.Second)
+			c.offset.Add(int64(interval))
+		}
+		c.change(func() {
+			for _, name := range c.created[:100] {
+				if c.entries[0][cold.BackupNotes+name].Version == 0 {
+					c.t.Fatalf("%s is deleted, although no backup is complete", name)
+				}
+			}
+		})
+		c.inject(faults{})
+		time.Sleep(interval / 2)
+		c.wantOverdue(s, false)
+		if all, err := c.manager().Backups(t.Context()); err != nil || len(all) != 1 {
+			c.t.Errorf("%d backups are left, want 1: %v", len(all), err)
+		}
 	})
 }
 
