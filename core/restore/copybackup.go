@@ -63,8 +63,9 @@ func NewestBackup(ctx context.Context, b objstore.Conditional) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	ids = slices.DeleteFunc(ids, deletion.IsAutomatic)
-	slices.SortStableFunc(ids, func(a, b manifest.BackupID) int { return cmp.Compare(b.Request, a.Request) })
+	if ids, err = orderBackups(ctx, b, slices.DeleteFunc(ids, deletion.IsAutomatic)); err != nil {
+		return "", err
+	}
 	for _, id := range ids {
 		if err := s.readParts(ctx, id); err == nil {
 			return id.Name, nil
@@ -73,6 +74,34 @@ func NewestBackup(ctx context.Context, b objstore.Conditional) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("%w: the store has no complete one, apart from automatic backups", manifest.ErrNoBackup)
+}
+
+// orderBackups puts the newest first, by the bounds of group 0's parts. Those are object numbers,
+// which grow across leaders and restores, whereas a request has the time of some machine's clock.
+// A backup without a readable bound precedes all whose requests are older.
+func orderBackups(ctx context.Context, b objstore.Conditional, ids []manifest.BackupID) ([]manifest.BackupID, error) {
+	slices.SortStableFunc(ids, func(a, b manifest.BackupID) int { return cmp.Compare(a.Request, b.Request) })
+	bounds := make([]uint64, len(ids))
+	err := eachGroup(len(ids), func(i int) error {
+		part, err := manifest.ReadBackup(ctx, b, ids[i], 0)
+		if err == nil {
+			bounds[i] = part.To
+		} else if !manifest.IsLost(err) && !errors.Is(err, objstore.ErrArchived) {
+			return fmt.Errorf("backup %q: %w", ids[i].Name, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	rank, highest := make(map[manifest.BackupID]uint64), uint64(0)
+	for i, id := range ids {
+		highest = max(highest, bounds[i])
+		rank[id] = cmp.Or(bounds[i], highest)
+	}
+	slices.SortStableFunc(ids, func(a, b manifest.BackupID) int { return cmp.Compare(rank[a], rank[b]) })
+	slices.Reverse(ids)
+	return ids, nil
 }
 
 // CopyReport is the result of CopyBackup.
