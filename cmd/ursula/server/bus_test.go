@@ -116,10 +116,12 @@ func (f *tailed) steps(rounds int) {
 	}
 }
 
-// hinted steps until a reader has got something by the bus.
+// hinted steps until the bus has delivered a new append with its bytes. Readers may not need the
+// hint: it passes more goroutines than Raft's commit, so in a busy process the replica always wins.
 func (f *tailed) hinted() {
 	f.t.Helper()
-	f.until("a hint is used", func(before, now tally) bool { return now.hints > before.hints })
+	tail := uint64(len(f.want))
+	f.until("a new append arrives as a hint", func(_, _ tally) bool { return f.lanes.lastAppend().To > tail })
 }
 
 // arrived steps until an event has come over the bus, of use or not.
@@ -138,7 +140,7 @@ func (f *tailed) until(what string, done func(before, now tally) bool) {
 	f.t.Helper()
 	for before, end := f.count(), time.Now().Add(stepTimeout); !done(before, f.count()); f.step(1) {
 		if time.Now().After(end) {
-			f.t.Fatalf("waited in vain until %s", what)
+			f.t.Fatalf("waited in vain until %s: first %+v, then %+v", what, before, f.count())
 		}
 	}
 }

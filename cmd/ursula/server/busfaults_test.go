@@ -3,6 +3,8 @@ package server
 import (
 	"testing"
 	"time"
+
+	"ursula/core/stream"
 )
 
 // The tests have three servers in one process, and break the bus of tail events while
@@ -26,6 +28,19 @@ func TestReadersWithoutAReplica(t *testing.T) {
 			t.Fatal("every node has the stream")
 		})
 	}
+}
+
+// No replica has the append, so the hint cannot lose a race against one.
+func TestAHintAheadOfTheReplicaIsUsed(t *testing.T) {
+	t.Parallel()
+	f := follow(t, &lanes{})
+	f.hinted()
+	e, tail, before := f.lanes.lastAppend(), uint64(len(f.want)), f.count()
+	e.From, e.To, e.Data = tail, tail+1, []byte("x")
+	await(t, func() (bool, string) {
+		f.servers[0].asMember().sendTails(0, 0, []stream.Event{e})
+		return f.count().hints >= before.hints+2, "the other two nodes have not used the hint"
+	})
 }
 
 func TestReadersWithoutABus(t *testing.T) {

@@ -25,6 +25,7 @@ type lanes struct {
 	late  int // pieces that were held back
 	lost  int // events
 	open  map[net.Conn]struct{}
+	last  stream.Event // newest append to the test's stream that has reached a node with its bytes
 }
 
 // tune leads a bus over the lanes. Where they lose events its queues are full as well.
@@ -37,11 +38,26 @@ func (l *lanes) tune(o *natsd.Options) {
 	o.Deliver = func(e *stream.Event) {
 		if !l.drops() {
 			deliver(e)
+			l.record(e)
 		}
 	}
 	if l.loses {
 		o.Queue, o.Inbox = 1, 1
 	}
+}
+
+func (l *lanes) record(e *stream.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e.Name == "v1/a" && e.To > l.last.To && uint64(len(e.Data)) == e.To-e.From {
+		l.last = *e
+	}
+}
+
+func (l *lanes) lastAppend() stream.Event {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.last
 }
 
 // tuneEdge does the same for what an edge hears.
