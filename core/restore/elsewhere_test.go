@@ -74,7 +74,12 @@ func TestBucketsThatCannotBeRestored(t *testing.T) {
 		}
 		refuse(restore.ErrNotEmpty, "data", restore.Options{Node: s.options(t, disk)})
 		refuse(manifest.ErrForeign, "new prefix", restore.Options{Node: s.options(t, faultfs.New()), To: s})
-		object := coldobject.ID{Group: 1, Object: firstObject(t, s)}.Key()
+		root, err := manifest.ReadRoot(t.Context(), s, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// An object without a table may be a compaction's, whose bytes a restore finds elsewhere.
+		object := coldobject.Of(1, root.Tables[len(root.Tables)-1].Blocks[0].Object).Key()
 		for _, damage := range []struct {
 			key  string
 			want error
