@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -138,13 +139,13 @@ func (p *pollers) deliver(leader *Server) {
 }
 
 // calls returns how many calls with queries the edge makes during an operation.
-func (p *pollers) calls(operation func()) float64 {
+func (f *floor) calls(operation func()) float64 {
 	total := func() (calls float64) {
-		_, metrics, err := p.admin(p.Edges()[0], "/metrics")
-		p.must(err)
+		_, metrics, err := f.admin(f.Edges()[0], "/metrics")
+		f.must(err)
 		_, value, _ := strings.Cut(string(metrics), "\nursula_edge_query_calls_total ")
 		_, err = fmt.Sscan(value, &calls)
-		p.must(err)
+		f.must(err)
 		return calls
 	}
 	before := total()
@@ -157,6 +158,33 @@ func (p *pollers) atMost(what string, got, limit float64) {
 	if got > limit {
 		p.Fail(fmt.Errorf("%s takes %.2f calls to nodes, want at most %g", what, got, limit))
 	}
+}
+
+// The feed reads the stream when a sync overtakes an event, so the first ten appends may not do.
+func TestEventsReachAnEdgeWithoutACall(t *testing.T) {
+	playFloor(t, floorPlan(countedSync), time.Millisecond, func(f *floor) {
+		ctx, writer := context.Background(), f.scene.client(f.Nodes()[0])
+		f.succeed(writer.Create(ctx, "s", nil))
+		tail, err := f.scene.client(f.Edges()[0]).Follow(ctx, "s", "-1")
+		f.must(err)
+		defer tail.Close()
+		deliverTen := func() {
+			for range 10 {
+				f.succeed(writer.Append(ctx, "s", []byte("x")))
+				for delivered := false; !delivered; {
+					batch, err := tail.Next()
+					f.must(err)
+					delivered = len(batch.Data) > 0
+				}
+			}
+		}
+		for range 10 {
+			if f.calls(deliverTen) == 0 {
+				return
+			}
+		}
+		f.Fail(errors.New("the edge never delivered ten appends in a row without a call to a node"))
+	})
 }
 
 func TestFloorOfALongPollAtAnEdge(t *testing.T) {

@@ -6,14 +6,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"ursula/control/cluster"
-
 	"ursula/cmd/ursula/config"
-	"ursula/core/replication/forward"
 	"ursula/core/stream"
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/wire"
@@ -35,48 +31,6 @@ func followAtEdge(t *testing.T, l *lanes) *edged {
 	f.edge = runTuned(t, func(_ int, s *Server) { s.asEdge().tuneBus = l.tuneEdge }, edgeOf(f.servers))[0]
 	f.read(f.edge, true)
 	return f
-}
-
-// counted is a node that counts the reads of edges.
-type counted struct {
-	forward.Node
-	reads *atomic.Int64
-}
-
-// PlanHere implements forward.Node.
-func (c counted) PlanHere(ctx context.Context, group uint32, q *forward.Query) (stream.Plan, error) {
-	c.reads.Add(1)
-	return c.Node.PlanHere(ctx, group, q)
-}
-
-// count begins to count the reads of edges at all nodes.
-func (f *edged) count() *atomic.Int64 {
-	reads := new(atomic.Int64)
-	for _, s := range f.servers {
-		cluster.ServeGroups(s.asMember().Links, forward.NewServer(s.node.Peer()), forward.NewServer(counted{forward.ForEdges(s.node.Peer()), reads}))
-	}
-	return reads
-}
-
-// TestEventsReachAnEdgeWithoutACall writes until a reader has got ten messages in a row while no
-// node was asked for anything. An edge asks now and then whether it has missed something, so the
-// first ten need not do.
-func TestEventsReachAnEdgeWithoutACall(t *testing.T) {
-	t.Parallel()
-	f := followAtEdge(t, &lanes{})
-	reads := f.count()
-	for end := time.Now().Add(stepTimeout); ; {
-		before := reads.Load()
-		for range 10 {
-			f.step(1)
-		}
-		if reads.Load() == before {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal("the edge asks all the time")
-		}
-	}
 }
 
 // edgeOf is the configuration of an edge of a cluster.
