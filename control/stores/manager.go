@@ -311,6 +311,7 @@ func (m *Manager) moveOptions(from objstore.Location, former, current objstore.S
 		Owns:        manifest.IsStoreKey,
 		Moves:       isColdObject,
 		Backups:     manifest.BackupsPrefix,
+		Report:      m.Auditor.Report,
 		First: func(key string) bool { // each member starts with the groups that it leads
 			id, _ := coldobject.ParseKey(key)
 			return m.node.Leads(id.Group)

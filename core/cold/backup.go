@@ -123,6 +123,7 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		return 0, manifest.BackupDamage{}
 	}
 	if len(missing) > 0 {
+		w.checkpoints.options.Reader.suspect(r.Damage(), missing)
 		part.BackupDamage = manifest.BackupDamage{Missing: len(missing), FirstMissing: missing[0]}
 		w.log.Error("a backup needs objects that the store lacks", "backup", id.Name, "group", r.ID(), "objects", len(missing), "first", missing[0])
 	}

@@ -44,6 +44,7 @@ type world struct {
 	store    *dirstore.Store
 	budget   *cold.Budget
 	flusher  *cold.Flusher
+	reader   *cold.Reader // the Reader of the last restartOn
 	group    *machineGroup
 	stop     func()
 	outdated error
@@ -123,9 +124,10 @@ func (w *world) restartOn(t tester, store objstore.Store) {
 	if w.stop != nil {
 		w.stop()
 	}
+	w.reader = cold.NewReader(w.store, 0)
 	w.flusher = cold.NewFlusher(cold.Options{
 		Store:       store,
-		Reader:      cold.NewReader(w.store, 0),
+		Reader:      w.reader,
 		Budget:      w.budget,
 		ObjectBytes: 10_000,
 		Compress:    always,

@@ -28,11 +28,31 @@ type Damage struct {
 func (d Damage) Missing() bool { return d == Damage{Key: d.Key} }
 
 // report passes the object that an error proves to be damaged on to the list of damage (see
-// TakeDamage). Missing objects need no report, because the store tells the auditor of each.
+// TakeDamage). The store itself tells the auditor of each read that finds no object.
 func (r *Reader) report(err error) {
 	if corrupt, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
 		if id, ok := coldobject.ParseKey(corrupt.Object); ok {
 			r.damage.note(id, Damage{Anywhere: true}, err)
+		}
+	}
+}
+
+// suspect passes the findings of a check on to the list of damage, except those that the group's
+// notes already have. Checks recur, so their findings do not count as damaged reads.
+//
+// The store cannot report the missing keys: a listing is confirmed by a read of only the first one,
+// and the read of an empty object finds it.
+func (r *Reader) suspect(notes []DamageNote, missing []string, failures ...error) {
+	for _, err := range failures {
+		corrupt, ok := errors.AsType[*coldobject.CorruptionError](err)
+		if ok && !slices.Contains(corruptKeys(notes), corrupt.Object) {
+			r.damage.suspect(Damage{Key: corrupt.Object, Anywhere: true})
+		}
+	}
+	for _, key := range missing {
+		known := slices.ContainsFunc(notes, func(n DamageNote) bool { return n.Key == key })
+		if !known && !r.damage.suspect(Damage{Key: key}) {
+			return
 		}
 	}
 }

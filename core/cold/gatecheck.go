@@ -281,7 +281,7 @@ func (in *gateChecker) update(r *replica, found deletion.Findings) {
 	}
 	held := r.gate.Hold() > 0
 	r.gate.Update(found)
-	in.options.Reader.report(found.Corrupt)
+	in.report(r, found)
 	if found.TableLost && r.gate.Hold() == 0 {
 		if !r.rewriteTables {
 			in.log.Warn("a checkpoint has lost a table; the next one writes all tables anew", "group", r.ID())
@@ -293,6 +293,19 @@ func (in *gateChecker) update(r *replica, found deletion.Findings) {
 			"objects", len(found.Missing), "first", found.Missing[0])
 	} else if held && r.gate.Hold() == 0 {
 		in.log.Info("a group lacks no more objects, and deletes again", "group", r.ID())
+	}
+}
+
+// report passes findings on to the list of damage. It leaves out those for which the list has no
+// room, because the auditor would confirm them again after each gate check.
+func (in *gateChecker) report(r *replica, found deletion.Findings) {
+	reader, notes := in.options.Reader, r.Damage()
+	reader.report(found.Corrupt)
+	if (DamageNote{}).Fits(len(notes), MaxDamageNotes) {
+		reader.suspect(notes, found.Missing)
+	}
+	if (DamageNote{BackupOnly: true}).Fits(len(notes), MaxDamageNotes) {
+		reader.suspect(notes, found.BackupsLack, found.BackupsCorrupt...)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 
 	"ursula/core/base/buffer"
@@ -265,12 +266,26 @@ func (c *ReadStats) index(err error) {
 // maxDamage limits the number of Damage values that a Reader keeps between calls of TakeDamage.
 const maxDamage = 64
 
+// maxSuspected is the same limit for the findings of checks. The next gate check reports the rest.
+const maxSuspected = 256
+
 // damageLog counts reads of damaged objects, and remembers where they failed until TakeDamage is
 // called.
 type damageLog struct {
-	mu    sync.Mutex
-	reads int64
-	found []Damage
+	mu        sync.Mutex
+	reads     int64
+	found     []Damage
+	suspected []Damage // findings of checks, which must not displace those of reads
+}
+
+// suspect records the finding of a check, and reports whether there is room for more.
+func (l *damageLog) suspect(d Damage) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.suspected) < maxSuspected && !slices.Contains(l.suspected, d) {
+		l.suspected = append(l.suspected, d)
+	}
+	return len(l.suspected) < maxSuspected
 }
 
 // note records a read if its error shows that the object is damaged.
@@ -307,10 +322,11 @@ func (r *Reader) CountMissing() {
 	r.damage.reads++
 }
 
-// TakeDamage returns the places where reads have found damage since the last call.
+// TakeDamage returns the places where reads and checks have found damage since the last call.
 func (r *Reader) TakeDamage() (places []Damage) {
 	r.damage.mu.Lock()
 	defer r.damage.mu.Unlock()
-	places, r.damage.found = r.damage.found, nil
+	places = append(r.damage.found, r.damage.suspected...)
+	r.damage.found, r.damage.suspected = nil, nil
 	return places
 }

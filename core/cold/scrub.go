@@ -346,7 +346,7 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 		var stale []string
 		err := r.jobs.call(func() (err error) {
 			defer state.Release()
-			stale, err = withDeletedBytes(ctx, source{sc.store, r.ID()}, keys, state)
+			stale, err = sc.withDeletedBytes(ctx, source{sc.store, r.ID()}, keys, state)
 			return err
 		})
 		if err != nil {
@@ -364,7 +364,7 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 // withDeletedBytes selects from keys the objects that hold deleted or trimmed stream bytes,
 // according to the given copy of the group's state. It also selects damaged objects, because their
 // content is unknown.
-func withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
+func (sc *scrubber) withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
 	needs := &stream.Needs{Snapshot: state}
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)
@@ -372,6 +372,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 			continue // not a cold object's key: it holds metadata entries, and no stream bytes
 		}
 		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
+		sc.checkpoints.options.Reader.report(err)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
 		case err != nil && !IsLost(err):

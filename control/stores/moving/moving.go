@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"ursula/core/base/pacer"
+	"ursula/core/cold"
 	"ursula/core/cold/deletion"
 	"ursula/core/objstore"
 )
@@ -64,6 +65,8 @@ type Options struct {
 	// objects, but neither hides them nor finishes. It must not block. Nil means that no other node
 	// uses the store.
 	Needed func() bool
+	// Report is told of each object that seems lost; see audit.Auditor.Report. Optional.
+	Report func(cold.Damage)
 
 	// StartDelay delays Run. If an earlier process was leaving the current store, its last
 	// deletions may still be in flight.
@@ -73,6 +76,12 @@ type Options struct {
 }
 
 func (o Options) needed() bool { return o.Needed != nil && o.Needed() }
+
+func (o Options) report(d cold.Damage) {
+	if o.Report != nil {
+		o.Report(d)
+	}
+}
 
 // Store is an objstore.Store over two stores. It is safe for concurrent use.
 type Store struct {

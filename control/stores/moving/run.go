@@ -12,6 +12,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/pacer"
+	"ursula/core/cold"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
@@ -146,6 +147,9 @@ func (b *Store) incompleteGroups(ctx context.Context, c Catalog) (n int64, err e
 		if err != nil {
 			return 0, err
 		}
+		for _, key := range missing {
+			b.options.report(cold.Damage{Key: key})
+		}
 		if len(missing) > 0 {
 			n++
 			b.options.Logger.Warn("the new store lacks cold objects that the old one does not have either",
@@ -279,6 +283,9 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
+		if content != nil || err == io.ErrUnexpectedEOF {
+			b.options.report(cold.Damage{Key: object.Key, Anywhere: true})
+		}
 		return nil, fmt.Errorf("%w: %w", errSkipped, err)
 	}
 	return content, nil

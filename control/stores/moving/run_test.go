@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ursula/control/stores/moving"
+	"ursula/core/cold"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 )
@@ -523,4 +524,32 @@ func TestAMoveEndsSoonAfterTheLastMemberHasLeftTheStore(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMoveReportsDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const key = "g1/b.cold"
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		if err := o.Former.Put(t.Context(), key, []byte("something else")); err != nil {
+			t.Fatal(err)
+		}
+		reported := make(map[cold.Damage]bool)
+		o.Report = func(d cold.Damage) { reported[d] = true }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		moving.New(o).Run(ctx, state{})
+		if len(reported) != 1 || !reported[cold.Damage{Key: key, Anywhere: true}] {
+			t.Errorf("reported: %+v", reported)
+		}
+
+		put(t, o.Former, key)
+		clear(reported)
+		ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		moving.New(o).Run(ctx, state{[]string{key, "g1/lost.cold"}})
+		if len(reported) != 1 || !reported[cold.Damage{Key: "g1/lost.cold"}] {
+			t.Errorf("with an object in neither store, reported: %+v", reported)
+		}
+	})
 }

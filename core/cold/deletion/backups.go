@@ -166,6 +166,9 @@ func (i *gateCheck) readBackup(ctx context.Context, id manifest.BackupID, groups
 				// An outage does not count as damage.
 				missing, _ := i.listing.MissingOf(ctx, group, objects, part.Root.Keys()...)
 				found = Backup{To: part.To, Damaged: len(missing) > 0 || i.needsDamaged(&part.Root, objects)}
+				if noted != 0 {
+					i.found.addBackupDamage(missing, err)
+				}
 			}
 		}
 		if isOutage(err) {
@@ -177,6 +180,16 @@ func (i *gateCheck) readBackup(ctx context.Context, id manifest.BackupID, groups
 		}
 	}
 	return nil
+}
+
+// addBackupDamage records what a part lacks, and the error of reading its tables if that is damage.
+func (f *Findings) addBackupDamage(missing []string, err error) {
+	f.BackupsLack = append(f.BackupsLack, missing...)
+	slices.Sort(f.BackupsLack)
+	f.BackupsLack = slices.Compact(f.BackupsLack)
+	if coldobject.IsCorrupt(err) {
+		f.BackupsCorrupt = append(f.BackupsCorrupt, err)
+	}
 }
 
 // needsDamaged reports whether a root with the given sorted StreamObjects needs an object on the

@@ -54,6 +54,11 @@ type Findings struct {
 	Vetoes  map[string]Veto              // by candidate key
 	Backups map[manifest.BackupID]Backup // except those that are being written or deleted
 
+	// BackupsLack holds the sorted keys of the missing objects that the group's parts of
+	// Request.Backups need, and BackupsCorrupt the errors of reading their damaged tables.
+	BackupsLack    []string
+	BackupsCorrupt []error
+
 	// Complete reports whether each backup has the parts of all groups; no entry if one cannot be
 	// read.
 	Complete  map[Parts]bool
