@@ -60,7 +60,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 			return
 		}
 		if n.Gone {
-			if err := deletion.BackupPart(ctx, w.claim.Load().roots, n.BackupID, r.ID()); err != nil {
+			if err := w.deletePart(ctx, r, n.BackupID); err != nil {
 				w.roots.publishFailed(ctx, r, r.published.term, err)
 				return
 			}
@@ -84,6 +84,15 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 		// Wake the flusher for the backup's next step, or to delete garbage that the backup kept.
 		w.kick()
 	}
+}
+
+// deletePart deletes the group's part of a backup, unless the claim on the root is lost. A restored
+// cluster keeps the backups that it has found, and the old one may not have noticed the restore.
+func (w *backupWriter) deletePart(ctx context.Context, r *replica, id manifest.BackupID) error {
+	if err := r.published.writer.Check(ctx); err != nil {
+		return err
+	}
+	return deletion.BackupPart(ctx, w.claim.Load().roots, id, r.ID())
 }
 
 // noteFailed handles an error of NoteBackup. A refusal pauses only the group's backups: a full disk

@@ -172,3 +172,20 @@ func TestDamagedResponsesDamageNoBackup(t *testing.T) {
 		}
 	})
 }
+
+// A restore has claimed the root and kept the backup, and the old cluster has not noticed yet.
+func TestAReplacedClusterDeletesNoBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.backUp("b")
+		pass(time.Minute)
+		part, restored := manifest.BackupKey(w.group.Backups()[0].BackupID, 0), testStore
+		restored.Epoch++
+		_, err := manifest.NewWriter(w.store, restored, 0).Claim(t.Context(), 1)
+		noError(t, err)
+		w.dropBackups()
+		pass(time.Minute)
+		w.wantObject(t, part, true)
+	})
+}
