@@ -26,7 +26,10 @@ func (s *source) openBackup(ctx context.Context, name string, orPartial bool) er
 		return err
 	}
 	dated := slices.DeleteFunc(slices.Clone(ids), func(id manifest.BackupID) bool { return datedName(id) != name })
-	named := slices.DeleteFunc(slices.Clone(ids), func(id manifest.BackupID) bool { return id.Name != name })
+	named, err := s.withName(ctx, ids, name)
+	if err != nil {
+		return err
+	}
 	var withAllSlots, others []manifest.BackupID
 	for _, id := range slices.Backward(slices.Concat(dated, named)) {
 		switch err := s.readParts(ctx, id); {
@@ -49,6 +52,16 @@ func (s *source) openBackup(ctx context.Context, name string, orPartial bool) er
 		}
 	}
 	return fmt.Errorf("%w: %s is not in the store, or lacks parts; %s", manifest.ErrNoBackup, name, otherBackups(ids, name))
+}
+
+// withName returns those of the backups that have a name, oldest first; see orderBackups.
+func (s *source) withName(ctx context.Context, ids []manifest.BackupID, name string) (named []manifest.BackupID, err error) {
+	named = slices.DeleteFunc(slices.Clone(ids), func(id manifest.BackupID) bool { return id.Name != name })
+	if len(named) > 1 {
+		named, err = orderBackups(ctx, s.backend, named)
+		slices.Reverse(named)
+	}
+	return named, err
 }
 
 // readRemains reads the readable parts of a backup. Slots that none of them has go to the groups
@@ -110,7 +123,10 @@ func (s *source) assignLostSlots() {
 // otherwise "". openBackup skips a backup that lacks parts, because an interrupted copy leaves one.
 func (s *source) fallback(ctx context.Context, name string) (string, error) {
 	ids, err := manifest.Backups(ctx, s.backend, 1)
-	if slices.ContainsFunc(ids, func(id manifest.BackupID) bool { return id.Name == name && id.Request > s.backup.Request }) {
+	if err == nil {
+		ids, err = s.withName(ctx, ids, name)
+	}
+	if len(ids) > 0 && ids[len(ids)-1].Request != s.backup.Request {
 		return datedName(s.backup), nil
 	}
 	return "", err
@@ -154,7 +170,7 @@ func (s *source) readParts(ctx context.Context, id manifest.BackupID) (err error
 	return err
 }
 
-// backups returns the backups whose objects a restored cluster keeps, by name and time: those whose
+// backups returns the backups whose objects a restored cluster keeps, by name and age: those whose
 // parts have all slots, and the one that is restored. One with a damaged part comes without parts.
 func (s *source) backups(ctx context.Context) (all []*source, err error) {
 	minParts := s.id.Groups
@@ -162,6 +178,13 @@ func (s *source) backups(ctx context.Context) (all []*source, err error) {
 		minParts = 1
 	}
 	found, err := manifest.Backups(ctx, s.backend, minParts)
+	for rest := found; len(rest) > 0; { // a listing has the backups of a name in a row
+		named, err := s.withName(ctx, rest, rest[0].Name)
+		if err != nil {
+			return nil, err
+		}
+		rest = rest[copy(rest, named):]
+	}
 	for _, id := range found {
 		b := &source{backend: s.backend, id: s.id, found: s.found, sizes: s.sizes}
 		err := b.readParts(ctx, id)

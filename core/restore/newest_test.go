@@ -44,3 +44,36 @@ func TestTheNewestBackupDoesNotDependOnClocks(t *testing.T) {
 		backUpEarlier("beside-damage")
 	})
 }
+
+func TestAReusedNameMeansItsLastBackupWhateverTheClocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, copies, clock := newShared(t), newShared(t), time.Now()
+		n := open(t, s.options(t, faultfs.New()))
+		defer func() { closeNode(t, n) }()
+		create(t, n, 0)
+		var request string
+		for _, text := range []string{" first", " second"} {
+			add(t, n, 0, text)
+			clock = clock.Add(-time.Hour)
+			request = backup.NewRequest(clock)
+			err := n.Cold().Backups.CreateBackup(t.Context(), "daily", request)
+			time.Sleep(10 * time.Second)
+			_, failed := restore.CopyBackup(t.Context(), s, copies, "daily")
+			if err := errors.Join(err, failed, n.Cold().Backups.DeleteUnlessLastCopy(t.Context(), "daily")); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+		}
+		if c, err := restore.CopyBackup(t.Context(), copies, newShared(t), "daily"); err != nil || c.Fallback != "" {
+			t.Errorf("a copy falls back to %q: %v", c.Fallback, err)
+		}
+		closeNode(t, n)
+		n = restored(t, copies, restore.Options{Backup: "daily"})
+		if got, _ := content(t, n, name(0)); got != "kept 0 first second" {
+			t.Errorf("the restored stream has %q", got)
+		}
+		if _, err := manifest.ReadBackup(t.Context(), copies, manifest.BackupID{Name: "daily", Request: request}, 0); err != nil {
+			t.Errorf("the last backup has lost its name: %v", err)
+		}
+	})
+}
