@@ -347,7 +347,8 @@ func adoptable(id manifest.BackupID, b deletion.Backup) bool {
 	return deletion.IsSaved(id) && b.To != 0
 }
 
-// awaitsAdoption reports whether the last gate check has found a saved backup that has no note yet.
+// awaitsAdoption reports whether the last gate check has found a saved backup that has no note yet,
+// or has left backups unread, which may include one.
 func (r *replica) awaitsAdoption() bool {
 	bounds := boundsOf(r.Backups())
 	for id, b := range r.gate.Findings().Backups {
@@ -355,7 +356,7 @@ func (r *replica) awaitsAdoption() bool {
 			return true
 		}
 	}
-	return false
+	return r.gate.Findings().Unfinished
 }
 
 // measure sets the gauges. A backup counts as complete if it has all parts, and is undamaged in all

@@ -314,7 +314,7 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	// The next steps know backups by their notes. Deletions do not wait for a note, because a full
 	// disk refuses it.
 	if r.awaitsAdoption() {
-		why = cmp.Or(why, "recording a saved backup")
+		why = cmp.Or(why, "finding and recording saved backups")
 		if c := &r.gateCheck; !c.running && time.Since(c.at) >= scrubPause {
 			c.wanted = true
 		}
