@@ -3,6 +3,7 @@ package heal_test
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,9 +48,9 @@ func (m *member) wantMissing(t *testing.T, missing, lost int) {
 func TestTheMirrorHealsOnceAPeerIsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, false, in(1), intact)
-		back, asked := time.Now().Add(10*time.Minute), 0
+		back, asked := time.Now().Add(10*time.Minute), new(atomic.Int64)
 		c.asked = func(string) error {
-			if asked++; time.Now().Before(back) {
+			if asked.Add(1); time.Now().Before(back) {
 				return errors.New("refused")
 			}
 			return nil
@@ -61,8 +62,8 @@ func TestTheMirrorHealsOnceAPeerIsBack(t *testing.T) {
 		a.wantMissing(t, 1, 0)
 		time.Sleep(15 * time.Minute)
 		a.wantMissing(t, 0, 0)
-		if !a.has(t, c.key, c.content) || asked > 11 {
-			t.Errorf("%+v after %d requests", a.Stats(), asked)
+		if !a.has(t, c.key, c.content) || asked.Load() > 11 {
+			t.Errorf("%+v after %d requests", a.Stats(), asked.Load())
 		}
 	})
 }
@@ -75,12 +76,12 @@ func TestALostCopyIsRetriedRarely(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, asked := newCluster(t, false, in(1), in(1)), 0
-				c.asked = func(string) error { asked++; return nil }
+				c, asked := newCluster(t, false, in(1), in(1)), new(atomic.Int64)
+				c.asked = func(string) error { asked.Add(1); return nil }
 				a := c.mirrored(t, c.key)
 				time.Sleep(150 * time.Minute)
-				if a.wantMissing(t, 1, 1); asked != 3 {
-					t.Errorf("%d downloads, want one an hour", asked)
+				if a.wantMissing(t, 1, 1); asked.Load() != 3 {
+					t.Errorf("%d downloads, want one an hour", asked.Load())
 				}
 				if err := c.members[1].Put(t.Context(), c.key, slices.Clone(c.content)); err != nil {
 					t.Fatal(err)
