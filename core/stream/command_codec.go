@@ -201,6 +201,9 @@ func DecodeCommand(buf []byte) (Command, error) {
 			break
 		}
 		c.decodeField(tag, &d)
+		if c.Op == OpUpgrade { // under either tag, and before a field that only a newer build knows
+			d.failWith(checkFeatureVersion(c.FeatureVersion))
+		}
 	}
 	if err := d.end(); err != nil {
 		return Command{}, fmt.Errorf("command: %w", err)
@@ -252,7 +255,6 @@ func (c *Command) decodeOptional(tag uint64, d *Decoder) {
 		if c.Op != OpUpgrade {
 			d.Fail()
 		}
-		d.failWith(checkFeatureVersion(c.FeatureVersion))
 	case tagGrace:
 		c.Grace = d.Varint()
 	case tagOutbox:
