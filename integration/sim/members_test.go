@@ -197,13 +197,22 @@ func (o *operator) drain() error {
 	if err == nil {
 		err = o.Await(admin.Drained(s.ID, list))
 	}
-	if err == nil {
-		list, err = o.change("undrain", s, func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Undrain(ctx, s.ID) })
-	}
 	if err != nil {
 		return err
 	}
-	return o.Await(admin.Undrained(s.ID, list))
+	return o.undrain(s)
+}
+
+// undrain asks the drained node too, but last. Beside a broken link, it may be the only healthy one
+// that reaches the leader of group 0.
+func (c *Cluster) undrain(s *Server) error {
+	list, err := c.change("undrain", s, func(ctx context.Context, _ *admin.Client) (uint64, error) {
+		return c.Admin(append(c.others(s), s)...).Undrain(ctx, s.ID)
+	})
+	if err != nil {
+		return err
+	}
+	return c.Await(admin.Undrained(s.ID, list))
 }
 
 // transfer gives some group to some voter.

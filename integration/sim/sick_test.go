@@ -153,6 +153,29 @@ func TestLeadersLeaveABrokenLink(t *testing.T) {
 	})
 }
 
+// TestADrainBesideABrokenLinkCanBeUndone drains the only node that both others reach. That node
+// must keep serving every stream, and take the undrain, after which all three serve again.
+func TestADrainBesideABrokenLinkCanBeUndone(t *testing.T) {
+	play(t, scenePlan(3), func(s *scene) {
+		s.write(1)
+		one, other, third := s.Nodes()[0], s.Nodes()[1], s.Nodes()[2]
+		heal := s.network.add(rule{hold: true, match: func(from, to netip.Addr) bool { return s.linksOf(one)(from, to) && s.linksOf(other)(from, to) }})
+		s.must(s.serveBy(time.Now().Add(handOffLimit), one, other, third))
+
+		list, err := s.Admin(third).Drain(context.Background(), third.ID)
+		s.must(err)
+		s.must(s.Await(admin.Drained(third.ID, list), third))
+		time.Sleep(time.Minute)
+		s.must(s.serveBy(time.Now().Add(resumeLimit), third))
+
+		_, err = s.Admin(third).Undrain(context.Background(), third.ID)
+		s.must(err)
+		s.must(s.serveBy(time.Now().Add(handOffLimit), one, other, third))
+		heal()
+		s.requireWritten()
+	})
+}
+
 // TestAHungNodeIsDrainedAndReplaced changes the members while a disk hangs for good.
 func TestAHungNodeIsDrainedAndReplaced(t *testing.T) {
 	for name, store := range map[string]string{"Disks": "", "SharedStore": StoreURL} {
