@@ -12,23 +12,33 @@ import (
 func (m *FS) KillClone() *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	copies := clones{nil: nil}
+	var copies clones
+	defer copies.forget()
 	return newFS(copies.of(m.root), copies.of(m.working))
 }
 
-// clones has the copy of each node. A node can have several names: present, durable and pending
-// ones.
-type clones map[*node]*node
+// clones lists the nodes that have a copy. A node can have several names: present, durable and
+// pending ones. It is no map, because exact simulations limit the size of maps with pointer keys.
+type clones []*node
 
-func (copies clones) of(n *node) *node {
-	if copied, done := copies[n]; done {
-		return copied
+func (copies *clones) forget() {
+	for _, n := range *copies {
+		n.clone = nil
+	}
+}
+
+func (copies *clones) of(n *node) *node {
+	if n == nil {
+		return nil
+	}
+	if n.clone != nil {
+		return n.clone
 	}
 	copied := &node{
 		data: n.data.clone(), synced: n.synced.clone(), shortest: n.shortest,
 		dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes), changed: n.changed,
 	}
-	copies[n] = copied
+	n.clone, *copies = copied, append(*copies, n)
 	if n.dir == nil {
 		return copied
 	}

@@ -23,6 +23,8 @@ type node struct {
 	unlinked bool
 	opened   int
 	lockedBy *File
+
+	clone *node // the node's copy, during KillClone
 }
 
 // space returns the bytes that the file takes on the disk.
