@@ -37,6 +37,7 @@ const maxFailures = 16
 var (
 	errUnreachable = errors.New("it does not answer")
 	errHiddenCache = errors.New("release 0.8 does not let a repair read it")
+	errOldNode     = errors.New("the node that answered runs release 0.8; if others are upgraded, give --admin one of those")
 )
 
 // CachesOf returns the nodes' caches as sources. They belong after the stores, whose copies are
@@ -50,7 +51,7 @@ func CachesOf(c Cluster, d Description) (all []Source) {
 		all = append(all, Source{Name: cacheName(node), Err: errHiddenCache})
 	}
 	if d.Store.Shared() && len(d.Caches) == 0 { // the node that answers knows of no caches
-		all = append(all, Source{Name: "the cache of each node", Err: errHiddenCache})
+		all = append(all, Source{Name: "the cache of each node", Err: errOldNode})
 	}
 	return all
 }
