@@ -37,6 +37,7 @@ type Cluster struct {
 	program func(context.Context, server.Environment, config.Config, *slog.Logger, io.Writer) error
 
 	order    *exact.Schedule
+	clock    *clockReading
 	points   points
 	seams    seams
 	watch    *watch
