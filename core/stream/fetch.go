@@ -17,7 +17,8 @@ import (
 type Fetch struct {
 	disk  *layers
 	refs  tableRefs
-	names []Name
+	names []Name // read with their internal streams
+	bare  []Name // read without them
 	found []*state
 	due   *dueScan
 	// all makes the fetch check the whole index for damage first; an unprepared split reads it, and
@@ -57,12 +58,25 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 	return f
 }
 
-// FetchFlush is like Machine.Fetch, but for all streams that have a range in a flush.
+// FetchFlush is like Machine.Fetch, but for all streams that have a range in a flush. It leaves out
+// their internal streams, which a flush does not look up.
 func (m *Machine) FetchFlush(flush *Flush) *Fetch { return m.fetchRanges(nil, flush) }
 
 func (m *Machine) fetchRanges(f *Fetch, flush *Flush) *Fetch {
+	if m.streams.disk == nil {
+		return f
+	}
 	for i := range flush.Ranges {
-		f = m.fetch(f, flush.Ranges[i].Name)
+		name := flush.Ranges[i].Name
+		if i > 0 && name == flush.Ranges[i-1].Name { // a stream's ranges are adjacent
+			continue
+		}
+		if _, cached := tree(&m.streams.cache).Get(name); cached {
+			m.streams.large.use(name)
+		} else {
+			f = m.orNewFetch(f)
+			f.bare = append(f.bare, name)
+		}
 	}
 	return f
 }
@@ -139,6 +153,13 @@ func (f *Fetch) Read() error {
 			return err
 		}
 		f.found, f.names = append(f.found, s), append(f.names, s.internalStreams()...)
+	}
+	for _, name := range f.bare {
+		s, err := f.disk.get(name)
+		if err != nil {
+			return err
+		}
+		f.found = append(f.found, s)
 	}
 	return nil
 }
