@@ -38,6 +38,7 @@ type coldGroup struct {
 	saved      atomic.Uint64             // the log index of the indexer's last snapshot
 	announced  atomic.Uint64             // last object number for which Cluster.Flushed was called
 	flushed    atomic.Pointer[time.Time] // when this node last committed an object
+	commits    atomic.Int32              // calls of Commit in progress; see indexer.shrinkCache
 
 	cutMetadata atomic.Uint64 // the version of the metadata in the last cut
 	listing     atomic.Int64  // see Listed
@@ -172,6 +173,8 @@ func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
 // term can still arrive, but the state rejects such a flush by its term, and such a backup note by
 // its version.
 func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
+	c.commits.Add(1)
+	defer c.commits.Add(-1)
 	// A compaction moves thousands of idle streams. Appends would wait while the command loaded
 	// them.
 	_ = c.g.FetchFlush(&f) // applying the command reads what is missing, and reports any damage

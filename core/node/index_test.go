@@ -128,6 +128,59 @@ func TestACommitLoadsItsStreamsBeforeItProposes(t *testing.T) {
 	})
 }
 
+func TestACommitKeepsItsEntriesUnlessTheyOverfillTheCache(t *testing.T) {
+	const loaded = 24
+	for limit, kept := range map[int]int{loaded * 3 / 4: loaded, loaded / 2: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := faultfs.New()
+			o := newShared(t, faultfs.New()).in(small(t, disk, RaftWAL))
+			o.CacheStreams = limit
+			n := open(t, o)
+			defer closeNode(t, n)
+			writeIdle(t, n)
+			spillAll(t, n)
+			names := make(map[uint32][]stream.Name)
+			for i := range idleStreams {
+				id := n.group(numbered(i)).ID
+				names[id] = append(names[id], numbered(i))
+			}
+
+			c := n.store.get(0)
+			flush := stream.Flush{Object: c.NextObject()}
+			for _, name := range names[0][:loaded] {
+				flush.Ranges = append(flush.Ranges, stream.FlushedRange{Name: name})
+			}
+			resume, committed := make(chan struct{}), make(chan error)
+			disk.Observe(func(_ faultfs.Op, name string) {
+				if !strings.HasPrefix(name, datadir.IndexPath("data")) {
+					<-resume
+				}
+			})
+			go func() { committed <- c.Commit(t.Context(), flush) }()
+			settled()
+			for _, name := range names[1][:loaded-1] { // a lighter group overfills the cache
+				if err := n.group(name).Fetch(name); err != nil {
+					t.Error(err)
+				}
+			}
+			settled()
+			var own int
+			c.g.View(func(m *stream.Machine) { own, _ = m.Cached() })
+			if all := int(n.Stats().Cached); own != kept || all > max(kept, limit) {
+				t.Errorf("limit %d: %d entries are cached, %d of them the commit's", limit, all, own)
+			}
+			close(resume)
+			if err := <-committed; err != nil {
+				t.Error(err)
+			}
+			settled()
+			if all := int(n.Stats().Cached); all > limit {
+				t.Errorf("limit %d: %d entries are cached after the commit", limit, all)
+			}
+		})
+	}
+}
+
 func TestIdleStreamsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), RaftWAL))

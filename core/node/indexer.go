@@ -170,6 +170,10 @@ func (x *indexer) heal(ctx context.Context) {
 }
 
 // shrinkCache spills the groups with the most idle entries until the cache is within its limits.
+//
+// A group that is committing a cold object comes last, and is spilled only if the cache is
+// overfull. The spill would evict the entries that the commit has loaded, and the group's log would
+// stall while thousands of them are read again.
 func (x *indexer) shrinkCache(ctx context.Context) {
 	if !x.cache.Full() {
 		return
@@ -182,11 +186,25 @@ func (x *indexer) shrinkCache(ctx context.Context) {
 			}
 		})
 	}
-	order := slices.SortedFunc(slices.Values(x.groups.All()), func(a, b *replica.Group) int { return cmp.Compare(loads[b], loads[a]) })
-	for _, g := range order {
-		if loads[g] > 0 && x.cache.Full() && x.tasks.try(ctx, indexTask{"spill", g}, func() error { return x.spill(g) }) {
+	spillIf := func(g *replica.Group, needed bool) {
+		if loads[g] > 0 && needed && x.tasks.try(ctx, indexTask{"spill", g}, func() error { return x.spill(g) }) {
 			x.spilled.Store(g.ID, x.spilledExcess(g)+excess[g])
 		}
+	}
+	order := slices.SortedFunc(slices.Values(x.groups.All()), func(a, b *replica.Group) int { return cmp.Compare(loads[b], loads[a]) })
+	var committing []*replica.Group
+	for _, g := range order {
+		if c := x.store.get(g.ID); c != nil && c.commits.Load() > 0 {
+			committing = append(committing, g)
+		} else {
+			spillIf(g, x.cache.Full())
+		}
+	}
+	for _, g := range committing {
+		spillIf(g, x.cache.Overfull())
+	}
+	if len(committing) > 0 && x.cache.Full() {
+		x.cache.Wake()
 	}
 }
 

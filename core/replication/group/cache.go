@@ -36,9 +36,10 @@ type gauge struct {
 	alarm        atomic.Int64 // when idle+pinned reaches this value, Cache.Woken is signaled
 }
 
-func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
-func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
-func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
+func (g *gauge) total() int64   { return g.idle.Load() + g.pinned.Load() }
+func (g *gauge) full() bool     { return g.idle.Load() > g.limit }
+func (g *gauge) overfull() bool { return g.idle.Load()-g.limit > g.limit/2 }
+func (g *gauge) resetAlarm()    { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
 // add adjusts the counts, and reports whether the caller should signal Cache.Woken.
 func (g *gauge) add(idle, pinned int64) bool {
@@ -75,6 +76,9 @@ func (c *Cache) ListMemory() int64 { return c.lists.Load() }
 
 // Full reports whether the idle entries exceed the limit on their number or on their excess bytes.
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
+
+// Overfull reports whether the idle entries exceed one of these limits by more than half.
+func (c *Cache) Overfull() bool { return c.entries.overfull() || c.excess.overfull() }
 
 // Load scores how much it would help to spill the idle stream entries of m, the state machine of
 // one replica. The node spills the replicas with the highest scores first. The score is 0 unless
