@@ -37,7 +37,6 @@ type Cluster struct {
 	program func(context.Context, server.Environment, config.Config, *slog.Logger, io.Writer) error
 
 	order    *exact.Schedule
-	clock    *clockReading
 	points   points
 	seams    seams
 	watch    *watch

@@ -256,7 +256,6 @@ func (u *storeUser) delete(url, key string, remove func() error) error {
 // checkUnneeded checks that no document in the current store refers to a deleted object. Those in a
 // former store are stale.
 func (u *storeUser) checkUnneeded(from, key string) {
-	u.cluster.clock.take() // each call lists the whole store
 	store, name, err := u.open(u.current)
 	if err != nil {
 		return
