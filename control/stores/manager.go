@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"ursula/control/stores/moving"
@@ -66,9 +67,10 @@ type Manager struct {
 	documents objstore.Conditional
 	claimable objstore.Conditional // documents without requireIdentity; nil without a manifest
 	// claim is the current store until it is known to be ours; nil without a manifest.
-	claim      *claimedStore
-	migrations []*migration
-	opened     atomic.Bool // migrations is fully populated
+	claim          *claimedStore
+	migrations     []*migration
+	opened         atomic.Bool // migrations is fully populated
+	warnOfFullDisk sync.Once
 
 	// leftover is the current store, if it is a directory with a manifest that is no longer
 	// written.
@@ -231,6 +233,9 @@ func (m *Manager) neverLocal() bool {
 
 // Claimed implements fence.Options.Claimed. Once the store is known to be ours it may get objects,
 // so it enters the History. A store in S3 that is new or has other settings is tested first.
+//
+// A full disk fails only this attempt, because a joining node's replicas can take all space before
+// the store is verified. Any other failure to save the History stops the server.
 func (m *Manager) Claimed(ctx context.Context, own bool) error {
 	if own {
 		if l := m.options.Store; l.Shared() && m.History.Current() != l {
@@ -238,7 +243,10 @@ func (m *Manager) Claimed(ctx context.Context, own bool) error {
 				return fmt.Errorf("%s: %w", l, err)
 			}
 		}
-		if err := m.use(); err != nil {
+		if err := m.use(); errors.Is(err, syscall.ENOSPC) {
+			m.warnOfFullDisk.Do(func() { m.options.Log.Warn("the object store is not used until the disk has space", "err", err) })
+			return err
+		} else if err != nil {
 			m.options.Fail(err)
 			return nil
 		}

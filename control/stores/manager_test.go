@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"syscall"
 	"testing"
 
 	"ursula/control/stores/moving"
@@ -53,5 +54,37 @@ func TestAReturnToAStoreKeepsItsSavedRoots(t *testing.T) {
 	}
 	if want := []string{manifest.BackupKey(saved, 0), manifest.BackupKey(saved, 1)}; !slices.Equal(parts, want) {
 		t.Errorf("the store has %v, want %v", parts, want)
+	}
+}
+
+func TestAStoreIsNotUsedUntilItIsRecorded(t *testing.T) {
+	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
+		t.Run(cause.Error(), func(t *testing.T) {
+			var fatal error
+			disk, store := faultfs.New(), objstore.Location{URL: "dir:/objects"}
+			m := New(Options{FS: disk, Store: store, Log: slog.New(slog.DiscardHandler), Fail: func(err error) { fatal = err }})
+			m.History, m.claim = history(t, disk), newClaimedStore(openDirectory(t))
+			disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Nth: 1, Err: cause})
+			err := m.Claimed(t.Context(), true)
+			if m.Writable() {
+				t.Fatal("the store is writable, but not recorded")
+			}
+			if cause != syscall.ENOSPC {
+				if !errors.Is(fatal, cause) {
+					t.Errorf("the server stops with %v, want %v", fatal, cause)
+				}
+				return
+			}
+			if !errors.Is(err, cause) || fatal != nil {
+				t.Fatalf("the attempt returns %v, and the server stops with %v; want only %v", err, fatal, cause)
+			}
+			disk.ClearRules()
+			if err := m.Claimed(t.Context(), true); err != nil || !m.Writable() {
+				t.Errorf("the retry returns %v, writable: %v", err, m.Writable())
+			}
+			if recorded := history(t, disk).Current(); recorded != store {
+				t.Errorf("the disk records %v, want %v", recorded, store)
+			}
+		})
 	}
 }
