@@ -360,6 +360,11 @@ func (d *Directory) Refuse(reason error, now time.Time) error {
 	if err == nil {
 		err = d.Save(RefusalFile, append(content, '\n'))
 	}
+	if errors.Is(err, syscall.ENOSPC) {
+		// An empty file also refuses, and the probe's block leaves room for its name.
+		_ = d.files.Remove(path.Join(d.dir, probeFile))
+		err = d.Save(RefusalFile, nil)
+	}
 	return errors.Join(fmt.Errorf("%w: %w. %s", ErrRefused, reason, refusalAdvice), err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"ursula/core/node/setup"
 	"ursula/core/storage/vfs"
@@ -82,5 +83,27 @@ func (u unreadableMarker) Stat(name string) (int64, error) {
 func TestAnIOErrorIsNotAnInterruptedRestore(t *testing.T) {
 	if _, err := claimIn(unreadableMarker{faultfs.New()}, "/data"); !errors.Is(err, syscall.EIO) || errors.Is(err, ErrDamaged) {
 		t.Errorf("got %v, want only the I/O error", err)
+	}
+}
+
+func TestARefusalIsRecordedOnAFullDisk(t *testing.T) {
+	for _, free := range []int64{0, faultfs.PageSize, 2 * faultfs.PageSize} {
+		files := faultfs.New()
+		d, err := claimIn(files, "data")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(d.Form("cluster", 3, nil), d.Begin(), d.Probe()); err != nil {
+			t.Fatal(err)
+		}
+		files.SetFree(free)
+		if err := d.Refuse(errors.New("outdated"), time.Unix(0, 0)); !errors.Is(err, ErrRefused) || errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("with %d bytes free, Refuse returns %v", free, err)
+		}
+		files = files.CrashClone(rand.New(rand.NewPCG(1, 0)))
+		files.SetFree(-1)
+		if _, err := claimIn(files, "data"); !errors.Is(err, ErrRefused) {
+			t.Errorf("with %d bytes free, the next start returns %v, want %v", free, err, ErrRefused)
+		}
 	}
 }
