@@ -187,10 +187,7 @@ func (b *bootstrap) loadSnapshot(ctx context.Context) error {
 	if b.snapshot == nil {
 		return nil
 	}
-	switch err := b.snapshot.Advance(ctx); {
-	case errors.Is(err, stream.ErrNotFound):
-		return store.ErrSnapshotNotFound
-	case err != io.EOF:
+	if err := b.snapshot.Advance(ctx); err != io.EOF {
 		return err
 	}
 	return nil

@@ -291,7 +291,7 @@ func (q *query) relative() bool { return q.earliest() || q.records.by == fromTai
 //   - The read is from offset -1, and the stream has a snapshot. The snapshot replaces the trimmed
 //     data, so the client should not skip it. The error response points the client to the snapshot.
 //
-// It also retries once after store.ErrFoldLost.
+// It retries any read after store.ErrReplaced, and once after store.ErrFoldLost.
 //
 // serve gets the stream's current state after a trim, and otherwise nil. If serve returns an error,
 // it must not have written a response.
@@ -300,17 +300,18 @@ func (h *readHandler) retryAfterTrim(r *http.Request, q *query, serve func(curre
 	if errors.Is(err, store.ErrFoldLost) {
 		err = serve(nil)
 	}
-	if !isTrimmed(err) || !q.relative() {
+	overtaken := func() bool { return errors.Is(err, store.ErrReplaced) || isTrimmed(err) && q.relative() }
+	if !overtaken() {
 		return err
 	}
 	failed := store.Restart(r.Context(), h.present, q.target.name, func(info *stream.Info) bool {
-		if q.earliest() && info.Snapshot != nil {
+		if isTrimmed(err) && q.earliest() && info.Snapshot != nil {
 			return false
 		}
 		err = serve(info)
-		return isTrimmed(err) && q.relative()
+		return overtaken()
 	})
-	if q.earliest() {
+	if isTrimmed(err) && q.earliest() {
 		// Report the trim even if the lookup failed: an edge may know it from a checkpoint while no
 		// node is reachable.
 		return err

@@ -88,7 +88,7 @@ func (p *Page) EndBetweenAppends(ctx context.Context, r ReadRequest) error {
 	if err == nil {
 		p.endAt(next)
 	}
-	return err
+	return p.mapError(err)
 }
 
 // appendEndAfter returns the first end of an append after a position. It searches growing ranges,

@@ -71,7 +71,7 @@ func (p *Page) scan(ctx context.Context, from, to uint64, visit partVisitor) err
 		return nil
 	}
 	for more := true; more && from < to; {
-		piece, err := p.rest.Fetch(ctx, from, to)
+		piece, err := p.fetchRest(ctx, from, to)
 		if err != nil {
 			return err
 		}

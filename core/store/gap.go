@@ -11,12 +11,12 @@ import (
 // fetchNext returns the next piece. If the byte before the page is lost, the page's first message
 // may itself prove that it begins there, so that a gap does not take the message after it along.
 func (p *Page) fetchNext(ctx context.Context) (Piece, error) {
-	piece, err := p.rest.Fetch(ctx, p.at-p.lookback, p.Next)
+	piece, err := p.fetchRest(ctx, p.at-p.lookback, p.Next)
 	if err == nil || p.lookback == 0 || errors.Is(err, ErrUnavailable) || !p.beginsWithMessage(ctx) {
 		return piece, err
 	}
 	p.lookback = 0
-	return p.rest.Fetch(ctx, p.at, p.Next)
+	return p.fetchRest(ctx, p.at, p.Next)
 }
 
 func (p *Page) beginsWithMessage(ctx context.Context) bool {

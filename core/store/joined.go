@@ -58,5 +58,5 @@ func (p *Page) fetch(ctx context.Context, from, to uint64) (piece Piece, err err
 	case p == nil || p.rest == nil:
 		return piece, io.ErrUnexpectedEOF
 	}
-	return p.rest.Fetch(ctx, from, to)
+	return p.fetchRest(ctx, from, to)
 }

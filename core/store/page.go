@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -95,6 +96,8 @@ type Page struct {
 	at    uint64 // end of the current piece
 
 	lookback uint64 // bytes of the next piece that precede the page
+
+	mapped struct{ from, to error } // see MapError
 }
 
 // Lookback returns the number of bytes before from that the first piece of a page needs:
@@ -129,6 +132,26 @@ func NewPage(ctx context.Context, info stream.Info, from uint64, first Piece, re
 	}
 	p.AtTail = p.Next == info.Tail
 	return p, nil
+}
+
+// MapError makes the page fail with the error to whenever a fetch fails with from. It replaces the
+// effect of an earlier call.
+//
+// The errors of a fetch are about the stream that has the bytes. If that is the internal stream of
+// a fold or snapshot, stream.ErrNotFound would tell a client that its own stream is deleted.
+func (p *Page) MapError(from, to error) { p.mapped.from, p.mapped.to = from, to }
+
+// fetchRest is Source.Fetch with the effect of MapError.
+func (p *Page) fetchRest(ctx context.Context, from, to uint64) (Piece, error) {
+	piece, err := p.rest.Fetch(ctx, from, to)
+	return piece, p.mapError(err)
+}
+
+func (p *Page) mapError(err error) error {
+	if err != nil && errors.Is(err, p.mapped.from) {
+		return p.mapped.to
+	}
+	return err
 }
 
 // Loaded reports whether the next Advance is sure to need no fetch.

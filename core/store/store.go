@@ -27,6 +27,10 @@ var (
 	// ErrFoldLost means that a read has failed on a fold that the stream's history can replace.
 	// Repeated, it gets the history. The error wraps ErrUnavailable.
 	ErrFoldLost = Unavailable("the stream's fold is damaged; repeat the request to get its history")
+	// ErrReplaced means that a read has planned bytes that a newer fold or snapshot has replaced
+	// since. It says nothing about the stream, so the caller repeats the read. The error wraps
+	// ErrUnavailable.
+	ErrReplaced = Unavailable("the stream was compacted during the read")
 	// ErrSnapshotNotFound means that a stream has no snapshot at an offset, or has replaced it.
 	ErrSnapshotNotFound = errors.New("stream has no snapshot at this offset")
 	// ErrElsewhere means that another server can answer. It wraps ErrUnavailable.
@@ -131,7 +135,7 @@ func ReadIncarnation(ctx context.Context, r Reader, name stream.Name, id uint64,
 }
 
 // ReadSnapshot returns the whole content of a stream's snapshot, or ErrSnapshotNotFound if a newer
-// snapshot has replaced the one in info.
+// snapshot has replaced the one in info. The page fails with the same error if that happens later.
 func ReadSnapshot(ctx context.Context, r Reader, info *stream.Info) (*Page, error) {
 	page, err := ReadIncarnation(ctx, r, info.Name.Snapshot(), info.Snapshot.ID, ReadRequest{Max: stream.MaxOffset})
 	switch {
@@ -141,5 +145,6 @@ func ReadSnapshot(ctx context.Context, r Reader, info *stream.Info) (*Page, erro
 		return nil, err
 	}
 	page.Info.ContentType = info.Snapshot.ContentType
+	page.MapError(stream.ErrNotFound, ErrSnapshotNotFound)
 	return page, nil
 }

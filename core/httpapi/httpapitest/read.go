@@ -18,6 +18,9 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	if err != nil {
 		return nil, err
 	}
+	if s.Cold {
+		first.Spans = nil
+	}
 	return page.New(ctx, &first, r, func() store.Source {
 		return r.CatchUp.Source(s, &first.Info, first.From, func() store.Source {
 			s.sources.Add(1)

@@ -28,6 +28,8 @@ type Store struct {
 	Before func(op string, name stream.Name) error
 	// Piece is the maximum size in bytes of one store.Piece. The default is store.PieceBytes.
 	Piece uint64
+	// Cold makes every page fetch its first piece, as a page of bytes in the object store does.
+	Cold bool
 
 	sources atomic.Int64
 

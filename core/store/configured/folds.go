@@ -65,20 +65,18 @@ func (r Folds) checkLost(info *stream.Info, err error) error {
 	return store.ErrFoldLost
 }
 
-var errReplaced = store.Unavailable("the stream was compacted during the read")
-
 // Read implements store.Reader.
 func (r Folds) Read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
 	page, err := r.read(ctx, name, q)
 	if err == store.ErrFoldLost { // the fold is skipped now
 		page, err = r.read(ctx, name, q)
 	}
-	if err != errReplaced {
+	if err != store.ErrReplaced {
 		return page, err
 	}
 	failed := store.Restart(ctx, r.Reader, name, func(*stream.Info) bool {
 		page, err = r.read(ctx, name, q)
-		return err == errReplaced || err == store.ErrFoldLost
+		return err == store.ErrReplaced || err == store.ErrFoldLost
 	})
 	return page, cmp.Or(failed, err)
 }
@@ -126,12 +124,13 @@ func (r Folds) readFold(ctx context.Context, info stream.Info, q store.ReadReque
 		part.Max = stream.MaxOffset
 	}
 	rows, err := r.part(ctx, info.Name.Fold(), f.ID, part)
-	if err == errReplaced {
+	if err == store.ErrReplaced {
 		err = CheckMissingFold(ctx, r, &info, err)
 	}
 	if err != nil {
 		return nil, r.checkLost(&info, err)
 	}
+	rows.MapError(stream.ErrNotFound, store.ErrReplaced)
 	var rest *store.Page
 	next := f.Start() + rows.Next
 	if continues(&info, rows) {
@@ -170,12 +169,12 @@ func continues(info *stream.Info, rows *store.Page) bool {
 	return rows.AtTail || info.Expiry.TTL >= 0
 }
 
-// part reads from one incarnation. It returns errReplaced if that no longer has the bytes.
+// part reads from one incarnation. It returns store.ErrReplaced if that no longer has the bytes.
 func (r Folds) part(ctx context.Context, name stream.Name, id uint64, q store.ReadRequest) (*store.Page, error) {
 	page, err := store.ReadIncarnation(ctx, r.Reader, name, id, q)
 	for _, gone := range []error{stream.ErrNotFound, stream.ErrTrimmed, stream.ErrForeignOffset} {
 		if errors.Is(err, gone) {
-			return nil, errReplaced
+			return nil, store.ErrReplaced
 		}
 	}
 	return page, err

@@ -23,6 +23,9 @@ type Reader struct {
 // Read implements store.Reader.
 func (c Reader) Read(ctx context.Context, name stream.Name, r store.ReadRequest) (*store.Page, error) {
 	page, err := c.Reader.Read(ctx, name, r)
+	if err == nil && c.Snapshots != nil && !page.Info.JSON && namespace.IsDocument(page.Info.ContentType) {
+		page.MapError(stream.ErrTrimmed, store.ErrReplaced) // a new read may get the snapshot
+	}
 	if err != nil && !(c.Snapshots != nil && errors.Is(err, stream.ErrTrimmed)) || err == nil && !page.Info.JSON && !needsYjsRules(page, r) {
 		return page, err
 	}
@@ -121,6 +124,8 @@ func (c Reader) readWithSnapshot(ctx context.Context, info *stream.Info, r store
 		return nil, err
 	}
 	page.Info.Snapshot = info.Snapshot
+	snapshot.MapError(stream.ErrNotFound, store.ErrReplaced)
+	page.MapError(stream.ErrTrimmed, store.ErrReplaced)
 	page.Prepend(header, snapshot)
 	return page, nil
 }
