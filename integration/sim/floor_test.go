@@ -104,16 +104,18 @@ func (f *floor) do(to *Server, method, path, body string, headers ...string) (ht
 	return header, text
 }
 
-// count measures an operation five times on an idle cluster, and requires that the median is within
-// a limit. The median hides a try that waits behind background work.
+// count measures an operation 15 times on an idle cluster, and requires that the median is within a
+// limit. The median hides a try that opens a connection or waits behind background work. It also
+// hides one whose concurrent reads do not share a confirmation: they rely on runtime.Gosched, which
+// returns at once in one of 61 scheduling rounds.
 func (f *floor) count(what string, limit steps, measure func(try int) time.Duration) {
 	var times []time.Duration
-	for try := range 5 {
+	for try := range 15 {
 		time.Sleep(237 * time.Millisecond) // not in step with any timer
 		times = append(times, measure(try))
 	}
 	slices.Sort(times)
-	got := stepsOf(times[2])
+	got := stepsOf(times[len(times)/2])
 	f.Report("%s: %v", what, got)
 	if got.trips > limit.trips || got.syncs > limit.syncs {
 		f.Fail(fmt.Errorf("%s takes %v (%v), want at most %v", what, got, times, limit))
