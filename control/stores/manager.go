@@ -10,13 +10,11 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"ursula/control/stores/moving"
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
-	"ursula/core/cold/deletion"
 	"ursula/core/cold/heal"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
@@ -28,9 +26,6 @@ import (
 
 // signatureLife is how long S3 accepts a request after it was signed.
 const signatureLife = 15 * time.Minute
-
-// leaderTimeout bounds a migration's wait for a group's leader. The migration tries again later.
-const leaderTimeout = 30 * time.Second
 
 // Node is what a Manager needs from the open node.
 type Node struct {
@@ -85,17 +80,6 @@ type Manager struct {
 	verified  map[string]*moving.Verified // by the URL of a former store; protected by purging
 	stop      context.CancelFunc
 	migrating sync.WaitGroup
-}
-
-// migration copies the objects of one former store.
-type migration struct {
-	*moving.Store
-	from objstore.Location
-	// objects is the former store, including the objects that moving.Store hides.
-	objects   objstore.Store
-	documents objstore.Conditional // the uncached former store; nil for the data directory
-	// retired means that the former store is not needed any more, and the History says so.
-	retired atomic.Bool
 }
 
 // New returns a Manager that has opened nothing yet.
@@ -231,47 +215,6 @@ func (m *Manager) neverLocal() bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// Claimed implements fence.Options.Claimed. Once the store is known to be ours it may get objects,
-// so it enters the History. A store in S3 that is new or has other settings is tested first.
-//
-// A full disk fails only this attempt, because a joining node's replicas can take all space before
-// the store is verified. Any other failure to save the History stops the server.
-func (m *Manager) Claimed(ctx context.Context, own bool) error {
-	if own {
-		if l := m.options.Store; l.Shared() && m.History.Current() != l {
-			if err := objstore.CheckConditions(ctx, m.documents); err != nil {
-				return fmt.Errorf("%s: %w", l, err)
-			}
-		}
-		if err := m.use(); errors.Is(err, syscall.ENOSPC) {
-			m.warnOfFullDisk.Do(func() { m.options.Log.Warn("the object store is not used until the disk has space", "err", err) })
-			return err
-		} else if err != nil {
-			m.options.Fail(err)
-			return nil
-		}
-	}
-	m.claim.resolve(own)
-	return nil
-}
-
-// Writable reports whether the current store is known to be this node's.
-func (m *Manager) Writable() bool { return m.claim == nil || m.claim.own.Load() }
-
-// AwaitNewStore waits for the first attempt to verify a store that the node did not use last time.
-// The store may be another cluster's, which stops the server. Before waiting, it calls step with a
-// description.
-func (m *Manager) AwaitNewStore(ctx context.Context, step func(string)) {
-	if m.claim == nil || m.History.Current() == m.options.Store {
-		return
-	}
-	step("asking whose " + m.options.Store.String() + " is")
-	select {
-	case <-ctx.Done():
-	case <-m.claim.resolved:
-	}
-}
-
 // Start begins the migration from former stores, and the exchange with other members.
 func (m *Manager) Start(n Node) {
 	ctx, stop := context.WithCancel(context.Background())
@@ -309,62 +252,6 @@ func (m *Manager) Stop() error {
 	return m.Peers.close()
 }
 
-func (m *Manager) moveOptions(from objstore.Location, former, current objstore.Store) moving.Options {
-	o := moving.Options{
-		Current:     current,
-		Former:      former,
-		FormerFirst: !from.Shared(),
-		MaxObject:   peerstore.DefaultMaxObject,
-		Pacer:       m.options.Pacer,
-		Owns:        manifest.IsStoreKey,
-		Moves:       isColdObject,
-		Backups:     manifest.BackupsPrefix,
-		Report:      m.Auditor.Report,
-		First: func(key string) bool { // each member starts with the groups that it leads
-			id, _ := coldobject.ParseKey(key)
-			return m.node.Leads(id.Group)
-		},
-		Logger: m.options.Log.With("from", from.String(), "to", m.options.Store.String()),
-	}
-	if m.claim != nil {
-		o.BackupPrefixes = []string{coldobject.PrivatePrefix, manifest.BackupsPrefix}
-	}
-	if from.Shared() && m.Peers != nil {
-		o.Needed = func() bool { return !m.Peers.abandoned(from.URL) }
-	}
-	return o
-}
-
-// ofDeletedBackup implements moving.Options.Deleted. It is false for a part that this cluster
-// cannot have put into the current store: that may be an archive of "ursula ctl backup copy", named
-// in --cold by mistake.
-func (m *Manager) ofDeletedBackup(ctx context.Context, former objstore.Store, key string) (bool, error) {
-	id, group, ok := manifest.ParseBackupKey(key)
-	if !ok {
-		return false, nil
-	}
-	if !m.History.Reused() || deletion.IsSaved(id) {
-		// A saved backup has its parts before its notes.
-		if _, err := former.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
-			return false, nil
-		} else if err != nil {
-			return false, err
-		}
-	}
-	if int(group) >= m.node.Groups() {
-		// This happens after a restore of an earlier state, which notes the backup in all its
-		// groups.
-		group = 0
-	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
-	kept, err := m.node.KeepsBackup(ctx, group, id)
-	if err != nil {
-		return false, fmt.Errorf("ask group %d for the backup %s: %w", group, id.Name, err)
-	}
-	return !kept, nil
-}
-
 // ownCopies returns the part of the local stores that counts as this member's copies. A shared
 // store that the member is leaving does not.
 func (m *Manager) ownCopies(local objstore.Store) objstore.Store {
@@ -380,23 +267,6 @@ func (m *Manager) ownCopies(local objstore.Store) objstore.Store {
 func isColdObject(key string) bool {
 	_, ok := coldobject.ParseKey(key)
 	return ok
-}
-
-// migrated reports whether the current store has every object.
-func (m *Manager) migrated() bool {
-	return !m.opened.Load() || !slices.ContainsFunc(m.migrations, func(mv *migration) bool { return !mv.Stats().Done })
-}
-
-// Remaining counts the objects that are still to come from former stores. Each store that is still
-// needed counts at least one, also before it has been listed, and while only backups or checkpoints
-// are missing.
-func (m *Manager) Remaining() (n int64) {
-	for _, mv := range m.migrations {
-		if !mv.retired.Load() {
-			n += max(mv.Stats().Left, 1)
-		}
-	}
-	return n
 }
 
 // Unscrubbed describes where this member's choice of store leaves deleted bytes that a scrub cannot
@@ -462,55 +332,3 @@ func checkChange(last objstore.Location, o *Options) error {
 }
 
 func endpointOf(l objstore.Location) string { return cmp.Or(l.Endpoint, "the default endpoint") }
-
-// requireIdentity keeps the node from claiming an empty store in the place of one that has its or
-// another member's objects. That would scatter the objects over two stores of the same name.
-func (m *Manager) requireIdentity(documents objstore.Conditional) objstore.Conditional {
-	l, used := m.options.Store, m.History.Current()
-	if used.URL != l.URL {
-		former := m.History.Former()
-		i := slices.IndexFunc(former, func(f objstore.Location) bool { return f.URL == l.URL && f.Endpoint != l.Endpoint })
-		switch {
-		case i < 0 && m.Peers == nil:
-			return documents
-		case i < 0:
-			return usedStore{documents, m.Peers.checkUnclaimed}
-		}
-		used = former[i]
-	}
-	advice := "check that its disk is mounted"
-	if l.Shared() {
-		advice = fmt.Sprintf("check --s3-endpoint and AWS_ENDPOINT_URL (the node used %s, and now %s)", endpointOf(used), endpointOf(l))
-	}
-	return usedStore{documents, func(context.Context) error {
-		return fmt.Errorf("%w: this node has used %s, but %s is not there: %s; if the store was emptied or is lost for good, "+
-			"run ursula ctl cold repair before you restart more nodes; if too few still run, start all nodes with another --cold, "+
-			"and then run the repair, which reads this store's old versions (docs/operate/lost-objects.md)", manifest.ErrForeign, l, manifest.IdentityKey, advice)
-	}}
-}
-
-// usedStore is a store whose identity may have to exist already.
-type usedStore struct {
-	objstore.Conditional
-	// refusal returns the error if the identity is missing; nil if it may be created.
-	refusal func(context.Context) error
-}
-
-// Create implements objstore.Conditional. It creates the identity only if there is no refusal.
-func (u usedStore) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
-	var refusal error
-	if key == manifest.IdentityKey {
-		// Call this before Stat, because another member may claim the store at any time.
-		refusal = u.refusal(ctx)
-	}
-	if refusal == nil {
-		return u.Conditional.Create(ctx, key, parts...)
-	}
-	switch _, err := u.Stat(ctx, key); {
-	case errors.Is(err, objstore.ErrNotFound):
-		return "", refusal
-	case err != nil:
-		return "", err
-	}
-	return "", fmt.Errorf("create %s: %w", key, objstore.ErrConflict)
-}
