@@ -124,7 +124,7 @@ func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstra
 			b.release()
 		}
 		return errors.Is(err, store.ErrSnapshotNotFound) || errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset) ||
-			errors.Is(err, stream.ErrNotFound)
+			errors.Is(err, stream.ErrNotFound) || errors.Is(err, store.ErrReplaced)
 	})
 	if failed != nil || err != nil {
 		return nil, cmp.Or(r.Context().Err(), failed, err)

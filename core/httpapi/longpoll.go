@@ -55,7 +55,10 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	defer stop()
 	defer conns.OnHangup(r.Context(), func() { timeout.Reset(0) })()
 	read := q.request(maxPoll, h.pages.searches.of(q.grant.Client))
-	page, err := h.poll(r.Context(), watch, pollEnd{timeout.C, liveCtx.Done()}, name, read)
+	page, err := h.poll(r.Context(), watch, pollEnd{timeout.C, liveCtx.Done()}, name, &read)
+	// A retry continues where this attempt has waited, or it would skip the append that ended the
+	// wait.
+	q.from, q.waited = read.From, q.now && !read.Now
 	// The connection may have been dismissed during the wait.
 	h.tracker.dismisser.closeIfDismissed(w.Header(), r)
 	if err != nil {
@@ -84,12 +87,12 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 // read. If the client's offset is probably the tail, that first read may wait for other long-polls.
 //
 // poll always reads at least once, even after a timeout, so the page never shows a state from
-// before the request.
-func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, name stream.Name, read store.ReadRequest) (*store.Page, error) {
+// before the request. It leaves its last request in read.
+func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, name stream.Name, read *store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitOthers(ctx, watch, end)
 	for {
 		read.Since = watch.Mark()
-		page, err := h.reader.Read(ctx, name, read)
+		page, err := h.reader.Read(ctx, name, *read)
 		if err != nil || last || page.Len() > 0 || page.Closed() {
 			return page, err
 		}

@@ -29,6 +29,7 @@ type query struct {
 	mode      mode
 	from      stream.Offset
 	now       bool
+	waited    bool // a long-poll has resolved now to the offset in from
 	hasOffset bool
 	explicit  bool          // q.from was sent by the client, and is neither -1 nor "now"
 	cursor    uint64        // 0 when absent or invalid
@@ -149,7 +150,7 @@ func (q *query) setTimeout(value string) error {
 
 // request returns the read that q asks for, of at most maxBytes bytes.
 func (q *query) request(maxBytes uint64, searches store.Limiter) store.ReadRequest {
-	r := store.ReadRequest{From: q.from, Now: q.now, Earliest: q.earliest(), Max: maxBytes, Live: q.mode != catchUp, Searches: searches}
+	r := store.ReadRequest{From: q.from, Now: q.now && !q.waited, Earliest: q.earliest(), Max: maxBytes, Live: q.mode != catchUp, Searches: searches}
 	if q.limit > 0 {
 		r.Max, r.Limited = min(maxBytes, q.limit), true
 	}

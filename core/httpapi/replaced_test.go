@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ursula/core/store"
 	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -159,6 +160,35 @@ func TestAReplacedSnapshotIsNoMissingStream(t *testing.T) {
 		s.beforeNextFetch(func() { s.snapshotTo("doc", "new") })
 		if r := s.do("GET", path, ""); r.status != http.StatusNotFound || !strings.Contains(r.body, `"snapshot-not-found"`) {
 			t.Errorf("%s: %d %s", path, r.status, r.body)
+		}
+	}
+}
+
+func TestABootstrapAfterAnOffsetInAReplacedFoldIsGone(t *testing.T) {
+	s := serveCold(t, namespace.Settings{})
+	s.create("s", "application/json", "")
+	s.foldTo("s", "old")
+	info, _ := s.store.Head(t.Context(), nameOf("s"))
+	path := below("bootstrap", "s", "") + "&after=" + info.Beginning().String()
+	s.expect(s.do("GET", path, ""), http.StatusOK)
+	s.beforeNextFetch(func() { s.foldTo("s", "new") })
+	s.expect(s.do("GET", path, ""), http.StatusGone)
+}
+
+// An append wakes the long-poll, and is trimmed before it is fetched.
+func TestALongPollFromNowSkipsNothingSilently(t *testing.T) {
+	for yjs, want := range map[namespace.Switch]int{false: http.StatusGone, true: http.StatusOK} {
+		var appendOnce func(*store.Page)
+		s, _ := serveWith(t, namespace.Settings{Yjs: yjs}, func(o *Options) {
+			o.Reader = &hookedReader{o.Reader, func(page *store.Page) { appendOnce(page) }}
+		})
+		appendOnce = once(func() { s.push("doc", binaryType, "\x03one", false) })
+		s.store.Cold = true
+		s.create("doc", binaryType, "")
+		s.beforeNextFetch(func() { s.snapshotTo("doc", "new") })
+		r := s.do("GET", "doc?offset=now&live=long-poll&max_bytes=2", "")
+		if s.expect(r, want, "Cache-Control", "no-store"); yjs && r.body != "\x03new" {
+			t.Errorf("%q", r.body)
 		}
 	}
 }
