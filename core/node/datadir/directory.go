@@ -78,6 +78,7 @@ type Directory struct {
 	id    atomic.Pointer[NodeIdentity] // replaced, never modified
 
 	updating iolock.Mutex // held while the identity is replaced
+	refused  atomic.Bool  // Refuse has begun, and may need the space of the probe
 }
 
 // Claim locks a directory and reads its identity, or creates one if the directory is new. It
@@ -321,6 +322,9 @@ const probeFile = "probe"
 // device or the file system. Others, such as a full disk or the file's permissions, need not keep
 // the node from working.
 func (d *Directory) Probe() error {
+	if d.refused.Load() {
+		return nil
+	}
 	name := path.Join(d.dir, probeFile)
 	f, err := d.files.OpenReadWrite(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -356,14 +360,19 @@ const refusalAdvice = "Keep the directory: it may have appends that the object s
 
 // Refuse records why the directory must not serve again, and returns the error for the operator.
 func (d *Directory) Refuse(reason error, now time.Time) error {
+	d.refused.Store(true)
 	content, err := json.MarshalIndent(recordedRefusal{Time: now.UTC(), Reason: reason.Error()}, "", "  ")
 	if err == nil {
 		err = d.Save(RefusalFile, append(content, '\n'))
 	}
 	if errors.Is(err, syscall.ENOSPC) {
-		// An empty file also refuses, and the probe's block leaves room for its name.
-		_ = d.files.Remove(path.Join(d.dir, probeFile))
-		err = d.Save(RefusalFile, nil)
+		// Any content refuses. A rename needs no quota, and on most file systems no space. On the
+		// others, the probe's block leaves room for the name of an empty file.
+		probe := path.Join(d.dir, probeFile)
+		if err = vfs.Publish(d.files, probe, path.Join(d.dir, RefusalFile)); err != nil {
+			_ = d.files.Remove(probe)
+			err = d.Save(RefusalFile, nil)
+		}
 	}
 	return errors.Join(fmt.Errorf("%w: %w. %s", ErrRefused, reason, refusalAdvice), err)
 }
