@@ -59,6 +59,14 @@ func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Nam
 		}
 		buggify.Delay("node: between finding the marks of a seek and reading between them")
 		mark, err := r.seekBetween(ctx, g, name, id, f, at)
+		if f.Source != nil && isMissing(err) { // the fork may have its own copy by now
+			if err = g.Confirm(ctx); err == nil {
+				err = view()
+			}
+			if err == nil {
+				mark, err = r.seekBetween(ctx, g, name, id, f, at)
+			}
+		}
 		return mark, f.From.Position, err
 	})
 }

@@ -83,14 +83,14 @@ func (r *Reader) adapt(last *store.Piece) {
 	}
 }
 
-// errSourceGone says that a plan names a source which its fork has replaced by a copy, or that the
+// ErrSourceGone says that a plan names a source which its fork has replaced by a copy, or that the
 // fork was deleted.
-var errSourceGone = errors.New("the source of the fork is gone")
+var ErrSourceGone = errors.New("the source of the fork is gone")
 
 // sourceError marks an error after which a new plan of the fork may succeed.
 func sourceError(err error) error {
 	if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrTrimmed) {
-		return fmt.Errorf("%w: %w", errSourceGone, err)
+		return fmt.Errorf("%w: %w", ErrSourceGone, err)
 	}
 	return err
 }
@@ -99,7 +99,7 @@ func sourceError(err error) error {
 // the stream was deleted.
 func withReplan[T any](read func(again bool) (T, error)) (T, error) {
 	result, err := read(false)
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, errSourceGone) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, ErrSourceGone) {
 		return read(true)
 	}
 	return result, err
