@@ -1,13 +1,16 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -38,12 +41,7 @@ func TestAForkIsNotDeniedByALaggingReplicaOfItsSource(t *testing.T) {
 					t.Fatal("the node lacks the fork, so nothing is proved")
 				}
 				c.net.Isolate(late.id)
-				url := "http://node/v1/stream/" + string(fork[len("v1/"):]) + "?max_bytes=10&offset=" + from.String()
-				get := func(n *Node) *httptest.ResponseRecorder {
-					w := httptest.NewRecorder()
-					c.newHistory().transport(n).(inProcess).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", url, nil))
-					return w
-				}
+				get := func(n *Node) *httptest.ResponseRecorder { return c.get(n, fork, "max_bytes=10&offset="+from.String()) }
 				if w := get(b.Node); w.Code != http.StatusOK {
 					t.Fatalf("the leader answers %d %s", w.Code, w.Body)
 				}
@@ -97,5 +95,165 @@ func TestAForkIsNotDeniedByAReplicaThatMissedItsDetachment(t *testing.T) {
 		}
 		c.net.Heal()
 		c.ready()
+	})
+}
+
+func (c *trio) get(n *Node, name stream.Name, query string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	url := "http://node/v1/stream/" + string(name[len("v1/"):]) + "?" + query
+	c.newHistory().transport(n).(inProcess).ServeHTTP(w, httptest.NewRequestWithContext(c.t.Context(), "GET", url, nil))
+	return w
+}
+
+// inBucketGroup returns a name of a bucket that is in a group.
+func inBucketGroup(n *Node, bucket string, group uint32) stream.Name {
+	for i := 0; ; i++ {
+		if name := stream.Name(fmt.Sprint(bucket, "/s", i)); n.groups.CurrentGroup(name) == group {
+			return name
+		}
+	}
+}
+
+// The replica of the fork has no leader and missed the detachment. The node has no replica of the
+// source, whose leader says that it is gone.
+func TestHistoryDoesNotDenyADetachedForkWhoseSourceWasElsewhere(t *testing.T) {
+	var version atomic.Uint64
+	version.Store(1)
+	onTrio(t, func(c *trio) {
+		c.peers = append(c.peers, &peer{id: "d", disk: faultfs.New()})
+		c.place = func(_ []string, group uint32) []string {
+			if group == 2 {
+				return []string{"a", "b", "c"}
+			}
+			return []string{"a", "b", "d"}
+		}
+		c.tune = func(o *Options) { o.Cluster.FeatureVersion = version.Load }
+	}, func(t *testing.T, c *trio) {
+		a, late, d := c.peers[0], c.peers[2], c.peers[3]
+		createBuckets(t, a.Node, "aaaa")
+		source, fork := inBucketGroup(a.Node, "aaaa", 1), inGroup(a.Node, 2, "fork")
+		for name, to := range map[stream.Name]*peer{source: d, fork: a} {
+			for _, p := range c.peers {
+				if g := p.group(name); p != to && g.Remote == nil && g.Engine.Leads() {
+					if err := g.Raft.Transfer(t.Context(), to.id); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+		}
+		c.ready()
+		mustCreate(t, a.Node, creation(source, octets))
+		mustAppend(t, a.Node, addition(source, octets, filler(0, 1000)))
+		mustCreate(t, a.Node, forking(a.Node, fork, source, stream.CurrentTail, 0))
+		mustDelete(t, a.Node, source)
+		query := "max_bytes=10&offset=" + offset(a.Node, fork, 100).String()
+		time.Sleep(time.Second)
+		c.net.Cut(func(from, to string) bool { return (from == late.id || to == late.id) && from != d.id && to != d.id })
+		version.Store(2)
+		if err := a.Buckets().Delete(t.Context(), "aaaa"); err != nil {
+			t.Fatal(err)
+		}
+		wantUnused(t, a.Node, "aaaa")
+		if w := c.get(a.Node, fork, query); w.Code != http.StatusOK {
+			t.Fatalf("the leader answers %d %s", w.Code, w.Body)
+		}
+		for i := range 4 {
+			if w := c.get(late.Node, fork, query); w.Code != http.StatusOK && w.Code != http.StatusServiceUnavailable {
+				t.Errorf("read %d of a fork that exists: %d %s", i, w.Code, w.Body)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		c.net.Heal()
+		c.ready()
+	})
+}
+
+// root <- middle <- leaf. The node is current in the groups of root and leaf, and has missed the
+// detachment of middle. Only the leaf's group is confirmed.
+func TestAWriteDoesNotDenyAForkOfAForkThatWasDetached(t *testing.T) {
+	for _, contentType := range []string{octets, jsonType} {
+		t.Run(contentType, func(t *testing.T) {
+			var version atomic.Uint64
+			version.Store(1)
+			onTrio(t, func(c *trio) {
+				c.tune = func(o *Options) { o.Cluster.FeatureVersion = version.Load }
+			}, func(t *testing.T, c *trio) {
+				a, b, late := c.peers[0], c.peers[1], c.peers[2]
+				createBuckets(t, a.Node, "aaaa")
+				root, middle, leaf := inBucketGroup(a.Node, "aaaa", 1), inGroup(a.Node, 2, "middle"), inGroup(a.Node, 3, "leaf")
+				c.move(root, a)
+				c.move(middle, b)
+				c.move(leaf, a)
+				mustCreate(t, a.Node, creation(root, contentType))
+				records := appendRecords(t, a.Node, root, contentType, 100, 100)
+				mustCreate(t, a.Node, forking(a.Node, middle, root, stream.CurrentTail, 0))
+				mustCreate(t, a.Node, forking(a.Node, leaf, middle, stream.CurrentTail, 0))
+				mustDelete(t, a.Node, root)
+				time.Sleep(time.Second)
+				c.net.Cut(func(from, to string) bool { return from == b.id && to == late.id })
+				version.Store(2)
+				if err := a.Buckets().Delete(t.Context(), "aaaa"); err != nil {
+					t.Fatal(err)
+				}
+				wantUnused(t, a.Node, "aaaa")
+				info, err := a.Head(t.Context(), leaf)
+				if err != nil {
+					t.Fatal(err)
+				}
+				at := uint64(len(records[0]))
+				for _, p := range []*peer{late, a} {
+					check := func(what string, _ stream.Result, err error) {
+						if err != nil && (p == a || !errors.Is(err, store.ErrUnavailable)) {
+							t.Errorf("node %s, %s: %v (ErrNotFound: %v)", p.id, what, err, errors.Is(err, stream.ErrNotFound))
+						}
+					}
+					if contentType == octets {
+						r, err := p.Create(t.Context(), forking(a.Node, inGroup(a.Node, 3, "new"+p.id), leaf, at, 1))
+						check("a fork with a sub-offset", r, err)
+					}
+					r, err := p.Change(t.Context(), &stream.Command{
+						Op: stream.OpPublish, Name: leaf, ID: info.ID, Data: []byte("x"),
+						Snapshot: &stream.Published{At: at, ContentType: octets, Size: 1},
+					})
+					check("a snapshot", r, err)
+				}
+				c.net.Heal()
+				c.ready()
+			})
+		})
+	}
+}
+
+// Responses in progress pin a chain of deleted forks, whose root is gone. Each level of a seek
+// repeats the levels below it.
+func TestASeekInADeletedChainOfForksEndsSoon(t *testing.T) {
+	onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
+		const depth = 14
+		n := c.peers[0].Node
+		mustCreate(t, n, creation(numbered(0), jsonType))
+		appendRecords(t, n, numbered(0), jsonType, 100, 100)
+		var last *store.Page
+		for i := 1; i <= depth; i++ {
+			mustCreate(t, n, forking(n, numbered(i), numbered(i-1), stream.CurrentTail, 0))
+			page, err := n.Read(t.Context(), numbered(i), store.ReadRequest{Max: 1000})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer page.Release()
+			last = page
+		}
+		for i := range depth + 1 {
+			mustDelete(t, n, numbered(i))
+		}
+		time.Sleep(30 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		began := time.Now()
+		_, err := n.Seek(ctx, &last.Info, stream.Seek{Number: 1})
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("the seek took %v: %v", took, err)
+		} else if !errors.Is(err, stream.ErrNotFound) {
+			t.Errorf("the seek: %v", err)
+		}
 	})
 }

@@ -59,11 +59,14 @@ func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Nam
 		}
 		buggify.Delay("node: between finding the marks of a seek and reading between them")
 		mark, err := r.seekBetween(ctx, g, name, id, f, at)
-		if f.Source != nil && isMissing(err) { // the fork may have its own copy by now
-			if err = g.Confirm(ctx); err == nil {
-				err = view()
+		if f.Source != nil && page.IsMissing(err) {
+			failed := g.Confirm(ctx)
+			if failed == nil {
+				failed = view()
 			}
-			if err == nil {
+			if failed != nil {
+				err = failed
+			} else if f.Source == nil { // the fork has its own copy by now
 				mark, err = r.seekBetween(ctx, g, name, id, f, at)
 			}
 		}

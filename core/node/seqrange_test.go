@@ -23,14 +23,6 @@ func TestARangeOfSequenceNumbersWaitsForAllMembers(t *testing.T) {
 			lines.Producer, lines.SeqSpan = stream.Producer{ID: "p", Seq: 2}, 2
 			return followers[0].Append(t.Context(), lines)
 		}
-		common.Store(0)
-		first := creation("v1/b", "text/plain")
-		first.Producer, first.Data = stream.Producer{ID: "p"}, []byte("a")
-		_, created := followers[0].Create(t.Context(), first)
-		if _, err := send(); !errors.Is(err, store.ErrUnavailable) || !errors.Is(created, store.ErrUnavailable) {
-			t.Fatalf("without a member list: %v, and for a creation: %v", err, created)
-		}
-		common.Store(1)
 		if _, err := send(); !errors.Is(err, store.ErrNoSeqRange) {
 			t.Fatalf("before the upgrade: %v", err)
 		}

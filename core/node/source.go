@@ -64,14 +64,16 @@ func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error)
 }
 
 // readRange calls read for [from, to), and translates its error for clients. A replica may have
-// fallen behind since the page began, so a missing object or source is looked up again in
-// confirmed state.
+// fallen behind since the page began, so a missing object is looked up again in confirmed state.
 func readRange[T any](
 	ctx context.Context, s *source, from, to uint64, read func(*page.Reader, context.Context, page.Range) (T, error),
 ) (T, error) {
 	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
 	result, err := read(&s.pages, ctx, of)
-	if (errors.Is(err, objstore.ErrNotFound) || errors.Is(err, page.ErrSourceGone)) && !s.history {
+	if errors.Is(err, page.ErrSourceGone) && s.history {
+		err = errBehind // unconfirmed replicas prove nothing about the fork
+	}
+	if errors.Is(err, objstore.ErrNotFound) && !s.history {
 		confirming := s.reader.planner()
 		confirming.confirm, confirming.reading = true, s.info.ID
 		result, err = read(&page.Reader{Planner: confirming, PieceBytes: s.pages.PieceBytes, Records: s.pages.Records}, ctx, of)
@@ -193,13 +195,10 @@ func (p planner) through(ctx context.Context, g *replica.Group, r *page.Range) (
 func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (plan page.Plan, err error) {
 	pin := p.objects.Pin(g.ID) // before the plan, so that no object of it is deleted
 	plan, err = locate(g, r)
-	if (err != nil || p.confirm) && !errors.Is(err, replica.ErrDiskStalled) && !p.history && !r.Ahead {
+	if (err != nil || p.confirm || r.Confirm) && !errors.Is(err, replica.ErrDiskStalled) && !p.history && !r.Ahead {
 		if err = g.Confirm(ctx); err == nil {
 			plan, err = locate(g, r)
 		}
-	}
-	if p.history && r.ID != p.reading && isMissing(err) {
-		err = errBehind // an unconfirmed replica of the source proves nothing about the fork
 	}
 	if err != nil {
 		pin.Release()
@@ -207,11 +206,6 @@ func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (pla
 	}
 	plan.Objects = pin
 	return plan, nil
-}
-
-// isMissing reports whether err says that a replica lacks a stream, or some of its bytes.
-func isMissing(err error) bool {
-	return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrTrimmed)
 }
 
 // remote gets a plan from another node. Its objects may be deleted at any time; the reader then

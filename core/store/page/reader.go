@@ -45,9 +45,8 @@ func (r *Reader) Piece(ctx context.Context, of Range) (store.Piece, error) {
 	part := of
 	part.Records = r.Records
 	part.To = min(of.To, of.From+cmp.Or(r.window, r.PieceBytes))
-	result, err := withReplan(func(again bool) (store.Piece, error) {
+	result, err := withReplan(&part, func() (store.Piece, error) {
 		p := piece{reader: r}
-		part.Again = again
 		err := p.read(ctx, &part)
 		return p.Piece, err
 	})
@@ -83,24 +82,30 @@ func (r *Reader) adapt(last *store.Piece) {
 	}
 }
 
-// ErrSourceGone says that a plan names a source which its fork has replaced by a copy, or that the
-// fork was deleted.
+// ErrSourceGone says that a plan names a source which its fork has replaced by a copy, that the
+// fork was deleted, or that an unconfirmed replica of the source lags.
 var ErrSourceGone = errors.New("the source of the fork is gone")
+
+// IsMissing reports whether err says that a replica lacks a stream, or some of its bytes.
+func IsMissing(err error) bool {
+	return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrTrimmed)
+}
 
 // sourceError marks an error after which a new plan of the fork may succeed.
 func sourceError(err error) error {
-	if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrTrimmed) {
+	if IsMissing(err) {
 		return fmt.Errorf("%w: %w", ErrSourceGone, err)
 	}
 	return err
 }
 
-// withReplan calls read, and retries once if its plan may be stale because the range has moved or
-// the stream was deleted.
-func withReplan[T any](read func(again bool) (T, error)) (T, error) {
-	result, err := read(false)
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, ErrSourceGone) {
-		return read(true)
+// withReplan calls read, and retries once if its plan of r may be stale because the range has moved
+// or the stream was deleted. It marks r for that retry.
+func withReplan[T any](r *Range, read func() (T, error)) (T, error) {
+	result, err := read()
+	if gone := errors.Is(err, ErrSourceGone); gone || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) {
+		r.Again, r.Confirm = true, gone
+		return read()
 	}
 	return result, err
 }
@@ -190,7 +195,7 @@ func (p *piece) inherited(ctx context.Context, r *Range, s *stream.Span) error {
 	}
 	for from := s.From; from < s.To && !p.full; {
 		part, limit := known.resolve(s.Inherited, from, s.To)
-		part.Again, part.Records = r.Again, r.Records
+		part.Again, part.Confirm, part.Records = r.Again, r.Confirm, r.Records
 		if err := p.read(ctx, &part); err != nil {
 			clear(*known)
 			return sourceError(err)
@@ -258,6 +263,8 @@ type Range struct {
 	// objects, and waits for no leader.
 	Ahead bool
 	Again bool // a retry: the previous plan may have been stale
+	// Confirm marks a retry after ErrSourceGone: a replica must catch up before it plans.
+	Confirm bool
 
 	inherited bool // the stream is an ancestor of the one that is read
 }

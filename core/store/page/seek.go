@@ -16,7 +16,7 @@ func (r *Reader) Seek(ctx context.Context, name stream.Name, id uint64, f stream
 		return f.From, nil
 	}
 	between := Range{Name: name, ID: id, From: f.From.Position, To: f.To.Position}
-	found, err := withReplan(func(bool) (stream.Mark, error) { return r.seekCold(ctx, between, f, at) })
+	found, err := withReplan(&between, func() (stream.Mark, error) { return r.seekCold(ctx, between, f, at) })
 	if err != nil || found != (stream.Mark{}) {
 		return found, err
 	}
@@ -143,7 +143,7 @@ func (r *Reader) eachPart(ctx context.Context, of Range, from, to uint64, visit 
 // the range if that is earlier.
 func (r *Reader) RecordEnd(ctx context.Context, of Range) (uint64, error) {
 	of.Ends = true
-	return withReplan(func(bool) (uint64, error) { return r.recordEnd(ctx, &of) })
+	return withReplan(&of, func() (uint64, error) { return r.recordEnd(ctx, &of) })
 }
 
 func (r *Reader) recordEnd(ctx context.Context, of *Range) (uint64, error) {
@@ -175,7 +175,7 @@ func (r *Reader) ends(ctx context.Context, of *Range, plan *Plan, s *stream.Span
 			r.ancestors.learn(of, s.Inherited)
 		}
 		part, _ := r.ancestors.resolve(s.Inherited, s.From, s.To)
-		part.Ends = true
+		part.Ends, part.Confirm = true, of.Confirm
 		end, err := r.recordEnd(ctx, &part)
 		if err != nil {
 			clear(r.ancestors)
