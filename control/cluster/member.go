@@ -253,6 +253,7 @@ func (m *Member) Connect() *node.Cluster {
 		Replicas:       m.Members.Replicas,
 		InitialVoters:  m.Members.initialVoters(),
 		FeatureVersion: func() uint64 { return m.Members.listOrInitial().FeatureVersion() },
+		HasMemberList:  func() bool { return m.Members.listOrInitial().Version > 0 },
 		Compress:       func() bool { return m.Members.List().Compress },
 		Configurable:   func() bool { return m.Members.listOrInitial().Configurable() },
 		Check:          m.failover.checkLogs,

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -28,9 +29,9 @@ type admitter struct {
 func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, mayWait bool) (size int64, err error) {
 	switch {
 	case c.CreatesWithProducer() && !a.supports(id, feature.CreateProducer):
-		return 0, a.unsupported(store.ErrNoCreateProducer)
+		return 0, cmp.Or(a.proposer.groups.CheckMemberList(), store.ErrNoCreateProducer)
 	case c.SeqSpan > 0 && !a.supports(id, feature.Index):
-		return 0, a.unsupported(store.ErrNoSeqRange)
+		return 0, cmp.Or(a.proposer.groups.CheckMemberList(), store.ErrNoSeqRange)
 	}
 	if err := a.memory.checkSize(id, c); err != nil {
 		return 0, err
@@ -47,17 +48,6 @@ func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, ma
 func (a *admitter) supports(id uint32, featureVersion uint64) bool {
 	groups := a.proposer.groups
 	return groups.FeatureVersion() >= featureVersion || groups.At(id).FeatureVersion() >= featureVersion
-}
-
-var errNoMemberList = store.Unavailable("this node has no member list yet")
-
-// unsupported returns the non-retryable refusal of a feature that the cluster lacks. A node without
-// a member list does not know the cluster's feature version, so it returns a retryable error.
-func (a *admitter) unsupported(refusal error) error {
-	if a.proposer.groups.FeatureVersion() == 0 {
-		return errNoMemberList
-	}
-	return refusal
 }
 
 // begin admits proposals for a group, and passes on those that need not wait: to send, which must

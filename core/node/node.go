@@ -195,7 +195,7 @@ func (n *Node) wire(id datadir.NodeIdentity) error {
 	set := replica.Options{NodeID: id.NodeID, Slots: slots, Now: n.clock.now, Tracer: o.Tracer}
 	if c := o.Cluster; c != nil {
 		n.plans = forward.NewPlans(c.Calls)
-		set.Forwarded, set.Excluded = &n.counts.Forward, c.Excluded
+		set.Forwarded, set.Excluded, set.HasMemberList = &n.counts.Forward, c.Excluded, c.HasMemberList
 		set.Plans, set.Peers, set.Replicas, set.FeatureVersion = n.plans, c.Peers, c.Replicas, c.FeatureVersion
 	} else {
 		set.FeatureVersion = func() uint64 { return max(n.directory.FeatureVersion(), unrecordedFeatureVersion) }

@@ -275,6 +275,12 @@ func countStreams(groups *replica.Set) (streams, expired int64) {
 // upgrade raises the group to the highest feature version that all members support. It refuses a
 // command that needs a higher one: the client may retry after the cluster's upgrade.
 func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *stream.Command, mayWait bool) error {
+	// A stream keeps some rules of its creation for good, such as whether it counts records.
+	if c.Op == stream.OpCreate && g.Engine != nil && g.FeatureVersion() < feature.Newest {
+		if err := p.groups.CheckMemberList(); err != nil {
+			return err
+		}
+	}
 	if !p.upgrades(g, c) {
 		return nil
 	}

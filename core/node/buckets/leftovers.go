@@ -136,7 +136,7 @@ func (l Leftovers) expire(ctx context.Context, s stream.Info) error {
 // list returns the streams with which all groups answer a query.
 func (l Leftovers) list(ctx context.Context, query forward.List) (all []stream.Info, err error) {
 	if l.Groups.FeatureVersion() < feature.Index {
-		return nil, nil
+		return nil, l.Groups.CheckMemberList()
 	}
 	err = askAll(ctx, l.Groups, query, func(listed forward.Listed) error {
 		all = append(all, listed.Streams...)

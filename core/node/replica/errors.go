@@ -19,6 +19,8 @@ var (
 	ErrDiskStalled = errors.New("the disk has stalled")
 	// ErrEarlierVersion is the cause of NeedsUpgrade.
 	ErrEarlierVersion = errors.New("some members of the cluster run an earlier version, which does not know this operation")
+
+	errNoMemberList = store.Unavailable("this node has no member list yet")
 )
 
 // NeedsUpgrade returns the refusal of an operation that some member does not support yet.

@@ -34,6 +34,8 @@ type Options struct {
 	Replicas func(group uint32) []string
 	// FeatureVersion returns the highest feature version that all members support; optional.
 	FeatureVersion func() uint64
+	// HasMemberList reports whether FeatureVersion is known; optional.
+	HasMemberList func() bool
 	// Excluded reports whether the other members refuse this node; optional.
 	Excluded func() bool
 }
@@ -153,6 +155,15 @@ func (s *Set) FeatureVersion() uint64 {
 		return min(s.o.FeatureVersion(), feature.Newest)
 	}
 	return feature.Newest
+}
+
+// CheckMemberList returns a retryable error while the node has no member list. FeatureVersion is 0
+// then, whatever the cluster has reached, so nothing permanent may be decided by it.
+func (s *Set) CheckMemberList() error {
+	if s.o.HasMemberList != nil && !s.o.HasMemberList() {
+		return errNoMemberList
+	}
+	return nil
 }
 
 // Map returns the slot map by which requests are routed.

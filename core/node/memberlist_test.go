@@ -1,0 +1,118 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ursula/core/base/feature"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// knowVersion gives a node the cluster's feature version. At 0, the node has no member list.
+func knowVersion(o *Options, version func() uint64) {
+	o.Cluster.FeatureVersion, o.Cluster.HasMemberList = version, func() bool { return version() > 0 }
+}
+
+// A cluster that was migrated from 0.1 stays at version 0 until all of its members have started.
+func TestOnlyANodeWithAMemberListRefusesAFeatureForGood(t *testing.T) {
+	var hasList atomic.Bool
+	onTrio(t, func(c *trio) {
+		c.tune = func(o *Options) {
+			o.Cluster.FeatureVersion, o.Cluster.HasMemberList = func() uint64 { return 0 }, hasList.Load
+		}
+	}, func(t *testing.T, c *trio) {
+		n := c.peers[0].Node
+		hasList.Store(true)
+		mustCreate(t, n, creation("v1/a", "text/plain"))
+		for listed, want := range map[bool][2]error{
+			true: {store.ErrNoSeqRange, store.ErrNoCreateProducer}, false: {store.ErrUnavailable, store.ErrUnavailable},
+		} {
+			hasList.Store(listed)
+			lines, first := addition("v1/a", "text/plain", []byte("a\nb\n")), creation("v1/b", "text/plain")
+			lines.Producer, lines.SeqSpan = stream.Producer{ID: "p", Seq: 1}, 1
+			first.Producer, first.Data = stream.Producer{ID: "p"}, []byte("a")
+			_, appended := n.Append(t.Context(), lines)
+			if _, created := n.Create(t.Context(), first); !errors.Is(appended, want[0]) || !errors.Is(created, want[1]) {
+				t.Errorf("with a list %v: the append gets %v, and the creation %v", listed, appended, created)
+			}
+		}
+	})
+}
+
+// The deletion of a bucket must free a deleted source from a fork of 0.2, or fail.
+func TestABucketIsNotDeletedInPartWithoutAMemberList(t *testing.T) {
+	for _, known := range []uint64{feature.Newest, 0} {
+		t.Run(fmt.Sprint("version ", known), func(t *testing.T) {
+			var version atomic.Uint64
+			version.Store(1)
+			onTrio(t, func(c *trio) {
+				c.tune = func(o *Options) { knowVersion(o, version.Load) }
+			}, func(t *testing.T, c *trio) {
+				a := c.peers[0]
+				createBuckets(t, a.Node, "aaaa")
+				const source, fork = "aaaa/doc", "v1/fork"
+				mustCreate(t, a.Node, creation(source, octets))
+				mustAppend(t, a.Node, addition(source, octets, filler(0, 1000)))
+				mustCreate(t, a.Node, forking(a.Node, fork, source, stream.CurrentTail, 0))
+				version.Store(feature.Newest)
+				for group := range uint32(4) { // upgrades each group
+					mustCreate(t, a.Node, creation(inGroup(a.Node, group, "other"), octets))
+				}
+				mustDelete(t, a.Node, source)
+				time.Sleep(100 * time.Millisecond)
+				version.Store(known)
+				err := a.Buckets().Delete(t.Context(), "aaaa")
+				version.Store(feature.Newest)
+				if errors.Is(err, store.ErrUnavailable) {
+					err = a.Buckets().Delete(t.Context(), "aaaa")
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(10 * time.Minute)
+				if _, err := a.Head(t.Context(), source); !errors.Is(err, stream.ErrNotFound) {
+					t.Errorf("the deleted bucket still has its stream: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// A group is upgraded by its first write. That arrives at its leader, which lacks the member list.
+func TestALeaderWithoutAMemberListAppliesNoOldRules(t *testing.T) {
+	var listless atomic.Pointer[string]
+	onTrio(t, func(c *trio) {
+		c.tune = func(o *Options) {
+			id := o.Directory.Identity().NodeID
+			knowVersion(o, func() uint64 {
+				if s := listless.Load(); s != nil && *s == id {
+					return 0
+				}
+				return feature.Newest
+			})
+		}
+	}, func(t *testing.T, c *trio) {
+		name := inGroup(c.peers[0].Node, 2, "s")
+		time.Sleep(10 * time.Minute)
+		leader, followers := c.leads(name)
+		listless.Store(&leader.id)
+		_, err := leader.Create(t.Context(), creation(name, jsonType))
+		listless.Store(nil)
+		if errors.Is(err, store.ErrUnavailable) {
+			_, err = followers[0].Create(t.Context(), creation(name, jsonType))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		appendRecords(t, followers[0].Node, name, jsonType, 10, 10)
+		time.Sleep(10 * time.Minute)
+		if w := c.get(followers[0].Node, name, "record=1"); w.Code != http.StatusOK {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	})
+}
