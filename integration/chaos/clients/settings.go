@@ -235,7 +235,11 @@ func (s *settingsClient) createStream() {
 		}
 		return nil
 	})
-	s.then(http.MethodDelete, way.path, nil, s.expect("", http.StatusNoContent, http.StatusNotFound))
+	deleted := []int{http.StatusNotFound}
+	if way.body != nil { // a brancher may be copying the stream
+		deleted = append(deleted, http.StatusGone)
+	}
+	s.then(http.MethodDelete, way.path, nil, s.expect("", http.StatusNoContent, deleted...))
 }
 
 // defaults returns the TTLs that the bucket may have given to a stream whose creation began at some
