@@ -1,9 +1,9 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -224,36 +224,92 @@ func TestAWriteDoesNotDenyAForkOfAForkThatWasDetached(t *testing.T) {
 	}
 }
 
-// Responses in progress pin a chain of deleted forks, whose root is gone. Each level of a seek
-// repeats the levels below it.
+// root <- middle <- leaf. During a response of the leaf, middle gets its own copy and root ends.
+// The node's replicas know all of that. Then the group of the leaf, or of middle, loses its leader.
+func TestAResponseOutlivesADetachedAncestorWithoutALeader(t *testing.T) {
+	for _, leaderless := range []string{"leaf", "middle"} {
+		t.Run(leaderless, func(t *testing.T) {
+			var version atomic.Uint64
+			version.Store(1)
+			onTrio(t, func(c *trio) {
+				c.tune = func(o *Options) { o.Cluster.FeatureVersion, o.PieceBytes = version.Load, 100 }
+			}, func(t *testing.T, c *trio) {
+				a, b, late := c.peers[0], c.peers[1], c.peers[2]
+				createBuckets(t, a.Node, "aaaa")
+				root := inBucketGroup(a.Node, "aaaa", 1)
+				middle, leaf := inGroup(a.Node, 2, "middle"), inGroup(a.Node, 3, "leaf")
+				c.move(root, a)
+				c.move(middle, map[bool]*peer{true: b, false: a}[leaderless == "middle"])
+				c.move(leaf, map[bool]*peer{true: b, false: a}[leaderless == "leaf"])
+				mustCreate(t, a.Node, creation(root, octets))
+				mustAppend(t, a.Node, addition(root, octets, filler(0, 1000)))
+				mustCreate(t, a.Node, forking(a.Node, middle, root, stream.CurrentTail, 0))
+				mustCreate(t, a.Node, forking(a.Node, leaf, middle, stream.CurrentTail, 0))
+				mustDelete(t, a.Node, root)
+				time.Sleep(time.Second)
+				page, err := late.Read(t.Context(), leaf, store.ReadRequest{Max: 10000})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer page.Release()
+				if err := page.Advance(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				version.Store(2)
+				if err := a.Buckets().Delete(t.Context(), "aaaa"); err != nil {
+					t.Fatal(err)
+				}
+				wantUnused(t, a.Node, "aaaa")
+				time.Sleep(time.Second)
+				c.net.Cut(func(from, to string) bool { return from == b.id && to == late.id || from == late.id && to == b.id })
+				began := time.Now()
+				for err == nil {
+					err = page.Advance(t.Context())
+				}
+				if err != io.EOF {
+					t.Errorf("the response ends after %v with: %v", time.Since(began), err)
+				}
+				c.net.Heal()
+				c.ready()
+			})
+		})
+	}
+}
+
+// Responses in progress pin a chain of deleted forks, whose root is deleted or trimmed. If each
+// level of a seek repeated the levels below it, the seek would take exponential time.
 func TestASeekInADeletedChainOfForksEndsSoon(t *testing.T) {
-	onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
-		const depth = 14
-		n := c.peers[0].Node
-		mustCreate(t, n, creation(numbered(0), jsonType))
-		appendRecords(t, n, numbered(0), jsonType, 100, 100)
-		var last *store.Page
-		for i := 1; i <= depth; i++ {
-			mustCreate(t, n, forking(n, numbered(i), numbered(i-1), stream.CurrentTail, 0))
-			page, err := n.Read(t.Context(), numbered(i), store.ReadRequest{Max: 1000})
-			if err != nil {
+	for op, want := range map[stream.Op]error{stream.OpDelete: stream.ErrNotFound, stream.OpTrim: stream.ErrTrimmed} {
+		onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
+			const depth = 14
+			n := c.peers[0].Node
+			mustCreate(t, n, creation(numbered(0), jsonType))
+			appendRecords(t, n, numbered(0), jsonType, 100, 100)
+			var last *store.Page
+			for i := 1; i <= depth; i++ {
+				mustCreate(t, n, forking(n, numbered(i), numbered(i-1), stream.CurrentTail, 0))
+				page, err := n.Read(t.Context(), numbered(i), store.ReadRequest{Max: 1000})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer page.Release()
+				last = page
+			}
+			for i := 1; i <= depth; i++ {
+				mustDelete(t, n, numbered(i))
+			}
+			time.Sleep(30 * time.Second)
+			if op == stream.OpDelete {
+				mustDelete(t, n, numbered(0))
+			} else if _, err := n.Change(t.Context(), &stream.Command{
+				Op: op, Name: numbered(0), ID: offset(n, numbered(0), 1).Incarnation, Position: last.Info.Tail, Automatic: true,
+			}); err != nil {
 				t.Fatal(err)
 			}
-			defer page.Release()
-			last = page
-		}
-		for i := range depth + 1 {
-			mustDelete(t, n, numbered(i))
-		}
-		time.Sleep(30 * time.Second)
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		defer cancel()
-		began := time.Now()
-		_, err := n.Seek(ctx, &last.Info, stream.Seek{Number: 1})
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("the seek took %v: %v", took, err)
-		} else if !errors.Is(err, stream.ErrNotFound) {
-			t.Errorf("the seek: %v", err)
-		}
-	})
+			began := time.Now()
+			if _, err := n.Seek(t.Context(), &last.Info, stream.Seek{Number: 1}); time.Since(began) > 5*time.Second || !errors.Is(err, want) {
+				t.Errorf("the seek returns %v after %v, want %v", err, time.Since(began), want)
+			}
+		})
+	}
 }

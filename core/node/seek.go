@@ -70,6 +70,9 @@ func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Nam
 				mark, err = r.seekBetween(ctx, g, name, id, f, at)
 			}
 		}
+		if f.Source != nil { // the seek in the source has already retried
+			return mark, notPlanned, err
+		}
 		return mark, f.From.Position, err
 	})
 }

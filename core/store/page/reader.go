@@ -99,12 +99,17 @@ func sourceError(err error) error {
 	return err
 }
 
-// withReplan calls read, and retries once if its plan of r may be stale because the range has moved
-// or the stream was deleted. It marks r for that retry.
+// withReplan calls read, and retries if its plan of r may be stale because the range has moved or
+// the stream was deleted. It marks r for each retry. The first needs no leader. A second one, with
+// confirmed replicas, follows if a fork's source is still gone.
 func withReplan[T any](r *Range, read func() (T, error)) (T, error) {
 	result, err := read()
-	if gone := errors.Is(err, ErrSourceGone); gone || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) {
-		r.Again, r.Confirm = true, gone
+	if errors.Is(err, ErrSourceGone) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) {
+		r.Again = true
+		result, err = read()
+	}
+	if errors.Is(err, ErrSourceGone) {
+		r.Confirm = true
 		return read()
 	}
 	return result, err
