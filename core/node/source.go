@@ -158,8 +158,8 @@ func (r *reader) Pages() page.Reader {
 	return page.Reader{Planner: r.planner(), PieceBytes: r.pieceBytes}
 }
 
-// errBehind says that a replica lacks bytes which a fork inherits.
-var errBehind = fmt.Errorf("%w, and the source of the fork is not here yet", group.ErrNoLeader)
+// errBehind says that a replica lacks bytes of a page, such as those that a fork inherits.
+var errBehind = fmt.Errorf("%w, and this replica lacks some of the requested bytes", group.ErrNoLeader)
 
 // Plan implements page.Planner. The bytes of an incarnation never change, so a replica only has to
 // catch up if it lacks them.
