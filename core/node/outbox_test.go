@@ -71,7 +71,8 @@ func onMetered(t *testing.T, test func(t *testing.T, n *Node, m *meter)) {
 		o.CacheStreams, o.SegmentBytes, o.JournalBytes, o.ExpiryGrace = 100_000, 4<<20, 64<<20, 0
 		o.wrapEngine = func(e group.Engine) group.Engine { return metered{e, m} }
 		n := open(t, o)
-		settled() // the first round of the fork driver would resume the forks that a test leaves pending
+		// The first round of the fork driver would resume the forks that a test leaves pending.
+		settled()
 		test(t, n, m)
 		closeNode(t, n)
 	})
