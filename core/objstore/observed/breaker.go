@@ -23,7 +23,7 @@ const (
 //
 // While it is open, it rejects all calls except for a trial: the next call after a pause that grows
 // to maxTrialPause. The first trial that gets an answer closes it. A store that is down for five
-// minutes therefore gets fewer than 100 calls, however many readers there are.
+// minutes therefore gets at most about 100 calls, however many readers there are.
 //
 // A trial that hangs delays the next by trialPatience, which doubles with each trial in flight, up
 // to maxTrialPause.

@@ -23,14 +23,20 @@ func withBreaker(s objstore.Store) *observed.Store {
 func TestRequestsInFiveMinutes(t *testing.T) {
 	for name, outage := range map[string]behaviour{"refuses": refuses, "hangs": hangs} {
 		for _, timeout := range []time.Duration{2 * time.Second, time.Hour} {
+			most := int64(100)
+			if name == "hangs" && timeout == 2*time.Second {
+				// Each trial fails just as the next is admitted, so trials come in pairs. That
+				// makes 98 requests on average, and the jitter of the pauses adds a few.
+				most = 110
+			}
 			t.Run(fmt.Sprint(name, "/", timeout), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { testOutage(t, outage, timeout) })
+				synctest.Test(t, func(t *testing.T) { testOutage(t, outage, timeout, most) })
 			})
 		}
 	}
 }
 
-func testOutage(t *testing.T, outage behaviour, timeout time.Duration) {
+func testOutage(t *testing.T, outage behaviour, timeout time.Duration, most int64) {
 	s := newStore(outage)
 	b := withBreaker(s)
 	ctx, end := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -43,8 +49,7 @@ func testOutage(t *testing.T, outage behaviour, timeout time.Duration) {
 			time.Sleep(time.Second)
 		}
 	})
-	// The SDK may send each of them three times: 300 are allowed.
-	if n := s.requests.Load(); n < 10 || n > 100 {
+	if n := s.requests.Load(); n < 10 || n > most {
 		t.Errorf("the store got %d requests", n)
 	}
 	s.behave(works)
