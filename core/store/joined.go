@@ -11,13 +11,12 @@ import (
 // another stream, whose positions are increased by shift. rest follows the end of that stream, and
 // may be nil if the result ends earlier.
 //
-// Neither page may have been advanced. Releasing the result releases both. Errors of head are
-// passed through mapError.
-func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64, mapError func(error) error) *Page {
+// Neither page may have been advanced. Releasing the result releases both.
+func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64) *Page {
 	from := shift + head.From
 	return &Page{
 		Info: info, From: from, Next: next, AtTail: next == info.Tail,
-		rest: joined{head, rest, shift, mapError}, at: from, lookback: head.lookback,
+		rest: joined{head, rest, shift}, at: from, lookback: head.lookback,
 	}
 }
 
@@ -25,17 +24,12 @@ func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64, m
 type joined struct {
 	head, rest *Page
 	shift      uint64
-	mapError   func(error) error
 }
 
 // Fetch implements Source.
 func (j joined) Fetch(ctx context.Context, from, to uint64) (Piece, error) {
 	if end := j.shift + j.head.Info.Tail; from < end {
-		piece, err := j.head.fetch(ctx, from-j.shift, min(to, end)-j.shift)
-		if err != nil {
-			err = j.mapError(err)
-		}
-		return piece, err
+		return j.head.fetch(ctx, from-j.shift, min(to, end)-j.shift)
 	}
 	return j.rest.fetch(ctx, from, to)
 }

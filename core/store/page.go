@@ -97,7 +97,7 @@ type Page struct {
 
 	lookback uint64 // bytes of the next piece that precede the page
 
-	mapped struct{ from, to error } // see MapError
+	mapper func(error) error // see MapErrors; may be nil
 }
 
 // Lookback returns the number of bytes before from that the first piece of a page needs:
@@ -134,24 +134,32 @@ func NewPage(ctx context.Context, info stream.Info, from uint64, first Piece, re
 	return p, nil
 }
 
-// MapError makes the page fail with the error to whenever a fetch fails with from. It replaces the
-// effect of an earlier call.
+// MapErrors passes the errors of the page's fetches through mapper. It replaces the effect of an
+// earlier call.
 //
 // The errors of a fetch are about the stream that has the bytes. If that is the internal stream of
 // a fold or snapshot, stream.ErrNotFound would tell a client that its own stream is deleted.
-func (p *Page) MapError(from, to error) { p.mapped.from, p.mapped.to = from, to }
+func (p *Page) MapErrors(mapper func(error) error) { p.mapper = mapper }
 
-// fetchRest is Source.Fetch with the effect of MapError.
+// Substitute returns to if err matches from, and otherwise err.
+func Substitute(err, from, to error) error {
+	if errors.Is(err, from) {
+		return to
+	}
+	return err
+}
+
+// fetchRest is Source.Fetch with the effect of MapErrors.
 func (p *Page) fetchRest(ctx context.Context, from, to uint64) (Piece, error) {
 	piece, err := p.rest.Fetch(ctx, from, to)
 	return piece, p.mapError(err)
 }
 
 func (p *Page) mapError(err error) error {
-	if err != nil && errors.Is(err, p.mapped.from) {
-		return p.mapped.to
+	if err == nil || p.mapper == nil {
+		return err
 	}
-	return err
+	return p.mapper(err)
 }
 
 // Loaded reports whether the next Advance is sure to need no fetch.

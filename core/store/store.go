@@ -145,6 +145,6 @@ func ReadSnapshot(ctx context.Context, r Reader, info *stream.Info) (*Page, erro
 		return nil, err
 	}
 	page.Info.ContentType = info.Snapshot.ContentType
-	page.MapError(stream.ErrNotFound, ErrSnapshotNotFound)
+	page.MapErrors(func(err error) error { return Substitute(err, stream.ErrNotFound, ErrSnapshotNotFound) })
 	return page, nil
 }

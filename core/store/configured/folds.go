@@ -130,7 +130,6 @@ func (r Folds) readFold(ctx context.Context, info stream.Info, q store.ReadReque
 	if err != nil {
 		return nil, r.checkLost(&info, err)
 	}
-	rows.MapError(stream.ErrNotFound, store.ErrReplaced)
 	var rest *store.Page
 	next := f.Start() + rows.Next
 	if continues(&info, rows) {
@@ -146,7 +145,8 @@ func (r Folds) readFold(ctx context.Context, info stream.Info, q store.ReadReque
 		}
 	}
 	info.Fold, info.Folded = f, true
-	return store.Join(info, rows, f.Start(), rest, next, func(err error) error { return r.checkLost(&info, err) }), nil
+	rows.MapErrors(func(err error) error { return r.checkLost(&info, replacedIfNotFound(err)) })
+	return store.Join(info, rows, f.Start(), rest, next), nil
 }
 
 // CheckMissingFold explains why the content of a stream's fold was not found. If the stream still

@@ -23,10 +23,11 @@ type Reader struct {
 // Read implements store.Reader.
 func (c Reader) Read(ctx context.Context, name stream.Name, r store.ReadRequest) (*store.Page, error) {
 	page, err := c.Reader.Read(ctx, name, r)
-	if err == nil && c.Snapshots != nil && !page.Info.JSON && namespace.IsDocument(page.Info.ContentType) {
-		page.MapError(stream.ErrTrimmed, store.ErrReplaced) // a new read may get the snapshot
+	document := err == nil && !page.Info.JSON && namespace.IsDocument(page.Info.ContentType)
+	if document && c.Snapshots != nil {
+		page.MapErrors(replacedIfTrimmed)
 	}
-	if err != nil && !(c.Snapshots != nil && errors.Is(err, stream.ErrTrimmed)) || err == nil && !page.Info.JSON && !needsYjsRules(page, r) {
+	if err != nil && !(c.Snapshots != nil && errors.Is(err, stream.ErrTrimmed)) || err == nil && !page.Info.JSON && !(document && needsYjsRules(page, r)) {
 		return page, err
 	}
 	settings, failed := c.Settings.Find(ctx, name)
@@ -47,10 +48,20 @@ func (c Reader) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	return page, nil
 }
 
-// needsYjsRules reports whether the setting yjs would change a page: it may end inside an update,
-// or lack earlier content.
+// replacedIfNotFound maps the errors of a page of a fold or snapshot.
+func replacedIfNotFound(err error) error {
+	return store.Substitute(err, stream.ErrNotFound, store.ErrReplaced)
+}
+
+// replacedIfTrimmed maps the errors of a document's updates. A new read may get the snapshot.
+func replacedIfTrimmed(err error) error {
+	return store.Substitute(err, stream.ErrTrimmed, store.ErrReplaced)
+}
+
+// needsYjsRules reports whether the setting yjs would change a page of a document: it may end
+// inside an update, or lack earlier content.
 func needsYjsRules(page *store.Page, r store.ReadRequest) bool {
-	return namespace.IsDocument(page.Info.ContentType) && (page.Next < page.Info.Tail || r.Earliest && (page.From > 0 || isSeeded(&page.Info)))
+	return page.Next < page.Info.Tail || r.Earliest && (page.From > 0 || isSeeded(&page.Info))
 }
 
 // isSeeded reports whether a document has a snapshot before its first update, whose content is
@@ -124,8 +135,8 @@ func (c Reader) readWithSnapshot(ctx context.Context, info *stream.Info, r store
 		return nil, err
 	}
 	page.Info.Snapshot = info.Snapshot
-	snapshot.MapError(stream.ErrNotFound, store.ErrReplaced)
-	page.MapError(stream.ErrTrimmed, store.ErrReplaced)
+	snapshot.MapErrors(replacedIfNotFound)
+	page.MapErrors(replacedIfTrimmed)
 	page.Prepend(header, snapshot)
 	return page, nil
 }
