@@ -61,15 +61,10 @@ func TestAForkIsNotDeniedByALaggingReplicaOfItsSource(t *testing.T) {
 // A fork of 0.2 gets its own copy during a read, and its source ends. The reader's replica of the
 // fork still names that source.
 func TestAForkIsNotDeniedByAReplicaThatMissedItsDetachment(t *testing.T) {
-	var featureVersion atomic.Uint64
-	featureVersion.Store(1)
-	onTrio(t, func(c *trio) {
-		c.tune = func(o *Options) { o.Cluster.FeatureVersion = featureVersion.Load }
-	}, func(t *testing.T, c *trio) {
+	onTrioOf02(t, func(t *testing.T, c *trio, version *atomic.Uint64) {
 		a, b, late := c.peers[0], c.peers[1], c.peers[2]
 		createBuckets(t, a.Node, "aaaa")
-		const source = "aaaa/doc"
-		fork := inGroup(a.Node, map[bool]uint32{false: 1, true: 2}[a.groups.CurrentGroup(source) == 1], "fork")
+		source, fork := inBucketGroup(a.Node, "aaaa", 1), inGroup(a.Node, 2, "fork")
 		c.move(source, a)
 		c.move(fork, b)
 		mustCreate(t, a.Node, creation(source, jsonType))
@@ -82,7 +77,7 @@ func TestAForkIsNotDeniedByAReplicaThatMissedItsDetachment(t *testing.T) {
 		}
 		defer page.Release()
 		c.net.Cut(func(from, to string) bool { return from == b.id && to == late.id })
-		featureVersion.Store(2)
+		version.Store(2)
 		if err := a.Buckets().Delete(t.Context(), "aaaa"); err != nil {
 			t.Fatal(err)
 		}
@@ -96,6 +91,15 @@ func TestAForkIsNotDeniedByAReplicaThatMissedItsDetachment(t *testing.T) {
 		c.net.Heal()
 		c.ready()
 	})
+}
+
+// onTrioOf02 runs a test on a cluster with the feature version of 0.2, which the test may raise.
+func onTrioOf02(t *testing.T, test func(t *testing.T, c *trio, version *atomic.Uint64)) {
+	var version atomic.Uint64
+	version.Store(1)
+	onTrio(t, func(c *trio) {
+		c.tune = func(o *Options) { o.Cluster.FeatureVersion = version.Load }
+	}, func(t *testing.T, c *trio) { test(t, c, &version) })
 }
 
 func (c *trio) get(n *Node, name stream.Name, query string) *httptest.ResponseRecorder {
@@ -173,11 +177,7 @@ func TestHistoryDoesNotDenyADetachedForkWhoseSourceWasElsewhere(t *testing.T) {
 func TestAWriteDoesNotDenyAForkOfAForkThatWasDetached(t *testing.T) {
 	for _, contentType := range []string{octets, jsonType} {
 		t.Run(contentType, func(t *testing.T) {
-			var version atomic.Uint64
-			version.Store(1)
-			onTrio(t, func(c *trio) {
-				c.tune = func(o *Options) { o.Cluster.FeatureVersion = version.Load }
-			}, func(t *testing.T, c *trio) {
+			onTrioOf02(t, func(t *testing.T, c *trio, version *atomic.Uint64) {
 				a, b, late := c.peers[0], c.peers[1], c.peers[2]
 				createBuckets(t, a.Node, "aaaa")
 				root, middle, leaf := inBucketGroup(a.Node, "aaaa", 1), inGroup(a.Node, 2, "middle"), inGroup(a.Node, 3, "leaf")

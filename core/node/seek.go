@@ -48,11 +48,14 @@ func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Nam
 			failed := g.ViewStream(name, func(m *stream.Machine) { f, err = m.Seek(name, id, at) })
 			return cmp.Or(failed, err)
 		}
-		err = view()
-		if errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrNotFound) {
-			if err = g.Confirm(ctx); err == nil {
-				err = view()
+		catchUp := func() error {
+			if err := g.Confirm(ctx); err != nil {
+				return err
 			}
+			return view()
+		}
+		if err = view(); errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrNotFound) {
+			err = catchUp()
 		}
 		if err != nil {
 			return stream.Mark{}, notPlanned, err
@@ -60,11 +63,7 @@ func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Nam
 		buggify.Delay("node: between finding the marks of a seek and reading between them")
 		mark, err := r.seekBetween(ctx, g, name, id, f, at)
 		if f.Source != nil && page.IsMissing(err) {
-			failed := g.Confirm(ctx)
-			if failed == nil {
-				failed = view()
-			}
-			if failed != nil {
+			if failed := catchUp(); failed != nil {
 				err = failed
 			} else if f.Source == nil { // the fork has its own copy by now
 				mark, err = r.seekBetween(ctx, g, name, id, f, at)
