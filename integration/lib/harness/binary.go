@@ -99,9 +99,11 @@ const (
 	SeventhRelease = "73745766438f0570eb9a4dfbf4764854f66b0f29"
 	// EighthRelease is 0.8, the last that refuses producer headers on a PUT.
 	EighthRelease = "348822c982d13bcabee29dcc710126f8606f1be5"
+	// NinthRelease is 0.9, the first with feature version 8.
+	NinthRelease = "90f6bb6ce8be10c72c25924a6681284c1ec56065"
 	// LastRelease moves with each release. A test that needs a release without some feature names
 	// that release instead.
-	LastRelease = EighthRelease
+	LastRelease = NinthRelease
 )
 
 // Released describes a release.
@@ -115,6 +117,7 @@ func Releases() []Released {
 	return []Released{
 		{"0.1", FirstRelease, 0}, {"0.2", SecondRelease, 1}, {"0.3", ThirdRelease, 2}, {"0.4", FourthRelease, 4}, {"0.5", FifthRelease, 5},
 		{"0.6", SixthRelease, 6}, {"0.7", SeventhRelease, 6}, {"0.8", EighthRelease, 7},
+		{"0.9", NinthRelease, 8},
 	}
 }
 
