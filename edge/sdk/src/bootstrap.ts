@@ -3,10 +3,11 @@
 import { type Bytes, concat, decodeText, hasAt } from "./bytes.js";
 import { type Connection, type Cut, header } from "./connection.js";
 import { hasStatus, isAnswer, isTemporary } from "./errors.js";
+import { originOf } from "./head.js";
 import { isJson } from "./media.js";
 import { parseMultipart } from "./multipart.js";
-import { distance, sameIncarnation } from "./offsets.js";
-import type { Snapshot } from "./results.js";
+import { distance, isStart, sameIncarnation } from "./offsets.js";
+import type { Bootstrap, Snapshot } from "./results.js";
 import { Download, type Page, Restart, withEnd } from "./resume.js";
 import { extensionUrl, type Place, withQuery } from "./urls.js";
 
@@ -154,7 +155,7 @@ async function complete(download: Download, stream: Place, { headers }: Cut, nee
  * Returns a bootstrap's headers and content. It asks for a plainer form if a relay refuses a parameter, or the file cannot be read.
  * Unless the caller `needsParts`, the parts after a cut may end anywhere.
  */
-export async function fetchBootstrap(connection: Connection, stream: Place, signal: AbortSignal | undefined, needsParts: boolean): Promise<[Headers, Content]> {
+async function fetchBootstrap(connection: Connection, stream: Place, signal: AbortSignal | undefined, needsParts: boolean): Promise<[Headers, Content]> {
   const { href } = extensionUrl(stream, "bootstrap");
   for (let gzip = typeof DecompressionStream === "function", lines = true; ; ) {
     const download = new Download(connection, stream.url, { signal });
@@ -171,4 +172,23 @@ export async function fetchBootstrap(connection: Connection, stream: Place, sign
       else throw error;
     }
   }
+}
+
+/** Returns the result of `Stream.bootstrap`. Unless the caller `needsParts`, those may end anywhere. */
+export async function loadBootstrap<T>(connection: Connection, place: Place, signal: AbortSignal | undefined, needsParts: boolean): Promise<Bootstrap<T>> {
+  const [headers, { first, messages, parts }] = await fetchBootstrap(connection, place, signal, needsParts);
+  const response = { headers };
+  const at = header(response, "Stream-Snapshot-Offset");
+  return {
+    snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
+    messages: messages as T[],
+    parts,
+    truncated: at === "-1" && !isStart(header(response, "Stream-Retained-Offset")),
+    retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
+    bytes: concat(parts),
+    offset: header(response, "Stream-Next-Offset"),
+    upToDate: response.headers.get("Stream-Up-To-Date") === "true",
+    closed: response.headers.has("Stream-Closed"),
+    ...originOf(response),
+  };
 }

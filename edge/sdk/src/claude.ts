@@ -8,7 +8,7 @@ import { type Cache, cacheOf, refresh } from "./claude/summaries.js";
 import { hasCode, hasStatus } from "./errors.js";
 import { json as jsonType } from "./media.js";
 import { segmentOf } from "./segments.js";
-import type { Stream } from "./stream.js";
+import { type Stream, withoutRetries } from "./stream.js";
 import { escapeName } from "./urls.js";
 
 export type { SessionEntry, SessionKey, SessionMessage };
@@ -80,7 +80,7 @@ export class SessionStore {
       await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
       await this.#renew(key);
       if (key.subpath !== undefined) return;
-      const once = stream.withoutRetries();
+      const once = withoutRetries(stream);
       await once.attrs().then((current) => refresh(once, key, current, false)).catch(() => undefined); // the next listing repairs it
     });
   }

@@ -31,15 +31,17 @@ export interface ForkOptions {
 }
 
 /** The source or the target of a fork. */
-interface Side {
-  stream: { url: string; place: Place; client: Client; head(cancel: Cancel): Promise<Head> };
+export interface Side {
+  stream: { url: string; head(cancel: Cancel): Promise<Head> };
+  place: Place;
+  client: Client;
   connection: Connection;
 }
 
 export async function fork(source: Side, target: Side, { offset, record, attrs, ttlSeconds, signal }: ForkOptions & Cancel): Promise<void> {
   checkPosition({ offset, record });
-  const { server, path } = splitAtServer(source.stream.place, source.stream.client.bucket);
-  if (server !== splitAtServer(target.stream.place, target.stream.client.bucket).server) throw new TypeError("a fork is on the server of its source");
+  const { server, path } = splitAtServer(source.place, source.client.bucket);
+  if (server !== splitAtServer(target.place, target.client.bucket).server) throw new TypeError("a fork is on the server of its source");
   const headers = creationHeaders(source.connection, { attrs, ttlSeconds });
   const at = record === undefined ? undefined : await before(source, record, signal).catch(async (error: unknown) => {
     // If the fork exists, it has the source's numbers and offsets, and the server can confirm it.

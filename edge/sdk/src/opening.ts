@@ -1,5 +1,5 @@
 // Opens a document: finds where its history begins, downloads that, and follows the stream.
-import { fetchSnapshot } from "./bootstrap.js";
+import { fetchSnapshot, loadBootstrap } from "./bootstrap.js";
 import type { Cancel, Connection } from "./connection.js";
 import { hasCode, hasStatus } from "./errors.js";
 import { type Batch, readBatch } from "./live.js";
@@ -25,11 +25,9 @@ export interface OpenOptions {
 }
 
 /** What an `Opening` needs of its `Stream`. */
-interface Source<T> {
+interface Source {
   readonly url: string;
-  readonly place: Place;
   head(cancel: Cancel): Promise<Head>;
-  load(signal: AbortSignal, needsParts: boolean): Promise<Bootstrap<T>>;
 }
 
 /** Returns a `catch` handler that turns some refusals into `undefined`. */
@@ -42,7 +40,8 @@ export class Opening<T> {
   readonly #reading: Reading<T>;
 
   constructor(
-    private readonly stream: Source<T>,
+    private readonly stream: Source,
+    private readonly place: Place,
     private readonly connection: Connection,
     private readonly options: OpenOptions,
     private readonly signal: AbortSignal,
@@ -87,7 +86,7 @@ export class Opening<T> {
     try {
       // The refusal of a HEAD has no code, so the bootstrap gets to report it.
       const asked = this.stream.head({ signal: this.signal }).catch(unlessStatus(400, 401, 403, 404, 410));
-      const early = this.options.compacted ? undefined : this.stream.load(scope.signal, false);
+      const early = this.options.compacted ? undefined : loadBootstrap<T>(this.connection, this.place, scope.signal, false);
       early?.catch(() => undefined); // it may never be awaited
       const head = await asked;
       if (head && this.#beginsWithFold(head)) {
@@ -105,7 +104,7 @@ export class Opening<T> {
 
   /** Returns the bootstrap, or else the fold. A bootstrap has only the written messages, and so lacks the rows before a trim. */
   async #start(head: Head | undefined, loaded?: Bootstrap<T>): Promise<Bootstrap<T>> {
-    const start = loaded ?? (await this.stream.load(this.signal, false));
+    const start = loaded ?? (await loadBootstrap<T>(this.connection, this.place, this.signal, false));
     const overtaken = start.truncated && start.retainedOffset !== head?.retainedOffset; // by a trim after the HEAD
     return (overtaken ? await this.#fold(await this.stream.head({ signal: this.signal })) : undefined) ?? start;
   }
@@ -139,7 +138,7 @@ export class Opening<T> {
   }
 
   async #afterSnapshot({ snapshotOffset, retainedOffset, identity, createdAt }: Head): Promise<Bootstrap<T>> {
-    const snapshot = snapshotOffset === undefined ? undefined : await fetchSnapshot(this.stream.place, snapshotOffset, (url) => this.connection.request(url, { signal: this.signal }));
+    const snapshot = snapshotOffset === undefined ? undefined : await fetchSnapshot(this.place, snapshotOffset, (url) => this.connection.request(url, { signal: this.signal }));
     const page = (await readBatch(await this.#reading.page(snapshotOffset ?? retainedOffset ?? "-1"))) as Batch<T>;
     return { ...page, snapshot, parts: [], truncated: !snapshot && !isStart(retainedOffset ?? "0_"), retainedOffset, identity, createdAt };
   }

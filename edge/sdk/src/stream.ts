@@ -1,17 +1,16 @@
 import type { BackoffOptions, DurableStream } from "@durable-streams/client";
 import { refuseOptions } from "./appender.js";
-import { fetchBootstrap } from "./bootstrap.js";
-import { concat, toBytes } from "./bytes.js";
+import { loadBootstrap } from "./bootstrap.js";
+import { toBytes } from "./bytes.js";
 import { interruptible } from "./cancel.js";
 import { Client } from "./client.js";
 import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
-import { fork, type ForkOptions } from "./fork.js";
+import { fork, type ForkOptions, type Side } from "./fork.js";
 import { Handle, type HandleOptions } from "./handle.js";
 import { fetchHead, originOf } from "./head.js";
 import type { Batch } from "./live.js";
 import { binary, isJson, json } from "./media.js";
 import { encode, encodeAll } from "./messages.js";
-import { isStart } from "./offsets.js";
 import { Opening, type OpenOptions } from "./opening.js";
 import { isCreated, statusIs } from "./proofs.js";
 import { checkMaxBytes, checkPosition, Reading, readLast, type ReadOptions } from "./reading.js";
@@ -20,6 +19,19 @@ import { extensionUrl, locate, type Place } from "./urls.js";
 import { append, type Appended, type AppendOptions, type Attrs, checkAttrs, type CreateOptions, creationHeaders, type DeleteOptions, headersOf, remove, type WriteOptions } from "./writing.js";
 
 export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, ForkOptions, Head, Origin, Snapshot };
+
+/**
+ * The key of a stream's `Internals`. A string key that the declarations omit could collide with a member of a subclass. The symbol is
+ * registered, because a program may bundle the SDK's entry points separately.
+ */
+const internals = /* @__PURE__ */ Symbol.for("@ursula/sdk/internals");
+
+/** What the rest of the SDK needs of a `Stream`, beyond its public members. */
+interface Internals<T> {
+  client: Client;
+  place: Place;
+  withoutRetries(): Stream<T>;
+}
 
 /**
  * The client of one stream. Get one from `Bucket.stream`, or construct one from a URL. `T` is the type of the stream's JSON
@@ -31,10 +43,8 @@ export type { Appended, AppendOptions, Attrs, CreateOptions, DocumentEvent, Fork
 export class Stream<T = unknown> {
   /** The stream's URL, without a token. */
   readonly url: string;
-  /** @internal */
-  readonly client: Client;
-  /** @internal */
-  readonly place: Place;
+  readonly #client: Client;
+  readonly #place: Place;
   #connection: Connection;
 
   /** Opens a stream by its URL, without sending a request. `url` may be a short URL, a URL below any protocol root, or a signed URL. */
@@ -46,14 +56,18 @@ export class Stream<T = unknown> {
     const token = parsed.searchParams.get("token");
     parsed.searchParams.delete("token");
     this.url = parsed.href;
-    this.client = options instanceof Client ? options : new Client({ ...options, token: token ?? options.token });
-    this.place = locate(parsed, this.client.bucket);
-    this.#connection = this.client.connection;
+    this.#client = options instanceof Client ? options : new Client({ ...options, token: token ?? options.token });
+    this.#place = locate(parsed, this.#client.bucket);
+    this.#connection = this.#client.connection;
   }
 
-  /** @internal Returns the same stream, whose requests fail at the first error, except that a cut download goes on. */
-  withoutRetries(): Stream<T> {
-    const stream = new Stream<T>(this.url, this.client);
+  /** @internal */
+  [internals](): Internals<T> {
+    return { client: this.#client, place: this.#place, withoutRetries: () => this.#withoutRetries() };
+  }
+
+  #withoutRetries(): Stream<T> {
+    const stream = new Stream<T>(this.url, this.#client);
     stream.#connection = this.#connection.withoutRetries();
     return stream;
   }
@@ -104,7 +118,7 @@ export class Stream<T = unknown> {
    *   next epoch and continues. With several, it fails with status 403.
    */
   handle(options: HandleOptions = {}): DurableStream {
-    return new Handle(this.url, this.client, options);
+    return new Handle(this.url, this.#client, options);
   }
 
   /** Creates a JSON stream. The call is safe to repeat, but fails with status 409 if the stream exists with other options. */
@@ -137,19 +151,23 @@ export class Stream<T = unknown> {
    */
   async fork<F extends Stream>(target: F, options: ForkOptions & Cancel = {}): Promise<F> {
     if (!(#connection in Object(target))) throw new TypeError("the target of a fork is a Stream, such as bucket.stream(name)");
-    await fork({ stream: this, connection: this.#connection }, { stream: target, connection: target.#connection }, options);
+    await fork(this.#side(), target.#side(), options);
     return target;
+  }
+
+  #side(): Side {
+    return { stream: this, place: this.#place, client: this.#client, connection: this.#connection };
   }
 
   /** Returns the stream's attributes: its title and metadata. */
   async attrs({ signal }: Cancel = {}): Promise<Attrs> {
-    return (await this.#connection.request(extensionUrl(this.place, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
+    return (await this.#connection.request(extensionUrl(this.#place, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
   }
 
   /** Replaces all attributes of the stream. It needs the permission `create`. */
   async setAttrs(attrs: Attrs, { signal }: Cancel = {}): Promise<void> {
     checkAttrs(attrs);
-    await this.#connection.request(extensionUrl(this.place, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
+    await this.#connection.request(extensionUrl(this.#place, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
   }
 
   /**
@@ -200,7 +218,7 @@ export class Stream<T = unknown> {
    */
   append(data: string | Uint8Array, options: AppendOptions & WriteOptions): Promise<Appended>;
   async append(value: unknown, options: WriteOptions & { contentType?: string } = {}): Promise<Appended> {
-    return append(this.client, this.#connection, this.url, encode(value, options.contentType), options);
+    return append(this.#client, this.#connection, this.url, encode(value, options.contentType), options);
   }
 
   /**
@@ -211,12 +229,12 @@ export class Stream<T = unknown> {
     const content = encodeAll(values);
     refuseOptions(options, ["contentType"], "the values are stored as JSON");
     if (values.length === 0 && !options.close) throw new TypeError("there are no values to append");
-    return append(this.client, this.#connection, this.url, content, options);
+    return append(this.#client, this.#connection, this.url, content, options);
   }
 
   /** Closes the stream, so that it accepts no more appends and live reads finish. It returns the final offset, and is safe to repeat. */
   async close({ signal }: Cancel = {}): Promise<{ offset: string }> {
-    const { offset } = await append(this.client, this.#connection, this.url, { body: new Uint8Array() }, { close: true, signal });
+    const { offset } = await append(this.#client, this.#connection, this.url, { body: new Uint8Array() }, { close: true, signal });
     return { offset };
   }
 
@@ -242,26 +260,7 @@ export class Stream<T = unknown> {
    * For a long history, use `open` with `maxBytes`.
    */
   bootstrap({ signal }: Cancel = {}): Promise<Bootstrap<T>> {
-    return this.load(signal, true);
-  }
-
-  /** @internal Is `bootstrap`. Unless the caller `needsParts`, those may end anywhere. */
-  async load(signal: AbortSignal | undefined, needsParts: boolean): Promise<Bootstrap<T>> {
-    const [headers, { first, messages, parts }] = await fetchBootstrap(this.#connection, this.place, signal, needsParts);
-    const response = { headers };
-    const at = header(response, "Stream-Snapshot-Offset");
-    return {
-      snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
-      messages: messages as T[],
-      parts,
-      truncated: at === "-1" && !isStart(header(response, "Stream-Retained-Offset")),
-      retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
-      bytes: concat(parts),
-      offset: header(response, "Stream-Next-Offset"),
-      upToDate: response.headers.get("Stream-Up-To-Date") === "true",
-      closed: response.headers.has("Stream-Closed"),
-      ...originOf(response),
-    };
+    return loadBootstrap(this.#connection, this.#place, signal, true);
   }
 
   /**
@@ -274,7 +273,7 @@ export class Stream<T = unknown> {
    */
   open({ compacted, maxBytes, signal }: OpenOptions & Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
     checkMaxBytes(maxBytes);
-    return interruptible(signal, (stop) => new Opening(this, this.#connection, { compacted, maxBytes }, stop).events());
+    return interruptible(signal, (stop) => new Opening<T>(this, this.#place, this.#connection, { compacted, maxBytes }, stop).events());
   }
 
   /**
@@ -284,11 +283,20 @@ export class Stream<T = unknown> {
   async publishSnapshot(offset: string, data: string | Uint8Array, options: { contentType?: string; replaces?: string } & Cancel = {}): Promise<string> {
     const headers = headersOf({ "Content-Type": options.contentType ?? binary, "Stream-Snapshot-Match": options.replaces });
     const init = { method: "PUT", headers, body: toBytes(data), signal: options.signal, proof: statusIs(204) };
-    return header(await this.#connection.request(extensionUrl(this.place, "snapshot", offset), init), "Stream-Snapshot-Digest");
+    return header(await this.#connection.request(extensionUrl(this.#place, "snapshot", offset), init), "Stream-Snapshot-Digest");
   }
 
   /** Permanently deletes the data before `offset`, which must not be later than the stream's snapshot. */
   async trim(offset: string, { signal }: Cancel = {}): Promise<void> {
-    await this.#connection.request(extensionUrl(this.place, "retention", offset), { method: "PUT", signal, proof: statusIs(204) });
+    await this.#connection.request(extensionUrl(this.#place, "retention", offset), { method: "PUT", signal, proof: statusIs(204) });
   }
 }
+
+/** @internal */
+export const clientOf = (stream: Stream): Client => stream[internals]().client;
+
+/** @internal */
+export const placeOf = (stream: Stream): Place => stream[internals]().place;
+
+/** @internal Returns the same stream, whose requests fail at the first error, except that a cut download goes on. */
+export const withoutRetries = <T>(stream: Stream<T>): Stream<T> => stream[internals]().withoutRetries();

@@ -3,7 +3,7 @@ import { type Cancel, header } from "../connection.js";
 import { hasCode, hasStatus, UrsulaError } from "../errors.js";
 import { json } from "../media.js";
 import { isListing } from "../proofs.js";
-import type { Stream } from "../stream.js";
+import { clientOf, placeOf, type Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import { heartbeatMs, type Stored } from "./format.js";
 import { pause, timedOut, within } from "./within.js";
@@ -40,10 +40,11 @@ export async function closeIfStale(stream: Stream, { seconds = 180, signal }: { 
 }
 
 /** Returns a stream's tail and its age, if the stream exists. Only listings have the time, and a name sorts first among those that begin with it. */
-async function lastWrite({ place: { list }, client }: Stream, signal?: AbortSignal): Promise<{ offset: string; ageMs: number } | undefined> {
+async function lastWrite(stream: Stream, signal?: AbortSignal): Promise<{ offset: string; ageMs: number } | undefined> {
+  const { list } = placeOf(stream);
   if (!list) throw new TypeError("the stream's URL does not show its bucket: open the stream through a Bucket");
   const name = decodeURIComponent(list.name);
-  const response = await client.connection.request(withQuery(list.url, { prefix: name, limit: "1" }), { signal, proof: isListing }).catch((error: unknown) => {
+  const response = await clientOf(stream).connection.request(withQuery(list.url, { prefix: name, limit: "1" }), { signal, proof: isListing }).catch((error: unknown) => {
     if (!hasStatus(error, 403, 404, 405) || hasCode(error, "bucket-not-found")) throw error;
     const need = `closeIfStale needs the route GET ${new URL(list.url).pathname}, which relays may refuse, and the permission read on the prefix ${JSON.stringify(name)}`;
     throw new UrsulaError(error.status, error.code, `${need}; closeIfAbandoned needs no listing (${error.detail})`, error.headers);

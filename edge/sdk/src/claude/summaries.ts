@@ -2,7 +2,7 @@
 import { foldSessionSummary } from "@anthropic-ai/claude-agent-sdk";
 import { encodeText } from "../bytes.js";
 import { hasCode, hasStatus } from "../errors.js";
-import type { Attrs, Stream } from "../stream.js";
+import { type Attrs, type Stream, withoutRetries } from "../stream.js";
 import { entriesOf, isObject, ownMessages, type SessionKey } from "./format.js";
 
 /** What is known about the messages before `offset`. */
@@ -52,7 +52,7 @@ export async function refresh(stream: Stream, key: SessionKey, attrs: Attrs, nee
   const whole = data && { sdk: "typescript", data };
   const summary = whole && encodeText(JSON.stringify(whole)).length <= maxSummaryBytes ? whole : null;
   if (offset === old.offset && !summary) return cache;
-  const put = (value: typeof summary): Promise<void> => stream.withoutRetries().setAttrs({ ...attrs, metadata: { ...attrs.metadata, offset, time, summary: value } });
+  const put = (value: typeof summary): Promise<void> => withoutRetries(stream).setAttrs({ ...attrs, metadata: { ...attrs.metadata, offset, time, summary: value } });
   await put(summary)
     .catch((error: unknown) => (summary && hasCode(error, "invalid-attributes") ? put(null) : undefined)) // other attributes may take the room
     .catch(() => undefined); // the next listing repairs it

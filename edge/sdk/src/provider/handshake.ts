@@ -5,7 +5,7 @@ import { readBatch } from "../live.js";
 import { json, mediaType } from "../media.js";
 import { distance } from "../offsets.js";
 import { readWhole } from "../resume.js";
-import type { Head, Origin, Stream } from "../stream.js";
+import { clientOf, type Head, type Origin, type Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import { refusal } from "./faults.js";
 import type { Format } from "./format.js";
@@ -71,7 +71,7 @@ export async function download(stream: Stream, format: Format, ledger: Ledger, r
  * setting `yjs`, a trimmed stream begins with its snapshot, as one more frame.
  */
 async function readAll(stream: Stream, until: string, signal: AbortSignal): Promise<{ messages: unknown[]; parts: Uint8Array[]; offset: string }> {
-  const read = (offset: string, more = {}): Promise<Response> => readWhole(stream.client.connection.withoutRetries(), withQuery(stream.url, { offset, ...more }), { signal, cache: "no-store" });
+  const read = (offset: string, more = {}): Promise<Response> => readWhole(clientOf(stream).connection.withoutRetries(), withQuery(stream.url, { offset, ...more }), { signal, cache: "no-store" });
   const pages = [];
   let offset = "-1";
   for (let upToDate = false; !upToDate; ) {

@@ -1,7 +1,7 @@
 // Initial content. It bypasses the outbox and the document, because an update that has lost the race must never be merged.
 import { pauseAfter } from "../connection.js";
 import { hasStatus, UnknownOutcomeError } from "../errors.js";
-import type { Stream } from "../stream.js";
+import { clientOf, type Stream } from "../stream.js";
 import { abortable, sleep } from "../wait.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
@@ -19,8 +19,8 @@ export class Initializer {
 
   /** Returns once the document has had content, and reports whether that is the update of `draft`, which it calls at most once. */
   async run(draft: () => Promise<Uint8Array>, signal: AbortSignal): Promise<boolean> {
-    const { session, ledger, faults, stream: { backoff, client, url } } = this;
-    const outage = client.connection.outage(url);
+    const { session, ledger, faults, stream: { backoff, url } } = this;
+    const outage = clientOf(this.stream).connection.outage(url);
     let own: { update: Uint8Array; ranges: Ranges } | undefined;
     let sent = false; // an append may have been stored, so only the stream can tell the outcome
     let refused: string | undefined; // the last ETag that did not match

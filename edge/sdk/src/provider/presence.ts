@@ -6,7 +6,7 @@ import { fromFrames, toFrames } from "../frames.js";
 import type { Outage } from "../outage.js";
 import { statusIs } from "../proofs.js";
 import { inPresenceSlot } from "../slots.js";
-import type { Stream } from "../stream.js";
+import { clientOf, type Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import { Condition, Scope } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
@@ -92,7 +92,7 @@ export class Presence implements Channel {
     private readonly faults: Faults,
     private readonly uploading: () => boolean,
   ) {
-    this.#outage = stream.client.connection.outage(stream.url);
+    this.#outage = clientOf(stream).connection.outage(stream.url);
     this.#unobserve = roster.observe(() => {
       this.#due = true;
       this.#wake.notify();
@@ -231,7 +231,7 @@ export class Presence implements Channel {
     const [body, scope] = [toFrames(updates()), new Scope()];
     if (body.length === 0) return;
     const init = { method: "POST", headers, body, keepalive, signal: scope.signal, proof: statusIs(204) };
-    await scope.limit(timeoutMs, this.stream.client.connection.once(withQuery(this.stream.url, { awareness: this.name }), init));
+    await scope.limit(timeoutMs, clientOf(this.stream).connection.once(withQuery(this.stream.url, { awareness: this.name }), init));
   }
 
   #fail(reason: unknown): void {

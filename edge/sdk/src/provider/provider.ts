@@ -1,6 +1,6 @@
 import { fireOverdue, watchdog } from "../clock.js";
 import type { Cancel } from "../connection.js";
-import type { Stream } from "../stream.js";
+import { clientOf, type Stream } from "../stream.js";
 import { Scope, within } from "../wait.js";
 import type { Local } from "./crdt.js";
 import { eraseAll, eraseOwn } from "./erase.js";
@@ -69,7 +69,7 @@ export class Provider<Doc extends object = object> {
     const report = (error: unknown): void => {
       if (this.#session.phase !== "stopped") (options.onError ?? console.error)(error);
     };
-    const faults = (this.#faults = new Faults(report, stream.client.connection.credential, stream.client.connection.outage(stream.url)));
+    const faults = (this.#faults = new Faults(report, clientOf(stream).connection.credential, clientOf(stream).connection.outage(stream.url)));
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries), local.marks);
     const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (ranges) => this.#copy?.dependencies.received(ranges)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });

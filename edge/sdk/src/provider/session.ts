@@ -4,7 +4,7 @@ import { hasCode, hasStatus, isErrorPage, UnknownOutcomeError } from "../errors.
 import type { Channel } from "../follower.js";
 import type { Batch } from "../live.js";
 import { distance, hasPassed, isStart, sameIncarnation } from "../offsets.js";
-import type { Head, Stream } from "../stream.js";
+import { clientOf, type Head, placeOf, type Stream, withoutRetries } from "../stream.js";
 import { abortable, Condition, Scope, sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import { type Decoded, type Format, jsonFormat } from "./format.js";
@@ -70,7 +70,7 @@ export class Session {
     private readonly options: ProviderOptions,
     private readonly presence: Channel | undefined,
   ) {
-    this.#stream = stream.withoutRetries();
+    this.#stream = withoutRetries(stream);
     this.#snapshots = new Snapshots(this.#stream, options, faults, (signal) => this.#verifier(signal), () => { this.reconnect(); });
     this.#uploader = new Uploader(this.#stream, ledger, faults, () => { this.#wrote(); });
   }
@@ -148,7 +148,7 @@ export class Session {
       if (!isRefusal(error) || error instanceof UnknownOutcomeError) this.#wrote();
       throw error;
     }
-    this.#stream.client.follower.hurry();
+    clientOf(this.#stream).follower.hurry();
     this.#wrote();
   }
 
@@ -218,8 +218,8 @@ export class Session {
       else this.#probedAt = now();
       [trustedUntil, this.#verifyAt] = [-Infinity, this.#probedAt + (streams - 1) * quietMs];
     };
-    const followed = { place: this.#stream.place, contentType: format.contentType, offset: mirror.offset, receive, resumed, channel: this.presence };
-    const read = this.#stream.client.follower.follow(followed, signal).catch((error: unknown) => {
+    const followed = { place: placeOf(this.#stream), contentType: format.contentType, offset: mirror.offset, receive, resumed, channel: this.presence };
+    const read = clientOf(this.#stream).follower.follow(followed, signal).catch((error: unknown) => {
       if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
       mirror.stale = true; // the stream was trimmed, restored or replaced
       throw new Reconnect();
@@ -335,7 +335,7 @@ export class Session {
   }
 
   async #recover(error: unknown, failures: number): Promise<void> {
-    const { backoff, client } = this.#stream;
+    const { backoff } = this.#stream;
     const { signal } = this.#stop;
     if (signal.aborted) return;
     if (error instanceof Reconnect) {
@@ -344,7 +344,7 @@ export class Session {
       return;
     }
     if (hasStatus(error, 404, 410) && !isErrorPage(error)) [this.gone, this.closed] = [hasCode(error, "stream-replaced") ? "replaced" : "missing", false];
-    if (hasStatus(error, 403, 404)) client.connection.credential.doubt();
+    if (hasStatus(error, 403, 404)) clientOf(this.#stream).connection.credential.doubt();
     this.#enter("offline");
     const permanent = this.faults.failed("read", error);
     await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(failures, backoff, error), !permanent);

@@ -3,7 +3,7 @@ import { hasStatus } from "../errors.js";
 import { distance, isStart } from "../offsets.js";
 import type { Outage } from "../outage.js";
 import { binary } from "../media.js";
-import type { Head, Stream } from "../stream.js";
+import { clientOf, type Head, placeOf, type Stream } from "../stream.js";
 import { extensionUrl } from "../urls.js";
 import { sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
@@ -98,8 +98,8 @@ export class Snapshots {
       return false;
     }
     if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
-    const url = extensionUrl(this.stream.place, "snapshot", snapshotOffset);
-    const response = await this.stream.client.connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
+    const url = extensionUrl(placeOf(this.stream), "snapshot", snapshotOffset);
+    const response = await clientOf(this.stream).connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
       if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
     });
     if (mirror.snapshot.gap || response?.headers.get("Content-Type") !== snapshotType(mirror.base) || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
@@ -154,7 +154,7 @@ export class Snapshots {
       this.#phase = "failed";
       this.faults.changed.notify();
       if (!isRefusal(error)) {
-        (this.#outage ??= this.stream.client.connection.outage(this.stream.url)).retrying(error);
+        (this.#outage ??= clientOf(this.stream).connection.outage(this.stream.url)).retrying(error);
         return sleep(this.stream.backoff.maxDelay, signal);
       }
       this.#notBefore = now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);

@@ -2,7 +2,7 @@ import { now } from "../clock.js";
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isAnswer, UnknownOutcomeError } from "../errors.js";
 import { hasPassed } from "../offsets.js";
-import type { Stream } from "../stream.js";
+import { clientOf, type Stream } from "../stream.js";
 import { Condition } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
@@ -134,7 +134,7 @@ export class Uploader {
     this.#failures = 0;
     this.faults.set("write", undefined);
     this.faults.set("connection", undefined);
-    this.stream.client.follower.hurry();
+    clientOf(this.stream).follower.hurry();
     this.onWrite();
   }
 
@@ -158,8 +158,8 @@ export class Uploader {
       if (size > safeBytes && first && !indivisible) this.#halve(size, first);
       throw error;
     }
-    const { backoff, client } = this.stream;
-    if (hasStatus(error, 403, 404)) client.connection.credential.doubt();
+    const { backoff } = this.stream;
+    if (hasStatus(error, 403, 404)) clientOf(this.stream).connection.credential.doubt();
     await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error), !permanent);
   }
 

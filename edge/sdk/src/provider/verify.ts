@@ -4,7 +4,7 @@ import { hasStatus, isErrorPage } from "../errors.js";
 import { type Batch, readBatch } from "../live.js";
 import { distance, rewind } from "../offsets.js";
 import { readWhole } from "../resume.js";
-import type { Head, Stream } from "../stream.js";
+import { clientOf, type Head, type Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import type { Format } from "./format.js";
 import { download } from "./handshake.js";
@@ -83,7 +83,7 @@ export class Verifier {
       while (distance(offset, to) > 0 && !pages.at(-1)?.upToDate) {
         const cursor = String(Math.floor(Math.random() * 2 ** 31)); // a CDN may ignore no-store, and answer with the bytes from before a rollback
         const url = withQuery(stream.url, { offset, max_bytes: String(distance(offset, to)), cursor });
-        const page = await readBatch(await readWhole(stream.client.connection.withoutRetries(), url, { signal, cache: "no-store" }));
+        const page = await readBatch(await readWhole(clientOf(stream).connection.withoutRetries(), url, { signal, cache: "no-store" }));
         pages.push(page);
         ({ offset } = page);
       }

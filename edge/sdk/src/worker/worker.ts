@@ -5,7 +5,7 @@ import { hasCode, hasStatus, isAnswer, isErrorPage, isTemporary, UrsulaError } f
 import { json } from "../media.js";
 import type { Outage } from "../outage.js";
 import { bodyHas } from "../proofs.js";
-import { Stream } from "../stream.js";
+import { Stream, withoutRetries } from "../stream.js";
 import { escapeName } from "../urls.js";
 import { Condition, Scope, sleep } from "../wait.js";
 import { type Grant, Lanes, type Outcome } from "./lanes.js";
@@ -60,7 +60,7 @@ export class Worker<T> {
     const { onFailedAttempt = options.onError && (() => undefined) } = client.connection.backoff;
     this.#connection = client.connection.with({ onFailedAttempt });
     this.#url = `${root}/__ds/subscriptions/${encodeURIComponent(id)}`;
-    this.#wakeStream = new Stream(`${root}/${escapeName(wakeStream)}`, client).withoutRetries();
+    this.#wakeStream = withoutRetries(new Stream(`${root}/${escapeName(wakeStream)}`, client));
     this.#options = { ...options, wakeStream, concurrency, leaseMs, worker };
     this.#scope = new Scope(options.signal);
     this.#untilTrim = options.wakeStream === undefined ? 1 : Infinity;
