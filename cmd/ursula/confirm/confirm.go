@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"ursula/cmd/ursula/terminal"
+	"ursula/core/base/controls"
 )
 
 const flagName = "yes"
@@ -30,7 +30,7 @@ func AddFlag(cmd *cobra.Command) {
 // not have changed anything yet.
 func Ask(cmd *cobra.Command, format string, args ...any) error {
 	out := cmd.ErrOrStderr()
-	fmt.Fprintln(out, terminal.Escape(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(out, controls.Escape(fmt.Sprintf(format, args...)))
 	if yes, _ := cmd.Flags().GetBool(flagName); yes || !isTerminal(cmd.InOrStdin()) {
 		return nil
 	}

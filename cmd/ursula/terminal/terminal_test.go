@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"ursula/core/base/controls"
 	"ursula/integration/lib/testtier"
 )
 
@@ -18,7 +19,7 @@ func TestEscapingDoesNotDependOnWrites(t *testing.T) {
 		"\x9b\xff\xe6\x97":               `\x9b\xff\xe6\x97`,
 		"\u202etxt\u2066\u200f\u2028":    `\u202etxt\u2066\u200f\u2028`,
 	} {
-		if got := Escape(text); got != want {
+		if got := controls.Escape(text); got != want {
 			t.Errorf("Escape(%q) = %q, want %q", text, got, want)
 		}
 		for cut := range len(text) {
