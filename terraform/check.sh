@@ -209,11 +209,11 @@ probe_streams() {
     needs_endpoint || return
     # Another home hides the user's saved contexts.
     if ! HOME=$work XDG_CONFIG_HOME=$work URSULA_TOKEN=$token "$ursula" check "$endpoint" >"$work/streams" 2>&1; then
-        finding="ursula check $endpoint fails"
+        finding="ursula check $(printf %q "$endpoint") fails"
         remedy=$(grep -v '^ok ' "$work/streams")
         return $failed
     fi
-    finding="ursula check $endpoint passes"
+    finding="ursula check $(printf %q "$endpoint") passes"
 }
 
 # The documents are described in docs/internals/formats/manifest.md. A root can exist without a checkpoint.
@@ -326,7 +326,7 @@ probe_alarms() {
     [[ $reply == *"$name-"* ]] || return $failed
     finding=disabled:$(awk '$2 != "True" { printf " %s", $1 }' <<<"$reply")
     [[ $finding == disabled: ]] || return $failed
-    remedy="An alarm's description says what to do: aws cloudwatch describe-alarms --region $region --state-value ALARM"
+    remedy="An alarm's description says what to do: aws cloudwatch describe-alarms --region $(printf %q "$region") --state-value ALARM"
     finding=raised:$(awk '$3 == "ALARM" { printf " %s", $1 }' <<<"$reply")
     [[ $finding == raised: ]] || return $pending
     finding="they have a confirmed subscriber, and none is raised"

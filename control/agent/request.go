@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/control/placement"
+	"ursula/core/base/shell"
 )
 
 // Request describes what an operator wants to recover. The zero value asks for the cluster's latest
@@ -121,7 +122,8 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil
 	}
-	return fmt.Errorf("node %s is recovering the cluster: continue there, or add --without %[1]s if that machine is lost", pending.Node)
+	return fmt.Errorf("node %s is recovering the cluster: continue there, or add --without %s if that machine is lost",
+		pending.Node, shell.Word(pending.Node))
 }
 
 // checkSurvivors keeps a recovery from silently losing data. It returns an error if another node's
@@ -130,15 +132,16 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 // (Request.Without).
 func (r Request) checkSurvivors(v View) error {
 	others := r.awaited(v)
+	without := shell.Word(strings.Join(others, ","))
 	switch {
 	case len(others) == 0:
 		return nil
 	case r.hasOwnData(v):
 		return fmt.Errorf("the cluster also has data on %s, which may be newer: stop each node, copy its data directory here and add --also DIR, "+
-			"or add --without %s to give that data up", nodes(others), strings.Join(others, ","))
+			"or add --without %s to give that data up", nodes(others), without)
 	}
 	return fmt.Errorf("this machine has no data, and the cluster still has data on %s: run the command there, "+
-		"or add --without %s if that data is lost", nodes(others), strings.Join(others, ","))
+		"or add --without %s if that data is lost", nodes(others), without)
 }
 
 // hasOwnData reports whether this machine's data directory has data that the recovery can use. All

@@ -9,6 +9,8 @@ import (
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"ursula/core/base/shell"
 )
 
 // listedBucket is a bucket as the public protocol lists it.
@@ -42,7 +44,8 @@ func (c *Console) buckets(w http.ResponseWriter, r *http.Request) {
 	lookUp(r, len(found.Buckets), func(r *http.Request, i int) { c.fetch(r, "/"+found.Buckets[i].Name, nil, &found.Buckets[i].usage) })
 	list := g.Node(g.Group{bucketTable(found.Buckets, c.Now()), pages(s, found.Next)})
 	if len(found.Buckets) == 0 {
-		list = s.emptyNotice("bucket", h.P(g.Text("A bucket has streams of its own, for an application or a tenant. To make one:")), command("curl -X PUT "+c.URL(r)+"/docs"))
+		list = s.emptyNotice("bucket", h.P(g.Text("A bucket has streams of its own, for an application or a tenant. To make one:")),
+			command("curl -X PUT "+shell.Word(c.URL(r)+"/docs")))
 	}
 	c.render(w, r, http.StatusOK, "Buckets",
 		h.Div(h.Class("heading"), h.H1(g.Text("Buckets")), searchBox(s, "bucket")),

@@ -196,3 +196,27 @@ func TestBucketsShowTheirUsageAndSubscriptions(t *testing.T) {
 	documents["/v1/buckets"] = `{}`
 	want("", "No streams yet")
 }
+
+func TestCommandsInPagesAreQuoted(t *testing.T) {
+	const base = `&#39;http://[::1]/it&#39;\&#39;&#39;s`
+	h := console.New(console.Options{
+		Streams: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/missing") {
+				w.WriteHeader(http.StatusNotFound)
+			}
+			_, _ = io.WriteString(w, "{}")
+		}),
+		Access: credentials{},
+		URL:    func(*http.Request) string { return "http://[::1]/it's" },
+	})
+	for path, want := range map[string]string{
+		"":                    "curl -X PUT " + base + "/v1/stream/hello&#39; -H",
+		"buckets":             "curl -X PUT " + base + "/docs&#39;<",
+		"stream?name=missing": "curl -X PUT " + base + "/v1/stream/missing&#39; -H",
+		"stream?name=$a":      "curl -N " + base + "/v1/stream/$a?offset=-1&amp;live=sse&#39;<",
+	} {
+		if page := get(h, console.Root+path).Body.String(); !strings.Contains(page, want) {
+			t.Errorf("%q lacks %s: %s", path, want, page)
+		}
+	}
+}

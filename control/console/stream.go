@@ -11,6 +11,8 @@ import (
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"ursula/core/base/shell"
 )
 
 // streamInfo describes a stream, mostly from the response to HEAD.
@@ -96,7 +98,8 @@ func (c *Console) renderStreamError(w http.ResponseWriter, r *http.Request, name
 		return
 	}
 	c.renderNotice(w, r, a.status, "There is no stream “"+name+"”", h.P(g.Text("It may have been deleted, or have expired. To make it:")),
-		command("curl -X PUT '"+c.URL(r)+path+"' -H 'Content-Type: application/json'"), h.P(h.A(h.Href(Root), g.Text("All streams"))))
+		command("curl -X PUT "+shell.Quote(c.URL(r)+path)+" -H 'Content-Type: application/json'"),
+		h.P(h.A(h.Href(Root), g.Text("All streams"))))
 }
 
 func (d *streamInfo) heading() g.Node {
@@ -113,7 +116,7 @@ func (d *streamInfo) heading() g.Node {
 			g.If(d.expires != "", fact("Expires", g.Text(d.expires))),
 			d.fork,
 		),
-		h.Details(h.Summary(g.Text("Read it from a shell")), command("curl -N '"+d.url+"?offset=-1&live=sse'")),
+		h.Details(h.Summary(g.Text("Read it from a shell")), command("curl -N "+shell.Word(d.url+"?offset=-1&live=sse"))),
 		d.actions(),
 	)
 }

@@ -9,6 +9,8 @@ import (
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"ursula/core/base/shell"
 )
 
 // perPage is how many streams a page lists.
@@ -96,8 +98,9 @@ func results(s search, found listing, now time.Time, base string) g.Node {
 	if len(found.Streams) > 0 {
 		return g.Group{table(s.bucket, found.Streams, now), pages(s, found.Next)}
 	}
+	hello := shell.Word(base + streamPath(s.bucket, "hello"))
 	return s.emptyNotice("stream", h.P(g.Text("Create the first one, and it shows up here:")),
-		command("curl -X PUT "+base+streamPath(s.bucket, "hello")+" -H 'Content-Type: application/json' -d '{\"text\":\"Hello, stream!\"}'"))
+		command("curl -X PUT "+hello+" -H 'Content-Type: application/json' -d '{\"text\":\"Hello, stream!\"}'"))
 }
 
 // emptyNotice reports a search without results. If the unfiltered list is empty, it shows first,

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/control/stores/moving"
+	"ursula/core/base/shell"
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/heal"
@@ -320,7 +321,8 @@ func checkChange(last objstore.Location, o *Options) error {
 	switch next := o.Store; {
 	case last.URL != "" && next.URL == "" && !o.Local:
 		return fmt.Errorf("%w: this data directory keeps its cold objects in %s: start with --cold %s, or with --cold %s "+
-			"to copy them into the data directory and stop using that store", ErrColdMissing, last, last, objstore.Local)
+			"to copy them into the data directory and stop using that store",
+			ErrColdMissing, last, shell.Word(last.URL), objstore.Local)
 	case last.Shared() && !next.Shared():
 		o.Log.Warn("--cold has changed: new data is not written to S3, and cannot be restored from there", "from", last.Name(), "to", next.Name())
 	case last.URL != "" && last.URL != next.URL:

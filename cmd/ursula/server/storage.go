@@ -21,6 +21,7 @@ import (
 	"ursula/control/stores"
 	"ursula/core/base/dirty"
 	"ursula/core/base/pacer"
+	"ursula/core/base/shell"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/httpapi/control"
@@ -322,11 +323,12 @@ func (s *storage) greet(w io.Writer) {
   synced   %s
 
 Try it:
-  curl -X PUT %shello -H 'Content-Type: text/plain' -d 'Hello, stream!'%s
-  curl -N '%shello?offset=-1&live=sse'%s
+  curl -X PUT %s -H 'Content-Type: text/plain' -d 'Hello, stream!'%s
+  curl -N %s%s
 
 `, url, server, s.config.AdminListen, s.consoleLine(), s.config.Data, s.config.Engine,
-		count(s.node.Groups(), "group"), count(s.node.Shards(), "shard"), durability, url, credential, url, credential)
+		count(s.node.Groups(), "group"), count(s.node.Shards(), "shard"), durability,
+		shell.Word(url+"hello"), credential, shell.Word(url+"hello?offset=-1&live=sse"), credential)
 }
 
 func count(n int, what string) string {

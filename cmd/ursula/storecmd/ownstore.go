@@ -13,6 +13,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/stores"
+	"ursula/core/base/shell"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/storage/vfs"
@@ -69,7 +70,8 @@ func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Descriptio
 	case !isDir || !hasFile(dir, manifest.IdentityKey):
 		// If the directory has a store identity, the node was given its data directory in --cold,
 		// and this case does not apply.
-		return source, false, usage.Errorf("the node of %s keeps its cold objects elsewhere: give --from %s", dir, used)
+		return source, false, usage.Errorf("the node of %s keeps its cold objects elsewhere: give --from %s",
+			dir, shell.Word(used))
 	}
 	source, err = storeOf(cmd, "from", from)
 	return source, local, err

@@ -7,13 +7,13 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/shell"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/repair"
 	"ursula/core/restore"
@@ -118,24 +118,17 @@ func acceptCommand(cmd *cobra.Command, keys, copies []string) string {
 		}
 		for _, value := range values {
 			if f.Name != "dry-run" {
-				words = append(words, "--"+f.Name+"="+shellWord(value))
+				words = append(words, "--"+f.Name+"="+shell.Word(value))
 			}
 		}
 	})
 	for _, name := range slices.Sorted(slices.Values(copies)) {
-		words = append(words, "--accept-copy="+name)
+		words = append(words, "--accept-copy="+shell.Word(name))
 	}
-	return strings.Join(append(words, keys...), " ")
-}
-
-func shellWord(s string) string {
-	special := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@", r)
+	for _, key := range keys {
+		words = append(words, shell.Word(key))
 	}
-	if !strings.ContainsFunc(s, special) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return strings.Join(words, " ")
 }
 
 func checkObjectKeys(_ *cobra.Command, keys []string) error {
@@ -169,7 +162,8 @@ func adviseRepair(w io.Writer, all []error) {
 	fmt.Fprintln(w, "if a running cluster uses this store, repair it with:")
 	for first := true; first || len(keys) > 0; first = false {
 		n := min(len(keys), repair.MaxSuspects)
-		fmt.Fprintln(w, strings.Join(append([]string{"  ursula ctl cold repair"}, keys[:n]...), " "))
+		command := append([]string{"ursula", "ctl", "cold", "repair"}, keys[:n]...)
+		fmt.Fprintf(w, "  %s\n", shell.Join(command...))
 		keys = keys[n:]
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
+	"ursula/core/base/shell"
 	"ursula/core/node"
 	"ursula/core/restore"
 	"ursula/core/stream"
@@ -115,38 +116,37 @@ const earlierObjects = "any objects that the store already had"
 
 // printUnchecked says that a command has relied on the objects that it found in a store.
 func printUnchecked(w io.Writer, objects string, store coldstore.Description) {
-	command := "ursula ctl cold verify --from " + store.URL
-	if store.Shared() {
-		command += s3Flags(store.S3)
-	}
-	fmt.Fprintln(w, "note: the contents of", objects, "were not checked. To check them:", command)
+	command := append([]string{"ursula", "ctl", "cold", "verify"}, storeFlags("--from", store)...)
+	fmt.Fprintln(w, "note: the contents of", objects, "were not checked. To check them:", shell.Join(command...))
 }
 
 func printNextStep(w io.Writer, o node.Options, store coldstore.Description) error {
-	command := "ursula serve --data " + o.Dir
+	command := []string{"ursula", "serve", "--data", o.Dir}
 	if store.URL != "" {
-		command += " --cold " + store.URL
-	}
-	if store.Shared() {
-		command += s3Flags(store.S3)
+		command = append(command, storeFlags("--cold", store)...)
 	}
 	if o.NodeID != node.DefaultNodeID {
-		command += " --node-id " + o.NodeID
+		command = append(command, "--node-id", o.NodeID)
 	}
-	_, err := fmt.Fprintf(w, " To go on:\n\n  %s\n", command)
+	_, err := fmt.Fprintf(w, " To go on:\n\n  %s\n", shell.Join(command...))
 	return err
 }
 
-func s3Flags(s coldstore.S3) (flags string) {
-	for _, f := range [][2]string{{"endpoint", s.Endpoint}, {"region", s.Region}, {"kms-key", s.KMSKey}} {
+// storeFlags returns the arguments that name a store in the given flag, and say how to reach it.
+func storeFlags(flag string, store coldstore.Description) []string {
+	words := []string{flag, store.URL}
+	if !store.Shared() {
+		return words
+	}
+	for _, f := range [][2]string{{"endpoint", store.Endpoint}, {"region", store.Region}, {"kms-key", store.KMSKey}} {
 		if f[1] != "" {
-			flags += " --s3-" + f[0] + " " + f[1]
+			words = append(words, "--s3-"+f[0], f[1])
 		}
 	}
-	if s.PathStyle {
-		flags += " --s3-path-style"
+	if store.PathStyle {
+		words = append(words, "--s3-path-style")
 	}
-	return flags
+	return words
 }
 
 // printGroups prints a table of groups, with their origins if any is a data directory.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ursula/core/base/shell"
 	"ursula/core/client"
 	"ursula/core/stream"
 )
@@ -58,7 +59,8 @@ func suggestSnapshot(ctx context.Context, s *client.Stream, err error) error {
 	if at == "" {
 		return err
 	}
-	return fmt.Errorf("%w; a snapshot replaces that data: print it with 'ursula stream snapshot get', and read on with --from %s", err, at)
+	return fmt.Errorf("%w; a snapshot replaces that data: print it with 'ursula stream snapshot get', and read on with --from %s",
+		err, shell.Word(at))
 }
 
 // hasCode reports whether err is a refusal by Ursula with this code.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"ursula/core/base/shell"
 )
 
 // Error is an invalid command line.
@@ -82,7 +84,7 @@ func BaseURL(flag, rawURL string) error {
 		if u, err := url.Parse(base); err == nil {
 			base = u.Redacted()
 		}
-		return Errorf("--%s names a server and takes no query or fragment: use %s", flag, base)
+		return Errorf("--%s names a server and takes no query or fragment: use %s", flag, shell.Word(base))
 	}
 	return nil
 }
