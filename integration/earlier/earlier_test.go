@@ -111,11 +111,13 @@ func goOn(t *testing.T, config harness.Config, want []answer) {
 	if t.Failed() {
 		return
 	}
-	var finished []string
+	var finished, forked []string
 	for i := range want {
 		switch path := want[i].Path; {
 		case strings.HasSuffix(path, "/produced"):
 			requireProducer(t, client, path)
+		case strings.HasSuffix(path, "/"+siblingSource):
+			forked = append(forked, strings.TrimSuffix(path, siblingSource))
 		case strings.HasSuffix(path, finishedSuffix):
 			finished = append(finished, path)
 			continue
@@ -133,6 +135,9 @@ func goOn(t *testing.T, config harness.Config, want []answer) {
 	require(t, client, want)
 	for _, path := range finished {
 		writer{t: t, client: client}.requireFinished(path)
+	}
+	for _, folder := range forked {
+		writer{t, client, folder}.requireReferences()
 	}
 }
 

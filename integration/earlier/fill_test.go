@@ -17,8 +17,9 @@ var jsonType = wire.Type("application/json")
 
 // names are the streams that fill writes, below a folder.
 func names() []string {
-	return []string{"text", "binary", "json", "large", "closed", "ended", "produced", "sliding", "dated",
-		"short", "deleted", "again", "fork", "deepfork", "source", "heir", "noted", "cut", "copied", "conditional"}
+	return append([]string{"text", "binary", "json", "large", "closed", "ended", "produced", "sliding", "dated",
+		"short", "deleted", "again", "fork", "deepfork", "source", "heir", "noted", "cut", "copied", "conditional",
+		"created/produced", siblingSource}, siblingNames()...)
 }
 
 // writer writes to a server and ends the test at the first refusal.
@@ -55,9 +56,19 @@ func (w writer) fill(url string) {
 	w.copy()
 	w.append("conditional", "if it is empty", wire.Field{Name: "If-Match", Value: w.create("conditional", "").Header.Get("ETag")})
 	w.fillFeatures()
+	w.createAsProducer()
+	w.siblings()
 	for _, c := range w.copies() {
 		c.run(w.t, url)
 	}
+}
+
+// createAsProducer writes the stream "produced" again, with one PUT. From release 0.9 on, that
+// records the producer.
+func (w writer) createAsProducer() {
+	w.t.Helper()
+	w.create("created/produced", "012", wire.Field{Name: "Producer-Id", Value: "worker"},
+		wire.Field{Name: "Producer-Epoch", Value: "2"}, wire.Field{Name: "Producer-Seq-Range", Value: "0-2"})
 }
 
 // copy writes a fork of a stream in another bucket, and deletes that stream.

@@ -61,6 +61,7 @@ func TestMake(t *testing.T) {
 	answers, err := json.MarshalIndent(append(ask(t, client, inBucket, onDisk), writer{t: t, client: client}.ask(bookmarked)), "", "\t")
 	server.Kill()
 	makeDamaged(t, all)
+	makeScheduled(t, all)
 	if err := errors.Join(err, os.CopyFS(data, os.DirFS(server.Dir())),
 		os.WriteFile(filepath.Join(all, "answers.json"), answers, 0o600),
 		archive.Pack(filepath.Join("testdata", *made+".tar.gz"), all)); err != nil {
@@ -102,7 +103,8 @@ func fileWith(dir, text string) (found string) {
 // makeBucket returns the store of a cluster that is gone. Its groups have been split.
 func makeBucket(t *testing.T) s3server.Store {
 	t.Helper()
-	c := cluster.Start(t, cluster.Config{Nodes: 4, S3: s3server.Start(t), Args: append(small, "--groups", "3", "--cold-interval", "2s")})
+	args := append(small, "--groups", "3", "--cold-interval", "2s", "--backup-interval", "24h")
+	c := cluster.Start(t, cluster.Config{Nodes: 4, S3: s3server.Start(t), Args: args})
 	client := wire.Over(c.Node(1).URL(), repeating{})
 	writer{t, client, inBucket}.fill(c.Node(1).URL())
 	await(t, func() bool {
