@@ -31,6 +31,10 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 			m.use(s, c.Now)
 			r = s.versioned(r, false)
 		}
+		if _, isProducerError := r.Err.(*ProducerError); isProducerError {
+			// The proposer may hold an early append, and must then know which stream it is for.
+			r.Info = s.infoPointer()
+		}
 		return r, events
 	}
 	from, first := s.tail, s.records

@@ -18,7 +18,7 @@ type Result struct {
 	Records  Records
 	Producer Producer // the producer's current epoch and highest accepted sequence number
 	// Info is set by OpCreate, OpActivate, OpAbandon and a few others; for OpRetain, it describes
-	// the fork's source.
+	// the fork's source. For an OpAppend with a ProducerError, it describes the refusing stream.
 	Info  *Info
 	Parts []Result // OpTransaction: the result of each append
 	// Pending is set by OpCreate if the fork is pending; the caller must complete it (see fork.go).
