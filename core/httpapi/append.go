@@ -66,12 +66,13 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 		return compareAndAppend(&c, *expected, write)
 	}
 	result, err := attempt()
-	result, err = a.holds.settle(r, &c, b, result, err, attempt)
-	b.release(err == nil)
-	if err == nil {
-		a.alignDuplicate(r.Context(), &c, &result)
+	first := appendOutcome{result: result, err: err}
+	answer := a.holds.settle(proposed{request: r, command: &c, body: b, first: first, propose: attempt})
+	b.release(answer.err == nil)
+	if answer.err == nil {
+		a.alignDuplicate(r.Context(), &c, &answer.result)
 	}
-	a.respond(w, r, &c, &result, err)
+	a.respond(w, r, &c, &answer)
 }
 
 // prepare fills in the append command c from the headers and the body of r. It reads the body into
@@ -92,13 +93,18 @@ func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) (toDocum
 	return a.settings.HasDocuments(r.Context(), c.Name)
 }
 
-// respond writes the response to an append, given the result and the error of its command.
-func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Command, result *stream.Result, err error) {
-	if err != nil {
-		a.errs.fail(w, r, err, *result)
+// respond writes the response to an append.
+func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Command, answer *appendOutcome) {
+	head, result := w.Header(), &answer.result
+	if answer.streamGone && r.ProtoMajor == 1 {
+		// Requests that are pipelined behind a held append have waited with it. If they were served
+		// now, they could enter the next stream of that name.
+		head.Set("Connection", "close")
+	}
+	if answer.err != nil {
+		a.errs.fail(w, r, answer.err, *result)
 		return
 	}
-	head := w.Header()
 	setOffset(head, result.Next)
 	setETag(head, appendedTag(c, *result))
 	if result.Closed {

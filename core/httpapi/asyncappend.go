@@ -43,9 +43,10 @@ type asyncAppend struct {
 	body       body
 	mayHold    bool         // no later request of its connection can take effect before it
 	next       *asyncAppend // nil at the end of a pipeline
-	earlier    <-chan error // gets the outcome of the pipeline's previous early append, or nil
-	result     stream.Result
-	err        error
+	// earlier gets the outcome of the pipeline's previous append. It is nil unless that append, or
+	// one before it, was early.
+	earlier <-chan appendOutcome
+	appendOutcome
 }
 
 // Prepare implements async.Handler.
@@ -134,48 +135,52 @@ func continues(c *stream.Command, p stream.Producer) bool {
 
 // Appended implements store.AppendReply.
 func (p *asyncAppend) Appended(result stream.Result, err error) {
+	first := appendOutcome{result: result, err: err}
 	_, isEarly := missingSeq(err)
-	if isEarly && p.mayHold {
-		done := make(chan error, 1)
-		p.delayNext(done)
-		go p.hold(result, err, done)
+	if isEarly && p.mayHold || p.earlier != nil {
+		done := make(chan appendOutcome, 1)
+		if p.next != nil {
+			// This is safe because the next append gets its outcome after this one.
+			p.next.earlier = done
+		}
+		go p.settle(first, done)
 		return
 	}
 	if err == nil {
-		p.appender.appends.holds.applied(p.Command.Name, result.Producer)
+		p.appender.appends.holds.applied(p.Command.Name, &first.result)
 	}
-	if p.earlier != nil {
-		p.delayNext(p.earlier)
-	}
-	p.complete(result, err)
+	p.complete(first)
 }
 
-// delayNext is safe because the next append gets its outcome after this one.
-func (p *asyncAppend) delayNext(until <-chan error) {
-	if p.next != nil {
-		p.next.earlier = until
-	}
-}
-
-// hold completes an append that was refused as early. Behind another such append it starts anew in
-// its turn, unless that one still has the same gap, because its refusal is then out of date.
-func (p *asyncAppend) hold(result stream.Result, err error, done chan<- error) {
+// settle completes an append that is early, or is pipelined behind an early one.
+func (p *asyncAppend) settle(first appendOutcome, done chan<- appendOutcome) {
 	appends := &p.appender.appends
-	attempt := func() (stream.Result, error) { return appends.writer.Append(p.Context, &p.Command) }
-	if p.earlier != nil {
-		own, _ := missingSeq(err)
-		if missing, isEarly := missingSeq(<-p.earlier); !isEarly || missing != own {
-			result, err = attempt()
-		}
+	attempted := proposed{
+		request: p.request,
+		command: &p.Command,
+		body:    &p.body,
+		first:   first,
+		propose: func() (stream.Result, error) { return appends.writer.Append(p.Context, &p.Command) },
 	}
-	result, err = appends.holds.settle(p.request, &p.Command, &p.body, result, err, attempt)
-	done <- err
-	p.complete(result, err)
+	var earlier appendOutcome
+	if p.earlier != nil {
+		earlier = <-p.earlier
+		attempted.earlier = &earlier
+	}
+	answer := appends.holds.settle(attempted)
+	// Only the last response of a pipeline can close the connection.
+	answer.streamGone = answer.streamGone || earlier.streamGone
+	if _, isEarly := missingSeq(first.err); isEarly {
+		done <- answer
+	} else {
+		done <- earlier // this append has not changed what the next one waits for
+	}
+	p.complete(answer)
 }
 
-func (p *asyncAppend) complete(result stream.Result, err error) {
-	p.result, p.err = result, err
-	if err != nil || !isLateDuplicate(&p.Command, &p.result) {
+func (p *asyncAppend) complete(answer appendOutcome) {
+	p.appendOutcome = answer
+	if p.err != nil || !isLateDuplicate(&p.Command, &p.result) {
 		p.completion.Complete()
 		return
 	}
@@ -191,7 +196,7 @@ func (p *asyncAppend) Respond(w http.ResponseWriter) {
 	defer p.release()
 	defer p.grant.End()
 	p.body.release(p.err == nil)
-	p.appender.appends.respond(w, p.request, &p.Command, &p.result, p.err)
+	p.appender.appends.respond(w, p.request, &p.Command, &p.appendOutcome)
 }
 
 // release recycles p, except after an error, because its command may still be in progress.

@@ -2,13 +2,10 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
 	"ursula/core/feed"
-	"ursula/core/stream"
 )
 
 const (
@@ -25,12 +22,11 @@ const (
 	maxPrompted = 12
 )
 
-// heldAppend is an append that was refused because it has overtaken an earlier one of its producer.
-// It waits until that may have been applied, and is then proposed again. So the state machine
-// decides as if the request had arrived later.
+// heldAppend is an earlyAppend that waits until its predecessor may have been applied, and is then
+// proposed again. So the state machine decides as if the request had arrived later.
 type heldAppend struct {
+	*earlyAppend
 	holds    *holds
-	command  *stream.Command
 	client   string
 	conn     connectionKey
 	charge   int64 // what it takes from the limit of holds
@@ -41,56 +37,51 @@ type heldAppend struct {
 	watch    *feed.Watch     // nil until it is needed
 }
 
-// missingSeq reports whether err refuses an append because earlier sequence numbers are missing,
-// and returns the first of them.
-func missingSeq(err error) (seq uint64, isEarly bool) {
-	refused, ok := errors.AsType[*stream.ProducerError](err)
-	if !ok {
-		return 0, false
-	}
-	// A new epoch expects 0. A range that overlaps accepted numbers is not early.
-	return refused.Expected, !errors.Is(err, stream.ErrStaleEpoch) && refused.Received > refused.Expected
-}
-
-func firstSeq(c *stream.Command) uint64 { return c.Producer.Seq - c.SeqSpan }
-
-// run ends the hold, and returns the outcome of the append's last attempt. result and err are the
-// refusal of the first. An attempt is never cut short by the deadline, and only a refusal is
-// followed by another one, so an unknown outcome is reported as such.
-func (h *heldAppend) run(ctx context.Context, result stream.Result, err error, attempt func() (stream.Result, error)) (stream.Result, error) {
+// run makes attempts until the outcome is final or the deadline has passed, and then ends the hold.
+// An attempt is never cut short by the deadline.
+func (h *heldAppend) run(ctx context.Context) {
 	defer h.holds.end(h)
 	h.awaitEarlier(ctx)
 	waiting, cancel := context.WithDeadline(ctx, h.deadline)
 	defer cancel()
-	missing, _ := missingSeq(err)
 	var pause time.Duration
-	for attempts := 1; ctx.Err() == nil && h.await(waiting, result.Next, pause); attempts++ {
-		buggify.Delay("httpapi: before a held append is proposed again")
-		result, err = attempt()
-		next, isEarly := missingSeq(err)
-		if !isEarly {
-			if err == nil {
-				h.holds.applied(h.command.Name, result.Producer)
-			}
-			return result, err
-		}
-		if waiting.Err() != nil {
+	for attempts := 1; h.await(waiting, pause); attempts++ {
+		missed := h.missing()
+		h.retry()
+		if h.final || waiting.Err() != nil {
 			break
 		}
-		switch {
-		case attempts >= maxPrompted:
-			pause = holdTime
-		case next == missing:
-			waited := holdTime - time.Until(h.deadline)
-			pause = max(holdPause*time.Duration(1+len(h.command.Data)/smallBody), waited/2)
-		default:
-			pause = 0
-		}
-		missing = next
+		pause = h.pauseAfter(attempts, h.missing() == missed)
 	}
+	if h.latest.err == nil {
+		// This precedes end, so that the next append finds its turn when it stops waiting for h.
+		h.holds.applied(h.command.Name, &h.latest.result)
+	}
+	if !h.final {
+		h.giveUp(ctx)
+	}
+}
+
+// pauseAfter returns for how long changes of the stream are ignored after a refused attempt.
+func (h *heldAppend) pauseAfter(attempts int, sameGap bool) time.Duration {
+	switch {
+	case attempts >= maxPrompted:
+		return holdTime
+	case sameGap:
+		waited := holdTime - time.Until(h.deadline)
+		return max(holdPause*time.Duration(1+len(h.command.Data)/smallBody), waited/2)
+	}
+	return 0
+}
+
+// giveUp ends a hold whose predecessor has not arrived. The stream may have been replaced during a
+// pause, or without an event, and the response must then close the connection.
+func (h *heldAppend) giveUp(ctx context.Context) {
 	invariants.Mark("httpapi: the predecessor of a held append does not arrive")
 	h.holds.suspend(h.conn)
-	return result, err
+	ctx, cancel := context.WithTimeout(ctx, holdTime)
+	defer cancel()
+	h.lookUp(ctx)
 }
 
 // awaitEarlier waits for the earlier append that is held here, so that each change of the stream
@@ -107,12 +98,12 @@ func (h *heldAppend) awaitEarlier(ctx context.Context) {
 	}
 }
 
-// await reports whether another attempt may succeed, or returns false when ctx ends. tail is where
-// the stream ended at the last refusal.
+// await reports whether another attempt may succeed. It returns false when ctx ends, or the stream
+// is gone.
 //
 // A predecessor that went through another server shows only as a change of the stream, which does
 // not name its producer. await ignores changes during the pause.
-func (h *heldAppend) await(ctx context.Context, tail stream.Offset, pause time.Duration) bool {
+func (h *heldAppend) await(ctx context.Context, pause time.Duration) bool {
 	if h.takeTurn() {
 		return true
 	}
@@ -130,7 +121,11 @@ func (h *heldAppend) await(ctx context.Context, tail stream.Offset, pause time.D
 		changed := h.mark()
 		// The read finds changes from before the watch, and dismisses events from before the
 		// refusal.
-		if moved := h.hasMoved(ctx, tail); h.takeTurn() || moved {
+		moved := h.hasMoved(ctx)
+		if h.final {
+			return false
+		}
+		if h.takeTurn() || moved {
 			return true
 		}
 		select {
@@ -165,11 +160,8 @@ func (h *heldAppend) mark() <-chan struct{} {
 	return h.watch.Changed()
 }
 
-// hasMoved reports whether the stream is known to be no longer open with this tail.
-func (h *heldAppend) hasMoved(ctx context.Context, tail stream.Offset) bool {
-	info, err := h.holds.present.Head(ctx, h.command.Name)
-	if err != nil {
-		return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone)
-	}
-	return info.Closed || info.At(info.Tail) != tail
+// hasMoved reports whether the stream is known to have grown or closed since the latest refusal.
+func (h *heldAppend) hasMoved(ctx context.Context) bool {
+	info := h.lookUp(ctx)
+	return info != nil && (info.Closed || info.At(info.Tail) != h.latest.result.Next)
 }

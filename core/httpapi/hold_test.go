@@ -27,6 +27,9 @@ type holding struct {
 	attempts atomic.Int32 // appends that the handler has proposed
 	failure  atomic.Pointer[error]
 	requests int // each has a connection of its own
+	// oldLeader leaves the stream's description out of refusals, as release 0.9 does.
+	oldLeader     bool
+	beforeAttempt func()
 	store.Writer
 }
 
@@ -37,7 +40,14 @@ func (h *holding) Append(ctx context.Context, c *stream.Command) (stream.Result,
 		time.Sleep(2 * holdTime)
 		return stream.Result{}, *err
 	}
-	return h.store.Append(ctx, c)
+	if h.beforeAttempt != nil {
+		h.beforeAttempt()
+	}
+	result, err := h.store.Append(ctx, c)
+	if err != nil && h.oldLeader {
+		result.Info = nil
+	}
+	return result, err
 }
 
 // Allow implements access.Policy. A header names the client.

@@ -32,6 +32,7 @@ const (
 type holds struct {
 	tails     Tails
 	present   store.Reader
+	ids       identities
 	limit     int64 // sum of all charges
 	minCharge int64 // makes limit bound the watches too
 
@@ -43,9 +44,15 @@ type holds struct {
 	suspended map[connectionKey]bool // see suspend
 }
 
+// producerKey identifies a producer of one stream, and not of a later stream with the same name.
 type producerKey struct {
-	name stream.Name
-	id   string
+	name        stream.Name
+	incarnation uint64
+	id          string
+}
+
+func (h *heldAppend) key() producerKey {
+	return producerKey{h.command.Name, h.incarnation, h.command.Producer.ID}
 }
 
 // connectionKey identifies a client's connection. The address tells apart the clients behind a
@@ -55,10 +62,11 @@ type connectionKey struct {
 	address string
 }
 
-func newHolds(o *Options) *holds {
+func newHolds(o *Options, ids identities) *holds {
 	return &holds{
 		tails:     o.Tails,
 		present:   o.Present,
+		ids:       ids,
 		limit:     o.InFlight / holdShare,
 		minCharge: o.InFlight / int64(o.LiveReaders),
 		producers: make(map[producerKey][]*heldAppend),
@@ -67,22 +75,59 @@ func newHolds(o *Options) *holds {
 	}
 }
 
-// settle returns an append's outcome, given that of its first attempt, and holds it if it is early.
-func (s *holds) settle(r *http.Request, c *stream.Command, b *body, result stream.Result, err error, attempt func() (stream.Result, error)) (stream.Result, error) {
-	if err == nil {
-		s.applied(c.Name, result.Producer)
-	} else if held := s.begin(r, c, b, err); held != nil {
-		return held.run(r.Context(), result, err, attempt)
-	}
-	return result, err
+// proposed is an append whose first attempt has ended.
+type proposed struct {
+	request *http.Request
+	command *stream.Command
+	body    *body
+	first   appendOutcome
+	propose func() (stream.Result, error) // makes another attempt
+	// earlier is the outcome of the previous append of the same pipeline, if that one was early.
+	earlier *appendOutcome
 }
 
-// begin holds an append whose first attempt has failed with err, and the caller must then call run.
-// It returns nil if err is the append's outcome.
-func (s *holds) begin(r *http.Request, c *stream.Command, b *body, err error) *heldAppend {
-	missing, isEarly := missingSeq(err)
+// settle returns an append's outcome. If the append is early, settle holds it.
+func (s *holds) settle(p proposed) appendOutcome {
+	if p.first.err == nil {
+		s.applied(p.command.Name, &p.first.result)
+		return p.first
+	}
+	_, isEarly := missingSeq(p.first.err)
+	if !isEarly {
+		return p.first
+	}
+	early := &earlyAppend{
+		request: p.request,
+		command: p.command,
+		propose: p.propose,
+		present: s.present,
+		refusal: p.first,
+		latest:  p.first,
+	}
+	if !early.bind(s.ids) {
+		return p.first
+	}
+	if p.earlier != nil {
+		early.follow(*p.earlier)
+	}
+	if early.latest.err == nil {
+		s.applied(p.command.Name, &early.latest.result)
+	}
+	if early.final {
+		return early.latest
+	}
+	if held := s.begin(early, p.body); held != nil {
+		held.run(p.request.Context())
+	}
+	return early.latest
+}
+
+// begin holds an early append, and the caller must then call run. It returns nil if the append may
+// not be held.
+func (s *holds) begin(early *earlyAppend, b *body) *heldAppend {
+	r, c, missing := early.request, early.command, early.missing()
 	// A copy reads its checkpoints with gaps, several for each stream, and never overtakes itself.
-	if !isEarly || configured.IsFromCopy(c) {
+	if configured.IsFromCopy(c) {
 		return nil
 	}
 	// The SDKs send a temporary producer's appends one at a time, and learn from this refusal that
@@ -92,14 +137,14 @@ func (s *holds) begin(r *http.Request, c *stream.Command, b *body, err error) *h
 	}
 	size := max(b.mem.all, int64(len(b.data))) + holdOverhead
 	h := &heldAppend{
-		holds:    s,
-		command:  c,
-		client:   b.mem.client,
-		conn:     connectionKey{conns.From(r.Context()), r.RemoteAddr},
-		charge:   max(size, s.minCharge),
-		deadline: time.Now().Add(holdTime),
-		turn:     make(chan struct{}, 1),
-		done:     make(chan struct{}),
+		earlyAppend: early,
+		holds:       s,
+		client:      b.mem.client,
+		conn:        connectionKey{conns.From(r.Context()), r.RemoteAddr},
+		charge:      max(size, s.minCharge),
+		deadline:    time.Now().Add(holdTime),
+		turn:        make(chan struct{}, 1),
+		done:        make(chan struct{}),
 	}
 	if !s.add(r, h, missing) {
 		return nil
@@ -115,8 +160,7 @@ func (s *holds) begin(r *http.Request, c *stream.Command, b *body, err error) *h
 
 // add registers h, unless it is too early or exceeds a limit.
 func (s *holds) add(r *http.Request, h *heldAppend, missing uint64) bool {
-	c := h.command
-	key := producerKey{c.Name, c.Producer.ID}
+	c, key := h.command, h.key()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held, own := s.producers[key], s.clients[h.client]
@@ -144,7 +188,7 @@ func (s *holds) end(h *heldAppend) {
 	if h.watch != nil {
 		h.watch.Close()
 	}
-	key := producerKey{h.command.Name, h.command.Producer.ID}
+	key := h.key()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.producers[key] = slices.DeleteFunc(s.producers[key], func(other *heldAppend) bool { return other == h })
@@ -158,14 +202,15 @@ func (s *holds) end(h *heldAppend) {
 	close(h.done)
 }
 
-// applied reports that a stream has accepted a producer's appends up to last.
-func (s *holds) applied(name stream.Name, last stream.Producer) {
+// applied reports that a stream has accepted an append.
+func (s *holds) applied(name stream.Name, accepted *stream.Result) {
+	last := accepted.Producer
 	if last.ID == "" || s.charged.Load() == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, h := range s.producers[producerKey{name, last.ID}] {
+	for _, h := range s.producers[producerKey{name, incarnationOf(accepted), last.ID}] {
 		if epoch := h.command.Producer.Epoch; epoch < last.Epoch || epoch == last.Epoch && firstSeq(h.command) <= last.Seq+1 {
 			dirty.Wake(h.turn)
 		}

@@ -277,3 +277,35 @@ func TestFloorHoldsOutlastASplit(t *testing.T) {
 		})
 	})
 }
+
+// The appends behind a held one wait with it, whether the server has read them or not.
+func TestFloorNoCancelledPipelineEntersTheNextStream(t *testing.T) {
+	playOnBothFronts(t, func(f *floor) {
+		ctx := context.Background()
+		for i, holder := range f.Servers() {
+			name := fmt.Sprint("regenerated-", i)
+			leader, _ := f.createForHolds(name)
+			old := numbered("p", 1, 2, 3, 4, 5, 6, 7)
+			for i := range old {
+				old[i].Body = []byte("old ")
+			}
+			// An event loop does not take an append with this header, nor those behind it.
+			old[4].Fields = append(old[4].Fields, wire.Field{Name: "Stream-Expected-Offset", Value: "-1"})
+			cancelled := f.startPipeline(holder, name, old)
+			time.Sleep(holdTime / 5)
+			// Another writer's append makes the hold ignore changes for a while.
+			f.succeed(f.scene.client(leader).Append(ctx, name, []byte("x ")))
+			time.Sleep(holdTime / 50)
+			f.succeed(f.scene.client(leader).Delete(ctx, name))
+			f.createForHolds(name)
+			for seq := range 8 {
+				f.requireStatuses(f.startPipeline(leader, name, numbered("p", seq))(), 200)
+				time.Sleep(holdTime / 20)
+			}
+			if statuses := cancelled(); len(statuses) > 4 || slices.Contains(statuses, 200) {
+				f.must(fmt.Errorf("the cancelled appends got %v, want at most four refusals", statuses))
+			}
+			f.requireStored(leader, name, "0 1 2 3 4 5 6 7 ")
+		}
+	})
+}

@@ -51,6 +51,14 @@ func OnHangup(ctx context.Context, f func()) (stop func() bool) {
 	return context.AfterFunc(ctx, f)
 }
 
+// HasLeft takes a request's context, and reports whether the client is known to have gone: the
+// request is cancelled, or its connection is reset or closed. A half-close does not count. An event
+// loop does not cancel the requests of a broken connection, and AllowHalfClose may do so late.
+func HasLeft(ctx context.Context) bool {
+	c := From(ctx)
+	return ctx.Err() != nil || c != nil && c.isBroken()
+}
+
 // isBroken reports whether the connection is displaced, closed or reset. A socket that was reset
 // has no peer.
 func (c *Conn) isBroken() bool {

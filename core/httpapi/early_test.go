@@ -1,0 +1,145 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"ursula/core/feed"
+	"ursula/core/stream"
+)
+
+// blindTails has no watch to spare, so a held append learns nothing from the feed.
+type blindTails struct{ Tails }
+
+func (blindTails) Watch(stream.Name) (*feed.Watch, error) { return nil, feed.ErrTooManyWaiters }
+
+func withoutWatches(o *Options) { o.Tails = blindTails{o.Tails} }
+
+// replace deletes the stream and creates it again, without a pause in which a hold could notice.
+func (h *holding) replace(identity string) {
+	h.t.Helper()
+	create := stream.Command{Op: stream.OpCreate, Name: nameOf("s"), ContentType: "text/plain", Expiry: stream.Forever()}
+	create.Identity = identity
+	if err := h.store.Delete(h.t.Context(), create.Name); err != nil {
+		h.t.Fatal(err)
+	}
+	if _, err := h.store.Create(h.t.Context(), &create); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *holding) identity() string {
+	h.t.Helper()
+	info, err := h.store.Head(h.t.Context(), nameOf("s"))
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return info.Identity()
+}
+
+// expectOriginalRefusal waits for the answer to an append whose stream lacked the number 1.
+func (h *holding) expectOriginalRefusal(answered <-chan timedResponse) {
+	h.t.Helper()
+	got := <-answered
+	if got.Code != http.StatusConflict || got.Header().Get(hProducerExpected) != "1" || got.Header().Get("Connection") != "close" {
+		h.t.Errorf("%d %v, want 409 that expects the number 1 and closes the connection", got.Code, got.Header())
+	}
+}
+
+func TestAHeldAppendStaysOutOfTheNextStream(t *testing.T) {
+	for name, c := range map[string]struct {
+		sameIdentity bool
+		oldLeader    bool
+	}{
+		"new identity":         {},
+		"same identity":        {sameIdentity: true},
+		"leader of 0.9":        {oldLeader: true},
+		"same identity at 0.9": {sameIdentity: true, oldLeader: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testHolding(t, withoutWatches, func(h *holding) {
+				h.oldLeader = c.oldLeader
+				h.expect(h.produce(0, 0), http.StatusOK, 0)
+				second, third := h.produce(0, 2), h.produce(0, 3)
+				if c.sameIdentity {
+					h.replace(h.identity())
+				} else {
+					h.replace("")
+				}
+				for seq := range 5 {
+					h.expect(h.produce(0, seq), http.StatusOK, 0) // 204 if it is displaced
+				}
+				h.expectOriginalRefusal(second)
+				h.expectOriginalRefusal(third)
+			})
+		})
+	}
+}
+
+func TestAnAttemptThatIsOvertakenByTheNextStreamIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		sameIdentity bool
+		written      uint64 // appends of the producer in the next stream
+	}{
+		"its number is next":          {written: 2},
+		"its number is used":          {written: 3},
+		"same identity, number used":  {sameIdentity: true, written: 3},
+		"same identity, number early": {sameIdentity: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testHolding(t, nil, func(h *holding) {
+				h.expect(h.produce(0, 0), http.StatusOK, 0)
+				early := h.produce(0, 2)
+				h.beforeAttempt = func() {
+					if c.sameIdentity {
+						h.replace(h.identity())
+					} else {
+						h.replace("")
+					}
+					for seq := range c.written {
+						h.appendElsewhere(seq)
+					}
+				}
+				h.appendElsewhere(1)
+				h.expectOriginalRefusal(early)
+				if info, _ := h.store.Head(t.Context(), nameOf("s")); info.Tail != c.written {
+					t.Errorf("the next stream has %d bytes, want %d", info.Tail, c.written)
+				}
+			})
+		})
+	}
+}
+
+// appendElsewhere is an append of the producer "p" through another server.
+func (h *holding) appendElsewhere(seq uint64) {
+	c := stream.Command{Op: stream.OpAppend, Name: nameOf("s"), Data: []byte("x"), ContentType: "text/plain"}
+	c.Producer = stream.Producer{ID: "p", Seq: seq}
+	if _, err := h.store.Append(context.Background(), &c); err != nil {
+		h.t.Error(err)
+	}
+}
+
+func TestALeaderOfRelease09StillGetsHolds(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		h.oldLeader = true
+		early := h.produce(0, 1)
+		time.Sleep(lateBy)
+		h.expect(h.produce(0, 0), http.StatusOK, 0)
+		h.expect(early, http.StatusOK, lateBy)
+	})
+}
+
+func TestOnlyTheEndOfItsStreamClosesAHeldAppendsConnection(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		if got := h.expect(h.produce(0, 1), http.StatusConflict, holdTime); got.Header().Get("Connection") != "" {
+			t.Errorf("a gap has the headers %v, want no Connection", got.Header())
+		}
+		early := h.produce(0, 1)
+		h.start(t.Context(), http.MethodDelete, "")
+		if got := h.expect(early, http.StatusNotFound, 0); got.Header().Get("Connection") != "close" {
+			t.Errorf("a deletion has the headers %v, want Connection: close", got.Header())
+		}
+	})
+}
