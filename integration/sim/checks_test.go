@@ -37,6 +37,7 @@ func lies() []lie {
 		{`POST .*/sequenced$`, `^409`, "204", "want status 409"},
 		{`GET .*/sequenced-fork/`, `\]`, ",0]", "want the numbers below"},
 		{`GET .*/pipelined/`, `^200 (.*#0"\n)(.*#1"\n)`, "200 $2$1", "append 1 ends at"},
+		{`GET .*/regenerated/`, `#9"`, `#1"`, "a regenerated answer is not"},
 		{`POST .*/rivals/`, `^200`, "403", "is stored, but was refused"},
 		{`GET .*/awareness/document\?offset`, `^200 `, "200 1\n", "awareness has changed its document"},
 		{request: `GET .*live=sse.*&awareness=`, violation: "the awareness reader"},

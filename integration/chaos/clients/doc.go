@@ -26,7 +26,8 @@
 // and retention, under changing settings), quotaClient (usage, quotas, purges), subscriber
 // (pull-wake and webhooks, also at the root of a bucket), inbox (following a list and a prefix),
 // awarenessClient (awareness), agent (message offsets), editor (Yjs documents), rivals (fencing by
-// epochs) and pipeliner (HTTP pipelining). A response that breaks a rule is a violation, and is
+// epochs), pipeliner (HTTP pipelining) and regenerator (cancelled pipelines, and names that are
+// used again). A response that breaks a rule is a violation, and is
 // reported alongside the history. With Options.Forks, a brancher forks the streams of all other
 // clients.
 //

@@ -136,6 +136,7 @@ const (
 	kindAwareness    = "awareness"
 	kindPipeline     = "pipeline"
 	kindSeqPipeline  = "pipeline of a producer"
+	kindRegeneration = "regenerated answer"
 	kindSubOffset    = "fork at a sub-offset"
 	kindExpiresAt    = "end at Stream-Expires-At"
 	kindFollowList   = "list of streams followed"
@@ -162,7 +163,7 @@ func Kinds() []string {
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
 		kindMessageOffsets, kindYjs, kindTrimmedYjs,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback, kindRoot,
-		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
+		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline, kindRegeneration,
 		kindFold, kindTrimmedFold, kindAwareness, kindNewEpoch, kindRevival, kindExcerpt, kindDefaultTTL, kindRetention,
 	}
 }

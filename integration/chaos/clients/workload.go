@@ -160,6 +160,7 @@ func NewWith(o Options) *Workload {
 	if o.Forks {
 		c.workers = append(c.workers, newBrancher(newClient()))
 	}
+	add("regenerations", &regenerator{baseClient: newClient()})
 	return c
 }
 
