@@ -71,7 +71,8 @@ func TestTheScheduleKeepsRotatingItsBackups(t *testing.T) {
 
 // backupsIn returns the sorted names of the backups in a directory store.
 func backupsIn(store string) (names []string) {
-	parts, _ := filepath.Glob(filepath.Join(store, "backups", "*", "*", "g00000.json")) // the pattern is valid
+	// The pattern is valid.
+	parts, _ := filepath.Glob(filepath.Join(store, "backups", "*", "*", "g00000.json"))
 	for _, part := range parts {
 		request := filepath.Dir(part)
 		names = append(names, filepath.Base(filepath.Dir(request)))
