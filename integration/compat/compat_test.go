@@ -44,25 +44,20 @@ func TestReleases(t *testing.T) {
 
 			runGroup(t, release, "clients", clients, "^Test")
 			runGroup(t, release, "current-sdk", examples, "^Test(Examples|[A-Z][a-z]+Example)$")
-			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, own)), "^Test")
+			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, release, own)), "^Test")
 			if testtier.IsLong() {
 				manual := compile(t, filepath.Join(own, "integration/manual"))
 				t.Run("manual", func(t *testing.T) {
 					harness.ParallelBusy(t)
-					manual.mustPass(t, run{tests: []string{goProgramTest(release)}})
+					manual.mustPass(t, run{tests: []string{goProgramTest}})
 				})
 			}
 		})
 	}
 }
 
-// goProgramTest returns the test that builds and runs the Go program in a release's manual.
-func goProgramTest(release harness.Released) string {
-	if release.Commit == harness.SeventhRelease {
-		return "TestGoProgramOutsideTheCheckout"
-	}
-	return "TestExamples/reading"
-}
+// goProgramTest builds and runs the Go program in a release's manual.
+const goProgramTest = "TestExamples/reading"
 
 // runGroup runs the tests of a suite that match a pattern. Each has a process of its own, as has
 // each exception.
@@ -134,9 +129,9 @@ func usual() map[string][]string {
 func leftOut() []string {
 	return []string{
 		// These have a fake server, or none.
-		"TestSDK/node/gather", "TestSDK/node/slow", "TestSDK/node/types", "TestSDK/types", "TestTheRepairIsTheManuals",
-		// These start earlier servers.
-		"TestCheckOfReleases", "TestSDKWithReleases", "TestSDKSubscriptions/worker_with_0.4",
+		"TestSDK/node/gather", "TestSDK/node/slow", "TestSDK/node/types",
+		// These start earlier servers or pages.
+		"TestChatPageOfRelease", "TestCheckOfReleases", "TestSDKWithReleases", "TestSDKSubscriptions/worker_with_0.4",
 		// This skips itself, because a release's tests run at their usual size.
 		"TestChatReplayCPU",
 		// The console comes from the server.

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,7 +25,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 	const servers = "integration/bench/servers/node_modules"
 	for _, dir := range []string{
 		clientDir + "/node_modules", clientDir + "/python_modules", examplesDir + "/node_modules", sdkDir + "/node_modules", servers,
-		"bin/python-relays",
+		"bin/python-relays", "bin/python-3.14",
 	} {
 		installed := harness.Path(t, dir)
 		if _, err := os.Stat(filepath.Join(root, filepath.Dir(dir))); err != nil && dir == servers {
@@ -32,7 +33,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 		}
 		entries, err := os.ReadDir(installed)
 		if err != nil {
-			t.Fatalf("%v: run `make node-modules python-modules`", err)
+			t.Fatalf("%v: run `make node-modules python-modules python-newest`", err)
 		}
 		must(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
 		for _, entry := range entries {
@@ -59,10 +60,16 @@ func installSDK(t *testing.T, from, to string) {
 
 // isolateGoClientTests returns a new package with a release's tests of the Go client against a
 // server. In their own package, they would start that release's server inside the test process.
-func isolateGoClientTests(t *testing.T, root string) string {
+func isolateGoClientTests(t *testing.T, release harness.Released, root string) string {
 	dir := filepath.Join(root, "integration/goclient")
 	must(t, os.Mkdir(dir, 0o700))
-	command(t, ".", "cp", filepath.Join(root, "cmd/ursula/server/client_test.go"), "testdata/process_test.go", dir)
+	command(t, ".", "cp", filepath.Join(root, "cmd/ursula/server/client_test.go"), dir)
+	helpers, err := os.ReadFile("testdata/process_test.go")
+	must(t, err)
+	if release.Commit == harness.EighthRelease {
+		helpers = bytes.Replace(helpers, []byte("integration/lib/harness"), []byte("integration/harness"), 1)
+	}
+	must(t, os.WriteFile(filepath.Join(dir, "process_test.go"), helpers, 0o600))
 	return dir
 }
 

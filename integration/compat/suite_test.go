@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,10 +45,6 @@ type run struct {
 
 func (s suite) mustPass(t *testing.T, r run) {
 	output, err := s.execute(t, r)
-	for retries := 2; err != nil && reportedAStall(output) && retries > 0; retries-- {
-		t.Log("a page reported a stall: repeating the test")
-		output, err = s.execute(t, r)
-	}
 	if err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}
@@ -61,14 +56,6 @@ func (s suite) mustPass(t *testing.T, r run) {
 	if strings.Contains(output, "--- SKIP: ") {
 		t.Fatalf("a test skipped itself:\n%s", output)
 	}
-}
-
-// reportedAStall recognizes a flaw in a test of the releases up to 0.7. Its last assertion fails if
-// a busy machine delays a repeated request beyond its URL's 4 s, or IndexedDB for 5 s.
-func reportedAStall(output string) bool {
-	const test = "three pages converge while nodes are killed and one of them is reloaded offline"
-	return slices.Equal(failedCases(output), []string{test}) && strings.Contains(output, "ERR_ASSERTION") &&
-		(strings.Contains(output, "UrsulaError: 401 ") || strings.Contains(output, "the storage timed out"))
 }
 
 // execute returns the verbose output of tests. They run at their usual size, also in a long run.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/harness"
+	"ursula/integration/lib/harness"
 )
 
 const (
