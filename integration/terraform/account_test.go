@@ -58,7 +58,7 @@ func newAccount(t *testing.T) *account {
 		`<Name>example.com</Name><CallerReference>1</CallerReference></CreateHostedZoneRequest>`)
 	const ecr = "AmazonEC2ContainerRegistry_V20150921."
 	a.call("ecr", "/", ecr+"CreateRepository", `{"repositoryName": "ursula"}`)
-	for _, version := range []string{"0.9.0", "0.9.1"} {
+	for _, version := range []string{"0.9.0", "0.10.0"} {
 		manifest := fmt.Sprintf(`{"mediaType": "application/vnd.oci.image.manifest.v1+json", "layers": [], "version": %q}`, version)
 		a.call("ecr", "/", ecr+"PutImage", fmt.Sprintf(`{"repositoryName": "ursula", "imageTag": %q, "imageManifest": %q}`, version, manifest))
 	}

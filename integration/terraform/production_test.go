@@ -98,7 +98,7 @@ func testChanges(t *testing.T, w *workspace, aws *account) {
 
 	t.Run("another version", func(t *testing.T) {
 		testtier.LongOnly(t) // TestUpgradeFromRelease applies one
-		changes := w.in(t).plan("-var", "dist="+w.build("next", "0.9.1"))
+		changes := w.in(t).plan("-var", "dist="+w.build("next", "0.10.0"))
 		if touched := machines(changes); len(touched) > 0 {
 			t.Errorf("machines are touched: %q", touched)
 		}

@@ -29,21 +29,23 @@ func testRehearsal(t *testing.T, w *workspace, aws *account, state []resource) {
 	r.load.Finish()
 }
 
-// TestProductionOverTime deploys the modules and programs of the last release. Under load, it
-// upgrades both, replaces every machine, and recovers from the loss of two, all by the manual.
+// TestProductionOverTime deploys the modules and programs of release 0.8, the last with a lower
+// feature version. Under load, it upgrades both, replaces every machine, and recovers from the loss
+// of two, all by the manual.
 func TestProductionOverTime(t *testing.T) {
 	testtier.LongOnly(t)
 	t.Parallel()
-	aws, released := newAccount(t), harness.Source(t, harness.LastRelease)
+	aws, released := newAccount(t), harness.Source(t, harness.EighthRelease)
+	program := harness.Release(t, harness.EighthRelease)
 	w := prepare(t, "examples/production", aws.url)
 	w.shell(`cp -r "$1/terraform" "$2"`, released, w.top)
 	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\n")
-	w.release("0.9.0", harness.Earlier(t))
+	w.release("0.9.0", program)
 	w.attachProvider()
 	w.run("init", "-backend=false")
 	w.apply()
 
-	r := rehearse(t, w, aws, w.state(), harness.Earlier(t), buildFunction(t, released))
+	r := rehearse(t, w, aws, w.state(), program, buildFunction(t, released))
 	r.drive()
 	r.awaitHealthy()
 	r.upgrade()
@@ -104,7 +106,7 @@ func (r *rehearsal) upgrade() {
 	program, tokens := os.Getenv(harness.BinaryVar), r.aws.secret("ursula/tokens")
 	r.w.shell(`find "$1/terraform" -name '*.tf' -delete`, r.w.top)
 	r.w.copyModules()
-	r.w.release("0.9.1", program)
+	r.w.release("0.10.0", program)
 	r.w.run("init", "-backend=false")
 	for command := range strings.Lines(commands(r.t, "Upgrade")[1]) {
 		changes, _ := r.w.parse(r.w.shell("export TF_CLI_ARGS_apply='-auto-approve -json -parallelism=30'\n" + command))

@@ -68,8 +68,8 @@ func testUpgradeOrder(t *testing.T, w *workspace) {
 	if err := os.RemoveAll(filepath.Join(w.top, "dist")); err != nil {
 		t.Fatal(err)
 	}
-	w.build("dist", "0.9.1")
-	w.refuses(nil, "Edges and the Lambda must run 0.9.1 before the nodes")
+	w.build("dist", "0.10.0")
+	w.refuses(nil, "Edges and the Lambda must run 0.10.0 before the nodes")
 
 	const cluster = "module.nodes.aws_s3_object.cluster"
 	changes, steps := w.parse(w.shell("export TF_CLI_ARGS_apply='-auto-approve -json -parallelism=30'\n" + commands(t, "Upgrade")[1]))
