@@ -45,6 +45,7 @@ func TestVersionsOfTheWheel(t *testing.T) {
 		"0.8.0-rc.1":                  "0.8.0rc1",
 		"0.8.0-acme.2":                "0.8.0.dev0+acme.2",
 		"0.8.0-t17.gabc.dirty0123456": "0.8.0.dev17+gabc.dirty0123456",
+		"0.10.0-t17.gabc":             "0.10.0.dev17+gabc",
 	} {
 		got := shell(t, t.TempDir(), `PYTHONPATH="$1" "$2" "$3" . 2>log; ls *.whl`, pythonBuildTools(t), harness.Path(t, "infra", "release", "wheel.sh"), version)
 		if want = "ursula_sdk-" + want + "-py3-none-any.whl"; got != want {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -50,6 +51,12 @@ func TestLaterCommitsSortHigher(t *testing.T) {
 		shell(t, tree, "echo more >>file")
 		versions = append(versions, versionOf(t, tree))
 	}
+	// As text, 0.10.0 would sort before 0.9.0.
+	for _, next := range []string{"0.9.0", "0.10.0"} {
+		shell(t, tree, `echo "const next = \"$1\"" >cmd/ursula/release/release.go`, next)
+		commit(t, tree, epoch+7200)
+		versions = append(versions, versionOf(t, tree), next)
+	}
 	// Spell the version as the Debian package does.
 	debian := func(version string) string { return strings.Replace(version, "-", "~", 1) }
 	for i, later := range versions[1:] {
@@ -58,6 +65,24 @@ func TestLaterCommitsSortHigher(t *testing.T) {
 	sorted := run(t, "node", append([]string{sdkModules(t, "semver", "bin", "semver.js")}, versions...)...)
 	if want := strings.Join(versions, "\n") + "\n"; sorted != want {
 		t.Errorf("npm's order is\n%swant\n%s", sorted, want)
+	}
+}
+
+// make keeps earlier archives, because projects refer to them. Given several, npm may install any,
+// and the last in the order of their names is 0.9.0, not 0.10.0.
+func TestTheManualInstallsTheNewestArchiveOfTheSDK(t *testing.T) {
+	clone := t.TempDir()
+	shell(t, clone, "mkdir bin; touch --date yesterday bin/ursula-sdk-0.9.0.tgz; touch bin/ursula-sdk-0.10.0.tgz")
+	command := regexp.MustCompile("npm install [^`\n]*bin/ursula-sdk-[^`\n]*")
+	for _, page := range []string{"ai-chat.md", "sdk.md"} {
+		text, err := os.ReadFile(harness.Path(t, "docs", "use", page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := shell(t, clone, `CLONE=.; npm() { echo "$@"; }; `+string(command.Find(text)))
+		if want := "install ./bin/ursula-sdk-0.10.0.tgz"; got != want {
+			t.Errorf("%s runs npm with %q, want %q", page, got, want)
+		}
 	}
 }
 
