@@ -8,8 +8,9 @@ import sys
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from functools import partial, wraps
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import MethodType
 from typing import Any
 from unittest import mock
 
@@ -119,6 +120,47 @@ class Wrappers(Case):
             next(Bucket(server, http=http).stream_at(self.stream.url).read())
         asyncio.run(main())
         self.assertEqual(bodies, [b"1\n"] * 2)
+
+    def test_any_wrapper_of_send_gets_whole_responses(self) -> None:
+        original, bodies = httpx.Client.send, []
+
+        @wraps(original)
+        def send(client: httpx.Client, request: httpx.Request, **options: Any) -> Any:
+            self.assertNotIn("stream", options)  # a wrapper need not have the option
+            response = original(client, request, **options)
+            bodies.append(response.content)
+            return response
+
+        self.stream.append(1)
+        http = self.enterContext(httpx.Client(transport=self.link, timeout=None))
+        stream = Bucket(server, http=http).stream_at(self.stream.url)
+        for target, wrapper in (
+            (http, partial(send, http)),
+            (http, MethodType(send, http)),
+            (httpx.Client, send),
+        ):
+            with mock.patch.object(target, "send", wrapper):
+                next(stream.read())
+        self.assertEqual(bodies, [b"1\n"] * 3)
+
+    def test_a_wrapper_of_an_async_send_may_time_an_append(self) -> None:
+        times = []
+
+        async def main() -> None:
+            async with httpx.AsyncClient(timeout=None) as http:
+                original = http.send
+
+                async def send(request: httpx.Request, **options: Any) -> Any:
+                    response = await original(request, **options)
+                    times.append(response.elapsed)
+                    return response
+
+                bucket = AsyncBucket(server, bucket=self.name, http=http)
+                with mock.patch.object(http, "send", send):
+                    await bucket.stream(self.stream.name).append(1)
+
+        asyncio.run(main())
+        self.assertEqual((messages(self.stream), len(times)), ([1], 1))
 
     def test_a_program_may_patch_the_classes_of_httpx(self) -> None:
         with (

@@ -58,8 +58,8 @@ class AsyncBucket:
     - With `http2=True`, a live read can delay an append by a second, and 100 live reads
       block appends. The logger warns of this. Give live reads a bucket with another
       client. Threads should use HTTP/1.1, because httpx's HTTP/2 is not thread-safe.
-    - A subclass that overrides `send` returns whole responses, so a response that
-      breaks off is repeated, and not resumed in pages.
+    - If you override, wrap or patch `send`, it gets whole responses. A response that
+      breaks off is then repeated, and not resumed in pages.
     - The client follows httpx's rules for proxies, so `HTTP_PROXY` also receives
       loopback requests and their token. `trust_env=False` prevents that.
     - Create the client in the process that uses it. In another process or a second

@@ -10,6 +10,7 @@ import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import closing, suppress
+from types import FunctionType, MethodType
 from typing import Any, Protocol, TypeVar, cast
 from weakref import WeakSet
 
@@ -29,12 +30,19 @@ _TRANSFERS = (
 )
 
 
-def _streams(http: httpx.Client | httpx.AsyncClient) -> bool:
-    """A subclass that overrides send may use the body, or drop a response unclosed."""
-    return not any(
-        "send" in vars(kind) and not kind.__module__.startswith("httpx")
-        for kind in type(http).__mro__
-    )
+def _streaming(http: httpx.Client | httpx.AsyncClient) -> dict[str, Any]:
+    """Return the option of send that streams the body, if send is that of httpx.
+
+    A wrapper may use the body, drop a response unclosed, or lack the option. It may be
+    set on a subclass, on the instance or on httpx's class. Decorators copy __module__,
+    and proxies imitate __class__, so neither identifies httpx's function.
+    """
+    send: object = http.send
+    function = send.__func__ if type(send) is MethodType else None
+    if type(function) is not FunctionType:
+        return {}
+    package = function.__globals__.get("__package__")
+    return {"stream": True} if package == "httpx" else {}
 
 
 class Event(Protocol):
@@ -128,7 +136,7 @@ class Asyncio:
         for idle in pool.expired():
             await idle.aclose()
         with pool.client(request) as http:
-            response = await http.send(request, stream=_streams(http), **options)
+            response = await http.send(request, **_streaming(http), **options)
             try:
                 download.watch(response)
                 await response.aread()
@@ -216,7 +224,7 @@ class Blocking:
             idle.close()
         with (
             pool.client(request) as http,
-            closing(http.send(request, stream=_streams(http), **options)) as response,
+            closing(http.send(request, **_streaming(http), **options)) as response,
         ):
             download.watch(response)
             response.read()
