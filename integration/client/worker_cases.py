@@ -405,7 +405,7 @@ class Cases(unittest.TestCase):
         first = self.link.renewals(1).headers["Authorization"]
         # A token of the same second is the same.
         while self.link.renewals(1).headers["Authorization"] == first:
-            worker._async._claimed -= 3600
+            vars(worker._async)["_AsyncWorker__claimed"] -= 3600
         self.assertFalse(call.job.cancelled.is_set())
         call.finish()
 
@@ -448,6 +448,12 @@ class Cases(unittest.TestCase):
         self.assertEqual(seen, [("fails once", 1), ("fails once", 2), ("hangs", 1)])
         self.start()
         self.expect("hangs")  # the lease was released, and the attempt taken back
+
+    def test_private_names_are_free_for_a_subclass(self) -> None:
+        worker = AsyncWorker(AsyncBucket(server), "name", "**", lambda *_: None)
+        names = [name for name in dir(worker) if name.startswith("_")]
+        reserved = "__", "_AsyncWorker__"
+        self.assertEqual([name for name in names if not name.startswith(reserved)], [])
 
     def test_a_stream_that_is_not_json_is_reported_and_not_handled(self) -> None:
         lines = {"Content-Type": "application/x-ndjson"}

@@ -97,29 +97,31 @@ class AsyncWorker:
     wake_events: bool = True
     wake_stream: str | None = None
 
+    # Private members have mangled names, so that those of a subclass cannot collide.
+
     def __post_init__(self) -> None:
         if self.lanes < 1 or not 0 < self.lease < math.inf:
             raise ValueError("lanes and lease are positive numbers")
-        self._connection, self._root = self.bucket._connection, self.bucket._root
-        self._runtime = self._connection.runtime
-        self._subscription = Subscription(
-            self._send, self._root, self.name, self.pattern, self.wake_stream
+        self.__connection, self.__root = self.bucket._connection, self.bucket._root
+        self.__runtime = self.__connection.runtime
+        self.__subscription = Subscription(
+            self.__send, self.__root, self.name, self.pattern, self.wake_stream
         )
-        self._url = self._subscription.url
-        self._running = threading.Lock()  # never waited for
-        self._outage: Retries | None = None
-        self._refused = math.inf  # since when all answers are refusals that may pass
-        self._next_step = -math.inf  # as Retry-After has asked
-        self._jobs: dict[str, Job] = {}
-        self._claim: dict[str, Any] = {}
-        self._changed = self._runtime.event()
-        self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
-        self._claimed, self._away = 0.0, -math.inf
-        self._misses = 0  # failures in a row, of any streams, that were no attempts
-        self._next_list = 0.0
-        self._listed: list[dict[str, Any]] = []  # the streams that wait for a lane
-        self._failed: set[str] = set()  # in this lease, since the last success
-        self._hold = 0.0  # the retries of those streams wait until then
+        self.__url = self.__subscription.url
+        self.__running = threading.Lock()  # never waited for
+        self.__outage: Retries | None = None
+        self.__refused = math.inf  # since when all answers are refusals that may pass
+        self.__next_step = -math.inf  # as Retry-After has asked
+        self.__jobs: dict[str, Job] = {}
+        self.__claim: dict[str, Any] = {}
+        self.__changed = self.__runtime.event()
+        self.__subscribed, self.__renewed, self.__deadline = False, 0.0, math.inf
+        self.__claimed, self.__away = 0.0, -math.inf
+        self.__misses = 0  # failures in a row, of any streams, that were no attempts
+        self.__next_list = 0.0
+        self.__listed: list[dict[str, Any]] = []  # the streams that wait for a lane
+        self.__failed: set[str] = set()  # in this lease, since the last success
+        self.__hold = 0.0  # the retries of those streams wait until then
 
     def stop(self, grace: float = 20) -> None:
         """Start no more jobs, and cancel the running ones after `grace` seconds.
@@ -128,133 +130,133 @@ class AsyncWorker:
         and `run` releases the lease and returns without waiting for them. A server
         that does not respond delays that by up to half a lease.
         """
-        self._deadline = min(self._deadline, time.monotonic() + grace)
+        self.__deadline = min(self.__deadline, time.monotonic() + grace)
 
     async def run(self) -> None:
         """Handle messages until `stop` is called.
 
         Raises `UrsulaError` if the subscription is deleted or the server refuses it.
         """
-        if not self._running.acquire(blocking=False):
+        if not self.__running.acquire(blocking=False):
             raise RuntimeError("the worker already runs, here or in a parent process")
         try:
-            self._changed = self._runtime.event()  # for this loop
-            self._refused = math.inf
-            await self._work()
+            self.__changed = self.__runtime.event()  # for this loop
+            self.__refused = math.inf
+            await self.__work()
         finally:
-            self._running.release()
+            self.__running.release()
 
-    async def _work(self) -> None:
+    async def __work(self) -> None:
         ended = threading.Event()
-        guard = self._runtime.spawn(self._guard_lease(ended))
+        guard = self.__runtime.spawn(self.__guard_lease(ended))
         try:
-            while self._deadline == math.inf or (
-                self._jobs and time.monotonic() < self._deadline
+            while self.__deadline == math.inf or (
+                self.__jobs and time.monotonic() < self.__deadline
             ):
-                self._changed.clear()
-                if time.monotonic() < self._next_step or not await self._step():
-                    await self._changed.wait(self._within_lease(0.5))
+                self.__changed.clear()
+                if time.monotonic() < self.__next_step or not await self.__step():
+                    await self.__changed.wait(self.__within_lease(0.5))
         finally:
             ended.set()
             guard.cancel()
-            self._cancel()
-            if self._claim:
-                await self._step(done=True)
+            self.__cancel()
+            if self.__claim:
+                await self.__step(done=True)
 
-    async def _guard_lease(self, ended: threading.Event) -> None:
+    async def __guard_lease(self, ended: threading.Event) -> None:
         """Cancel the jobs at the lease's end, also while a response trickles in."""
         while not ended.is_set():
             now = time.monotonic()
-            if self._claim and 0 < self._renewed + self.lease - now < self.lease / 3:
-                self._away = now  # the process runs, so the delay is not a job's fault
-            await self._runtime.event().wait(self._within_lease(0.5))
+            if self.__claim and 0 < self.__renewed + self.lease - now < self.lease / 3:
+                self.__away = now  # the process runs, so the delay is not a job's fault
+            await self.__runtime.event().wait(self.__within_lease(0.5))
 
-    async def _step(self, done: bool = False) -> bool:
+    async def __step(self, done: bool = False) -> bool:
         """Talk to the server, and report whether more is to be said at once."""
         try:
-            if self._claim and not done and time.monotonic() > self._claimed + 3600:
-                await self._renew_token()
+            if self.__claim and not done and time.monotonic() > self.__claimed + 3600:
+                await self.__renew_token()
                 return True
-            if self._claim or await self._take_lease():
-                return await self._report(done)
+            if self.__claim or await self.__take_lease():
+                return await self.__report(done)
         except FAILURES as error:
-            if self._is_retried(error):
-                self._away = time.monotonic()
-                self._outage = self._outage or Retries(self._connection, math.inf)
-                self._outage.report(error)
+            if self.__is_retried(error):
+                self.__away = time.monotonic()
+                self.__outage = self.__outage or Retries(self.__connection, math.inf)
+                self.__outage.report(error)
                 if pause := retry_after(error):
-                    limit = self.lease / 4 if self._claim else math.inf  # to renew it
-                    self._next_step = time.monotonic() + min(pause, limit)
-                await self._keep_lease()
+                    limit = self.lease / 4 if self.__claim else math.inf  # to renew it
+                    self.__next_step = time.monotonic() + min(pause, limit)
+                await self.__keep_lease()
                 return False
-            held, self._claim = self._claim, {}
+            held, self.__claim = self.__claim, {}
             if not (
                 held and isinstance(error, UrsulaError) and error.status in (401, 409)
             ):
                 raise
             log.warning("the lease is lost: %s", error)
-            self._cancel()
+            self.__cancel()
             if error.code == "invalid-offset":  # as after a restore
-                jobs = self._jobs.items()
-                self._jobs = {s: j for s, j in jobs if j.record.get("running")}
+                jobs = self.__jobs.items()
+                self.__jobs = {s: j for s, j in jobs if j.record.get("running")}
         return False
 
-    def _is_retried(self, error: Exception) -> bool:
+    def __is_retried(self, error: Exception) -> bool:
         """A refusal that may pass is retried for the bucket's retry_for seconds."""
         if not is_lasting(error):
-            self._refused = math.inf
+            self.__refused = math.inf
             return True
-        self._refused = min(self._refused, now := time.monotonic())
-        return _may_pass(error) and now - self._refused < self._connection.retry_for
+        self.__refused = min(self.__refused, now := time.monotonic())
+        return _may_pass(error) and now - self.__refused < self.__connection.retry_for
 
-    async def _keep_lease(self) -> None:
+    async def __keep_lease(self) -> None:
         """A bare renewal reads no stream, so it works while one is unavailable."""
-        jobs = self._jobs.values()
-        if self._claim and any(j.called and not j.cancelled.is_set() for j in jobs):
+        jobs = self.__jobs.values()
+        if self.__claim and any(j.called and not j.cancelled.is_set() for j in jobs):
             with suppress(*FAILURES):  # the next report meets the same failure
-                await self._ack({"acks": [], "done": False})
+                await self.__ack({"acks": [], "done": False})
 
-    async def _ack(self, fields: dict[str, Any]) -> Any:
-        lease = {name: self._claim[name] for name in ("wake_id", "generation")}
-        sent, token = time.monotonic(), self._claim["token"]
-        url = f"{self._url}/ack"
-        response = await self._send("POST", url, lease | fields, token=token)
-        self._renewed = sent
+    async def __ack(self, fields: dict[str, Any]) -> Any:
+        lease = {name: self.__claim[name] for name in ("wake_id", "generation")}
+        sent, token = time.monotonic(), self.__claim["token"]
+        url = f"{self.__url}/ack"
+        response = await self.__send("POST", url, lease | fields, token=token)
+        self.__renewed = sent
         return response.json()
 
-    async def _take_lease(self) -> bool:
-        if not self._subscribed:
-            await self._subscription.create()
-            self._subscribed = True
+    async def __take_lease(self) -> bool:
+        if not self.__subscribed:
+            await self.__subscription.create()
+            self.__subscribed = True
         terms = {"worker": socket.gethostname(), "lease_ttl_ms": int(self.lease * 1000)}
-        self._renewed = time.monotonic()
+        self.__renewed = time.monotonic()
         try:
-            response = await self._send("POST", f"{self._url}/claim", terms)
+            response = await self.__send("POST", f"{self.__url}/claim", terms)
         except UrsulaError as error:
             if error.status != 409 or not error.code:
                 raise
-            self._outage, self._refused = None, math.inf
+            self.__outage, self.__refused = None, math.inf
             return False  # there is no work, or another worker has it
-        self._claim = response.json()
-        self._claimed, self._listed, self._failed = time.monotonic(), [], set()
-        if "worker-v1" not in self._claim.get("extensions", []):
+        self.__claim = response.json()
+        self.__claimed, self.__listed, self.__failed = time.monotonic(), [], set()
+        if "worker-v1" not in self.__claim.get("extensions", []):
             raise RuntimeError("the server lacks the worker extension")
-        self._log_expired(self._claim)
-        await self._subscription.claimed()
+        self.__log_expired(self.__claim)
+        await self.__subscription.claimed()
         return True
 
-    async def _renew_token(self) -> None:
+    async def __renew_token(self) -> None:
         """A lease's token lasts a day, so a failure can wait for the next hour."""
-        self._claimed = time.monotonic()
-        lease = {"worker": socket.gethostname(), "wake_id": self._claim["wake_id"]}
-        response = await self._send("POST", f"{self._url}/claim", lease)
-        self._claim["token"] = response.json()["token"]
+        self.__claimed = time.monotonic()
+        lease = {"worker": socket.gethostname(), "wake_id": self.__claim["wake_id"]}
+        response = await self.__send("POST", f"{self.__url}/claim", lease)
+        self.__claim["token"] = response.json()["token"]
 
-    async def _report(self, done: bool) -> bool:
+    async def __report(self, done: bool) -> bool:
         """Renew or end the lease, record the jobs' states, and take new work."""
-        records = [job.record for job in self._jobs.values()]
+        records = [job.record for job in self.__jobs.values()]
         attempts = [r for r in records if "count" in r]
-        lists = not self._listed or time.monotonic() >= self._next_list
+        lists = not self.__listed or time.monotonic() >= self.__next_list
         body = {
             "acks": [r for r in records if "count" not in r],
             "attempts": [excused(r) if done and r["running"] else r for r in attempts],
@@ -263,136 +265,136 @@ class AsyncWorker:
             "list": lists and not done,
         }
         sent = time.monotonic()
-        reply = await self._ack(body)
-        self._outage, self._refused = None, math.inf
-        self._log_expired(reply)
+        reply = await self.__ack(body)
+        self.__outage, self.__refused = None, math.inf
+        self.__log_expired(reply)
         if done:
-            self._claim = {}
+            self.__claim = {}
             return False
         if lists:
-            self._take_list(reply, sent)
+            self.__take_list(reply, sent)
         for record in records:
-            job = self._jobs[record["stream"]]
+            job = self.__jobs[record["stream"]]
             if job.stream in reply.get("stale", []):
                 job.gone = True
                 if self.cancel_on_delete or not job.called:
                     job.cancel()
             if not record.get("running"):
-                self._end(job)
+                self.__end(job)
             elif not job.started:  # the attempt is stored, so a crash will count
                 job.started = True
-                self._start(job)
-        while self._listed and len(self._jobs) < self.lanes:
-            stream = self._listed.pop(0)
-            if self._deadline == math.inf:
-                self._reserve(stream)
-        if self._failed and not self._jobs:  # this worker may be what is broken
-            await self._report(done=True)
-            await self._runtime.sleep(0.75)  # a standby claims twice a second
+                self.__start(job)
+        while self.__listed and len(self.__jobs) < self.lanes:
+            stream = self.__listed.pop(0)
+            if self.__deadline == math.inf:
+                self.__reserve(stream)
+        if self.__failed and not self.__jobs:  # this worker may be what is broken
+            await self.__report(done=True)
+            await self.__runtime.sleep(0.75)  # a standby claims twice a second
             return True
         late = time.monotonic() > sent + self.lease / 3
-        return late or not all(job.started for job in self._jobs.values())
+        return late or not all(job.started for job in self.__jobs.values())
 
-    def _log_expired(self, reply: dict[str, Any]) -> None:
+    def __log_expired(self, reply: dict[str, Any]) -> None:
         for stream in reply.get("expired", []):
             path, skipped = stream["path"], stream["skipped_bytes"]
             log.error("%s: %d bytes expired before their turn", path, skipped)
 
-    def _end(self, job: Job) -> None:
+    def __end(self, job: Job) -> None:
         """A failure holds back retries, so that a broken worker becomes idle."""
-        del self._jobs[job.stream]
-        if job.unread and self._connection.on_retry:
-            self._connection.on_retry(job.unread)
+        del self.__jobs[job.stream]
+        if job.unread and self.__connection.on_retry:
+            self.__connection.on_retry(job.unread)
         if "count" not in job.record:
-            self._failed.clear()
+            self.__failed.clear()
         elif "error" in job.record and job.started and not job.cancelled.is_set():
-            seconds = 2 * job.took + (0 if job.stream in self._failed else 1)
+            seconds = 2 * job.took + (0 if job.stream in self.__failed else 1)
             until = time.monotonic() + min(seconds, 60)
-            self._hold = max(self._hold, until) if self._failed else until
-            self._failed.add(job.stream)
+            self.__hold = max(self.__hold, until) if self.__failed else until
+            self.__failed.add(job.stream)
 
-    def _take_list(self, reply: dict[str, Any], sent: float) -> None:
+    def __take_list(self, reply: dict[str, Any], sent: float) -> None:
         """A list serves many jobs, so that slow lists leave time for the acks."""
         now = time.monotonic()
-        self._listed, self._next_list = reply["streams"], now + max(now - sent, 0.5)
-        if (failure := reply.get("failure")) and failure != self._claim.get("failure"):
+        self.__listed, self.__next_list = reply["streams"], now + max(now - sent, 0.5)
+        if (failure := reply.get("failure")) and failure != self.__claim.get("failure"):
             log.error("the subscription has failed: %s", failure["message"])
-        self._claim["failure"] = failure
+        self.__claim["failure"] = failure
 
-    def _reserve(self, stream: dict[str, Any]) -> None:
+    def __reserve(self, stream: dict[str, Any]) -> None:
         path, before = stream["path"], stream.get("attempt", {})
-        if path in self._failed and time.monotonic() < self._hold:
+        if path in self.__failed and time.monotonic() < self.__hold:
             return
         at = {"stream": path, "offset": stream["acked_offset"]}
-        if before.get("running") and self._after_outage():
+        if before.get("running") and self.__after_outage():
             before = excused(before)
         elif before.get("running"):
             before = crashed(before, self.lease)
             if before["retry_in_ms"]:  # only the pause is recorded
-                self._jobs[path] = Job(path, 0, {"count": 0} | before | at)
+                self.__jobs[path] = Job(path, 0, {"count": 0} | before | at)
                 return
         if is_suspect(before) and any(
-            is_suspect(job.record) for job in self._jobs.values()
+            is_suspect(job.record) for job in self.__jobs.values()
         ):
             return
         if skipped := stream.get("skipped_bytes", 0):
             log.error("%s: %d bytes were trimmed before their turn", path, skipped)
         count, crashes = before.get("count", 0) + 1, before.get("crashes", 0)
         record = at | {"count": count, "crashes": crashes, "running": True}
-        self._jobs[path] = Job(path, count, record, skipped_bytes=skipped)
+        self.__jobs[path] = Job(path, count, record, skipped_bytes=skipped)
 
-    def _start(self, job: Job) -> None:
+    def __start(self, job: Job) -> None:
         async def work() -> None:
             # A task that is cancelled before it begins would never end its job.
-            if self._runtime.interrupts:
+            if self.__runtime.interrupts:
                 job.task = asyncio.current_task()  # an eager one runs within spawn
-            await self._handle(job)
+            await self.__handle(job)
 
-        self._runtime.spawn(work())
+        self.__runtime.spawn(work())
 
-    async def _handle(self, job: Job) -> None:
+    async def __handle(self, job: Job) -> None:
         record = excused(job.record)  # until the handler is called
         called = 0.0
         try:
-            path = f"{self._root}/{quote(job.stream)}"
+            path = f"{self.__root}/{quote(job.stream)}"
             query = {"offset": record["offset"], "max_bytes": 1}  # one whole message
-            request = self._connection.build("GET", path, query=query)
-            response = await self._connection.once(request, has_offset)
+            request = self.__connection.build("GET", path, query=query)
+            response = await self.__connection.once(request, has_offset)
             if (kind := Batch.of(response).content_type).lower() != JSON:
                 raise TypeError(f"a worker handles streams of JSON, not of {kind}")
             for message in response.json():
-                if self._deadline < math.inf:  # a stop starts no more handlers
+                if self.__deadline < math.inf:  # a stop starts no more handlers
                     job.cancelled.set()
-                if job.cancelled.is_set() or self._skips(job, message):
+                if job.cancelled.is_set() or self.__skips(job, message):
                     break
                 job.called = True
                 record, called = job.record | {"running": False}, time.monotonic()
-                result = await self._runtime.complete(self.handler(message, job))
+                result = await self.__runtime.complete(self.handler(message, job))
                 if isinstance(result, Awaitable | Generator | AsyncGenerator):
                     record = excused(job.record)
                     raise TypeError(f"the handler returned {result!r} unfinished")
             if not job.cancelled.is_set():
                 offset = response.headers["Stream-Next-Offset"]
-                record, self._misses = {"stream": job.stream, "offset": offset}, 0
+                record, self.__misses = {"stream": job.stream, "offset": offset}, 0
         except BaseException as error:  # noqa: BLE001 - _failure logs it
             if job.cancelled.is_set():
                 log.debug("%s: the cancelled job has ended with %r", job.stream, error)
             else:
-                record = record | self._failure(job, record, called, error)
+                record = record | self.__failure(job, record, called, error)
         if "count" in record and job.cancelled.is_set():
-            stopped = time.monotonic() >= self._deadline
-            if job.called and not (job.gone or stopped or self._after_outage()):
+            stopped = time.monotonic() >= self.__deadline
+            if job.called and not (job.gone or stopped or self.__after_outage()):
                 record = crashed(job.record, self.lease)
             else:
                 record = excused(job.record)
         job.record = record
-        self._changed.set()
+        self.__changed.set()
 
-    def _skips(self, job: Job, message: object) -> bool:
+    def __skips(self, job: Job, message: object) -> bool:
         wanted = self.wake_events or self.pattern == job.stream
         return not wanted and is_wake_event(message)
 
-    def _failure(
+    def __failure(
         self, job: Job, record: Record, called: float, error: BaseException
     ) -> Record:
         """Log a job's failure, and return the fields that tell the server of it."""
@@ -409,31 +411,31 @@ class AsyncWorker:
                 job.unread = error
                 if is_lasting(error):
                     log.error("%s: cannot be read: %s", job.stream, describe(error))
-                elif not (self._connection.on_retry or self._misses):
+                elif not (self.__connection.on_retry or self.__misses):
                     log.warning("retrying %s after %s", job.stream, describe(error))
             else:
                 log.error("%s: the job could not be run", job.stream, exc_info=error)
-            pause, self._misses = 100 * 2 ** min(self._misses, 6), self._misses + 1
+            pause, self.__misses = 100 * 2 ** min(self.__misses, 6), self.__misses + 1
         return {"retry_in_ms": pause, "error": ascii(error)[:256]}
 
-    def _after_outage(self) -> bool:
-        return time.monotonic() < self._away + 2 * self.lease
+    def __after_outage(self) -> bool:
+        return time.monotonic() < self.__away + 2 * self.lease
 
-    def _within_lease(self, seconds: float) -> float:
+    def __within_lease(self, seconds: float) -> float:
         """Limit a wait to the rest of the lease, and cancel the jobs at its end."""
-        jobs = list(self._jobs.values())  # another thread may begin the next lease
-        left = self._renewed + self.lease - time.monotonic()
-        if self._claim and left > 0:
+        jobs = list(self.__jobs.values())  # another thread may begin the next lease
+        left = self.__renewed + self.lease - time.monotonic()
+        if self.__claim and left > 0:
             return min(seconds, left)
         for job in jobs:
             job.cancel()
         return seconds
 
-    def _cancel(self) -> None:
-        for job in self._jobs.values():
+    def __cancel(self) -> None:
+        for job in self.__jobs.values():
             job.cancel()
 
-    async def _send(
+    async def __send(
         self,
         method: str,
         path: str,
@@ -447,7 +449,7 @@ class AsyncWorker:
         if token:
             headers["Authorization"] = f"Bearer {token}"
         content = None if body is None else encode(body)
-        request = self._connection.build(method, path, headers, query, content)
+        request = self.__connection.build(method, path, headers, query, content)
         # A request that hangs must leave time for another.
-        limit_waits(request, self._within_lease(max(self.lease / 4, 2)))
-        return await self._connection.once(request, proof or has_fields())
+        limit_waits(request, self.__within_lease(max(self.lease / 4, 2)))
+        return await self.__connection.once(request, proof or has_fields())
