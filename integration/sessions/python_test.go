@@ -41,8 +41,15 @@ func TestPythonStores(t *testing.T) {
 		return flaky.Pass
 	}))
 	defer lossy.Close()
-	runPython(t, nil, []string{"URSULA_URL=" + open.URL(), "LOSSY_URL=" + lossy.URL, "SIGNED_URL=" + signed.URL(), "URL_SECRET=" + secret},
-		"-m", "unittest", "claude_cases", "openai_cases")
+	released := filepath.Join(harness.Source(t, harness.NinthRelease), "edge", "python", "src", "ursula")
+	env := []string{
+		"URSULA_URL=" + open.URL(),
+		"LOSSY_URL=" + lossy.URL,
+		"SIGNED_URL=" + signed.URL(),
+		"URL_SECRET=" + secret,
+		"PACKAGE_0_9=" + released,
+	}
+	runPython(t, nil, env, "-m", "unittest", "claude_cases", "openai_cases", "wrapper_cases")
 	if requests.Load() < 7 {
 		t.Error("no response was lost")
 	}

@@ -26,6 +26,7 @@ class Link(httpx.AsyncBaseTransport):
         self.requests: list[httpx.Request] = []
         self.held: list[httpx.Request] = []
         self.received = 0
+        self.before_each: Callable[[], Awaitable[None]] | None = None
         self._faults: list[tuple[str, str, Fault]] = []
 
     def on(self, method: str, part: str, fault: Fault) -> None:
@@ -68,6 +69,8 @@ class Link(httpx.AsyncBaseTransport):
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         self.requests.append(request)
+        if self.before_each:
+            await self.before_each()
         for selected in self._faults:
             method, part, fault = selected
             if request.method == method and part in str(request.url):

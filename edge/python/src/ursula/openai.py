@@ -1,13 +1,20 @@
 """A session for the OpenAI Agents SDK. It needs the extra "openai"."""
 
+from collections.abc import Callable
+from contextvars import ContextVar
 from typing import Any
 
 from agents import SessionSettings, TResponseInputItem
-from agents.memory import coerce_session_settings, resolve_session_limit
+from agents.memory import SessionABC
+from agents.memory.session_settings import (
+    coerce_session_settings,
+    resolve_session_limit,
+)
 
 from ._bucket import AsyncBucket
-from ._errors import UrsulaError
-from ._json import JSON
+from ._connection import log
+from ._items import ALL, Version, erase, read_history
+from ._replacement import Replacement
 from ._stream import AsyncStream
 from ._transcripts import (
     Appends,
@@ -16,26 +23,33 @@ from ._transcripts import (
     check_bucket,
     check_store,
     head_of,
-    is_missing,
-    read_range,
     segment,
-    warn_of_trim,
 )
-from ._urls import stream_path
+
+# These two names are private in the framework, so any version may lack them.
+try:
+    from agents.memory.session import _CompactionSnapshot
+except ImportError:
+    _CompactionSnapshot = None  # type: ignore[assignment, misc]
+_take_history_window = getattr(SessionABC, "_take_history_window", None)
 
 __all__ = ["Session"]
 
-_ALL = 2**53 - 1
-
-_Numbered = list[tuple[int, TResponseInputItem]]
-"""Items with their record numbers, the newest first."""
+_last_read: ContextVar[tuple[str, Version]] = ContextVar("ursula.openai.last_read")
+"""The URL and the version of the history that the current task has read last."""
 
 
 class Session:
     """A session for the OpenAI Agents SDK, stored in one JSON stream below `prefix`.
 
     Several tasks and processes may use the same session. With `ttl_seconds`, a new
-    session expires after that many seconds without use.
+    session expires after that many seconds without use. An existing session keeps its
+    TTL, and a write logs a warning if that differs.
+
+    Under `OpenAIResponsesCompactionSession`, one append replaces the history, unless
+    another writer has changed it. The replaced items are then erased. If a subclass
+    overrides `get_items`, `add_items`, `pop_item` or `clear_session`, the framework
+    calls `clear_session` and `add_items` instead, which is not atomic.
     """
 
     session_id: str
@@ -60,14 +74,18 @@ class Session:
         self._appends = Appends(ttl_seconds)
 
     async def get_items(self, limit: int | None = None) -> list[TResponseInputItem]:
-        """Return the last limit items, or all, the oldest first."""
+        """Return the last limit items, or all, the oldest first. Below 1, return none."""
         limit = resolve_session_limit(limit, self.session_settings)
+        window = _take_history_window(self) if _take_history_window else None
+        if window is not None:  # the runner then removes tool outputs without a call
+            window.limit = limit
         if limit is not None and limit <= 0:
             return []
-        items, count = await _last(self.stream, min(limit or _ALL, _ALL))
-        if not count:
+        history = await read_history(self.stream, limit or ALL)
+        if not history.next_record:
             await check_bucket(self._bucket, self.stream)
-        return [item for _, item in reversed(items)]
+        _last_read.set((self.stream.url, history.version))
+        return [item.value for item in history.items]
 
     async def add_items(self, items: list[TResponseInputItem]) -> None:
         """Store items atomically.
@@ -80,31 +98,12 @@ class Session:
                 await self._appends.append(self.stream, fields)
 
     async def pop_item(self) -> TResponseInputItem | None:
-        """Remove and return the last item. It stays stored until clear_session.
+        """Remove and return the last item.
 
-        No two callers get the same item. After an UnknownOutcomeError, get_items
-        shows whether it is removed.
+        It stays stored until clear_session or a compaction. No two callers get the same
+        item. After an UnknownOutcomeError, get_items shows whether it is removed.
         """
-        conflicts = Conflicts()
-        async with self._appends.call(self.stream):
-            while True:
-                self._appends.forget(self.stream)
-                head = await head_of(self.stream)
-                items, count = await _last(self.stream, 2)
-                if not count:
-                    await check_bucket(self._bucket, self.stream)
-                if not items:
-                    return None
-                if not head:  # it was created between the two requests
-                    await conflicts.pause(0)
-                    continue
-                # Readers jump straight to the item that is then the last.
-                drop = items[1][0] + 1 if items[1:] else 0
-                if await self._appends.append_at(
-                    count, head.identity, self.stream, [{"drop": drop}]
-                ):
-                    return items[0][1]
-                await conflicts.pause(count, head.identity)
+        return await self._pop_item_with_validation()
 
     async def clear_session(self) -> None:
         """Remove all items, and delete their data. This needs the permission `delete`.
@@ -115,7 +114,9 @@ class Session:
         appends a message: use `stream.delete()` there.
         """
         async with self._appends.call(self.stream):
-            await self._clear()
+            self._appends.forget(self.stream)
+            before, _ = await self._appends.append(self.stream, [{"drop": 0}])
+            await erase(self.stream, self._bucket._root, before)
 
     async def fork(self, session_id: str) -> "Session":
         """Return a new session with these options, which starts with these items.
@@ -131,89 +132,103 @@ class Session:
             ttl_seconds=self._ttl_seconds,
             session_settings=self.session_settings,
         )
-        items, _ = await _last(self.stream, _ALL)
+        items = (await read_history(self.stream)).items
         # A source that the token may not see looks empty, so always write.
-        fields: Fields = [{"item": item} for _, item in items[::-1]] or [{"drop": 0}]
+        fields: Fields = [{"item": item.value} for item in items] or [{"drop": 0}]
         conflicts, appends = Conflicts(), Appends(self._ttl_seconds)
         while True:
             head = await head_of(fork.stream)
             identity = head.identity if head else None
-            present, count = await _last(fork.stream, 1)
-            if present:
+            present = await read_history(fork.stream, 1)
+            count = present.next_record
+            if present.items:
                 raise ValueError(f"the session {session_id!r} already has items")
             if await appends.append_at(count, identity, fork.stream, fields):
                 return fork
             await conflicts.pause(count, identity)
 
-    async def _clear(self) -> None:
-        stream = self.stream
-        self._appends.forget(stream)
-        before, _ = await self._appends.append(stream, [{"drop": 0}])
-        if before is None or not before.next_record:
-            return
-        # A later stream of this name refuses the offset.
-        for step, body in ("snapshot", b"[]"), ("retention", None):
-            path = stream_path(f"{self._bucket._root}/__ds/{step}", stream.name)
-            request = stream._connection.build(
-                "PUT", path, {"Content-Type": JSON}, {"offset": before.offset}, body
+    # The framework finds the members below by their names, as on its own stores.
+
+    _preserves_history_on_append = True
+    _windowed_get_items = get_items
+    _validatable_pop = pop_item
+
+    async def _pop_item_with_validation(
+        self, validate: Callable[[TResponseInputItem], None] | None = None
+    ) -> TResponseInputItem | None:
+        """Keep the item if validate raises, as it does for a wrong encryption key."""
+        conflicts = Conflicts()
+        async with self._appends.call(self.stream):
+            while True:
+                self._appends.forget(self.stream)
+                head = await head_of(self.stream)
+                history = await read_history(self.stream, 2)
+                count = history.next_record
+                if not count:
+                    await check_bucket(self._bucket, self.stream)
+                if not history.items:
+                    return None
+                if not head:  # it was created between the two requests
+                    await conflicts.pause(0)
+                    continue
+                popped: TResponseInputItem = history.items[-1].value
+                if validate:
+                    validate(popped)
+                # Readers jump straight to the item that is then the last.
+                drop = history.items[0].record + 1 if len(history.items) == 2 else 0
+                if await self._appends.append_at(
+                    count, head.identity, self.stream, [{"drop": drop}]
+                ):
+                    return popped
+                await conflicts.pause(count, head.identity)
+
+    async def _get_compaction_snapshot(
+        self,
+        limit: int,
+        *,
+        prune_prefix: Callable[[TResponseInputItem], bool] | None = None,
+    ) -> "_CompactionSnapshot | None":
+        """Return the last items for an automatic compaction, which may replace them."""
+        if _CompactionSnapshot is None or _overrides_methods(self):
+            return None
+        history = await read_history(self.stream, limit + 1)
+        complete = len(history.items) <= limit
+        items = history.items if complete else history.items[1:]
+
+        async def replace_suffix(start: int, output: list[TResponseInputItem]) -> bool:
+            if start >= len(items):
+                return False
+            record = 0 if complete and start == 0 else items[start].record
+            change = Replacement(history.version, output, record, prune_prefix)
+            return await change.apply(self.stream, self._bucket._root, self._appends)
+
+        values = [item.value for item in items]
+        return _CompactionSnapshot(values, complete, replace_suffix)
+
+    async def _atomic_replace_items(self, items: list[TResponseInputItem]) -> bool:
+        """Replace the history that the framework has just read, in a manual compaction.
+
+        After False, the framework clears the session. So a replacement that another
+        writer has prevented returns True too.
+        """
+        if _overrides_methods(self):
+            return False
+        url, version = _last_read.get(("", None))
+        if url != self.stream.url:  # a framework that replaces without reading
+            version = (await read_history(self.stream, 1)).version
+        change = Replacement(version, items)
+        if not await change.apply(self.stream, self._bucket._root, self._appends):
+            log.warning(
+                "%s is not compacted, because another writer has changed it",
+                self.stream.name,
             )
-            try:
-                await stream._connection.request(
-                    request, lambda r: r.status_code == 204
-                )
-            except UrsulaError as error:
-                if step == "snapshot" and error.status in (409, 410):
-                    continue  # another clear has published a later one
-                head = await head_of(stream)
-                if not head:  # deleted or hidden, so the erasure is not confirmed
-                    raise
-                if head.identity != before.identity:
-                    return
-                if (head.first_record or 0) < before.next_record:
-                    raise
+        return True
 
 
-async def _last(stream: AsyncStream, limit: int) -> tuple[_Numbered, int]:
-    """Return the last items at one moment, and the number of messages then."""
-    first = 0
-    while True:
-        try:
-            return await _last_from(stream, limit, first)
-        except UrsulaError as error:
-            if is_missing(error):
-                return [], 0
-            if error.status != 410:
-                raise
-            # A clear or the bucket's retention has trimmed the stream.
-            head = await head_of(stream)
-            if head and (head.first_record or 0) <= first:
-                raise
-            first = (head.first_record or 0) if head else 0
-
-
-async def _last_from(
-    stream: AsyncStream, limit: int, first: int
-) -> tuple[_Numbered, int]:
-    """Read backwards in growing windows, at most to the record first."""
-    batch = await stream.last(limit)
-    start, messages, window = batch.first_record or 0, batch.messages, limit
-    if len(messages) < limit:
-        first = start
-    count = end = start + len(messages)  # messages from end on are read or dropped
-    items: _Numbered = []
-    while True:
-        while end > start and len(items) < limit:
-            end -= 1
-            match messages[end - start]:
-                case {"item": item}:
-                    items.append((end, item))
-                case {"drop": int(record)}:
-                    end = min(end, record)
-        if len(items) < limit and 0 < end <= first:  # a clear leaves a drop to 0
-            warn_of_trim(stream._path)
-        if len(items) == limit or end <= first:
-            return items, count
-        window *= 2
-        start = max(end - window, first)
-        messages = await read_range(stream, start, end)
-        end = start + len(messages)
+def _overrides_methods(session: Session) -> bool:
+    """A replacement would bypass an override, which may transform or index items."""
+    for name in "get_items", "add_items", "pop_item", "clear_session":
+        function = getattr(getattr(session, name), "__func__", None)
+        if function is not getattr(Session, name):
+            return True
+    return False
