@@ -2,9 +2,10 @@ import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
-import { asError, isProblem, isTemporary, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
+import { isProblem, isTemporary, isTimeout, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
 import { EventSize } from "./eventsize.js";
 import { type FailureHook, Outage, Reports } from "./outage.js";
+import type { Overdue } from "./overdue.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
 import { type Backoff, mistakeRetries, pauseAfter, Retries } from "./retries.js";
 import { pollMs, takeSlot, watchForStarvation } from "./slots.js";
@@ -81,6 +82,11 @@ export interface Call extends RequestInit {
   proof?: Proof;
   /** Is called if the body of a successful response breaks off, before the request fails. */
   onCut?: (cut: Cut) => void;
+}
+
+/** One attempt of a request of the official client. `overdue` belongs to the request's retry loop. */
+export interface HandleCall extends Call {
+  overdue?: Overdue;
 }
 
 /** What has arrived of a response. */
@@ -256,11 +262,17 @@ export class Connection {
     }
   }
 
+  /** Is `fetch` within a scope. It may return the late response to an earlier attempt of the same request. */
+  attempt(url: string | URL | Request, { overdue, ...init }: HandleCall, scope: Scope): Promise<Response> {
+    const send = (signal: AbortSignal): Promise<Response> => this.fetch(url, { ...init, signal });
+    return overdue ? overdue.attempt(send, scope.signal) : send(scope.signal);
+  }
+
   /** Is `once` for the official client, which also takes a refusal as a response. */
-  async exchange(url: string | URL | Request, init: Call): Promise<Response> {
+  async exchange(url: string | URL | Request, init: HandleCall): Promise<Response> {
     const scope = new Scope(init.signal);
     try {
-      const sent = this.fetch(url, { ...init, signal: scope.signal });
+      const sent = this.attempt(url, init, scope);
       await this.#upload(init.body, sent, scope);
       return await this.whole(await sent, scope);
     } finally {
@@ -401,7 +413,7 @@ export class Connection {
       await scope.limit(this.timeoutMs + allowedMs, answered);
       this.shared.uploads.answered(size, now() - began > this.timeoutMs + size / slowestUpload);
     } catch (error) {
-      if (asError(error).name === "TimeoutError") this.shared.uploads.timedOut(size, allowedMs);
+      if (isTimeout(error)) this.shared.uploads.timedOut(size, allowedMs);
       throw error;
     }
   }

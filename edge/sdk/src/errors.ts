@@ -96,6 +96,8 @@ export const isProblem = (headers: Headers): boolean => headers.get("Content-Typ
 
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
 
+export const isTimeout = (error: unknown): boolean => asError(error).name === "TimeoutError";
+
 /** Removes what may be a credential from a text: the user and query of URLs, and tokens. */
 export const withoutSecrets = (text: string): string =>
   text.replace(/(\w:\/\/)[^\s/]*@/g, "$1").replace(/(\/[^\s?]*)\?\S+/g, "$1").replace(/(token=|Bearer )\S+/g, "$1...");

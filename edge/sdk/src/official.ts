@@ -1,7 +1,8 @@
 // Retries the requests of the official client by the SDK's rules. Its own backoff hides the cause, and waits for a full bucket forever.
 import type { BackoffOptions } from "@durable-streams/client";
-import { checkedHeaders, type Connection } from "./connection.js";
+import { checkedHeaders, type Connection, type HandleCall } from "./connection.js";
 import { UrsulaError } from "./errors.js";
+import { Overdue } from "./overdue.js";
 
 /** Turns off the official client's backoff. */
 export const noBackoff: Readonly<BackoffOptions> = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
@@ -10,10 +11,11 @@ export const noBackoff: Readonly<BackoffOptions> = { initialDelay: 0, maxDelay: 
 export const withBackoff = (shared: Connection, own: BackoffOptions | undefined): Connection => (own ? shared.with({ maxRetries: undefined, ...own }) : shared);
 
 /** Returns `send` with retries. The last refusal is returned as a response, of which the official client makes its own error. */
-export function withRetries(connection: Connection, send: typeof fetch): typeof fetch {
+export function withRetries(connection: Connection, send: (to: RequestInfo | URL, init?: HandleCall) => Promise<Response>): typeof fetch {
   return async (to, given) => {
     const url = to instanceof Request ? to.url : String(to);
-    const init = { ...given, headers: checkedHeaders(given?.headers) };
+    const overdue = new Overdue();
+    const init = { ...given, headers: checkedHeaders(given?.headers), overdue };
     let last: { error: UrsulaError; response: Response } | undefined;
     const attempt = async (): Promise<Response> => {
       const response = await send(to, init);
@@ -26,6 +28,8 @@ export function withRetries(connection: Connection, send: typeof fetch): typeof 
     } catch (error) {
       if (last && error === last.error) return last.response;
       throw error;
+    } finally {
+      overdue.abort(init.signal?.reason);
     }
   };
 }

@@ -90,8 +90,11 @@ export class Stream<T = unknown> {
    * - `bodyStream()` and `textStream()` deliver the last data of a closed stream, which the official client can drop.
    * - A stream of type `text/event-stream` is read like any other text. The response's `headers` show that type in capitals.
    * - `head` retries like any read. To make it fail at once, pass `backoffOptions` with `maxRetries: 0`.
-   * - `timeoutMs` applies, except to the wait of a long-poll, which the server decides. An SSE response may be silent for 45 s, or
-   *   for `timeoutMs` if that is longer.
+   * - `timeoutMs` limits each attempt, except the wait of a long-poll, which the server decides. A request that has timed out stays
+   *   open beside its retries, so a late response still succeeds unless `maxRetries` has ended the call. The same holds for `head`,
+   *   `create` and `delete`. A newer request takes its place after 30 s, and that time doubles up to 8 minutes.
+   * - An idle SSE response is replaced after 45 s without a heartbeat, or after `timeoutMs` if that is longer. The silence counts as a
+   *   failure only if the server does not answer the new request either.
    *
    * Writing through a handle:
    *

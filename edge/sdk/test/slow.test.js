@@ -431,3 +431,105 @@ test("a handle's SSE outlasts the pause between heartbeats whatever timeoutMs is
   assert.deepEqual(await run(follow((next) => sleep(15_000, next))), [1]);
   await assert.rejects(run(follow(never)), { name: "TimeoutError" });
 });
+
+const atTail = { "Content-Type": json, "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true" };
+const control = (offset, more) => event("control", { streamNextOffset: offset, upToDate: true, ...more });
+const lastBatch = event("data", [1]) + control("2", { streamClosed: true });
+
+// Returns a handle, with the causes of its failed attempts and the signals of its requests. `answer` also gets the request's number.
+function handleOf(answer, { timeoutMs, maxRetries }) {
+  const [causes, signals] = [[], []];
+  const send = (url, init) => answer(new URL(url), init, signals.push(init.signal));
+  const backoff = { initialDelay: 0, maxRetries, onFailedAttempt: (error) => causes.push(error.name) };
+  return { handle: bucketOf(send, { timeoutMs, backoff }).stream("a").handle(), causes, signals };
+}
+
+// Is `sleep` for a fake `fetch`, which fails when its signal aborts.
+const respondAfter = (ms, signal, response) => new Promise((resolve, reject) => {
+  signal.addEventListener("abort", () => reject(signal.reason));
+  if (ms < Infinity) setTimeout(() => resolve(response), ms);
+});
+
+async function messagesOf(handle, live) {
+  const [response, seen] = [await handle.stream({ live }), []];
+  response.closed.catch(() => {});
+  for await (const message of response.jsonStream()) seen.push(message);
+  return seen;
+}
+
+// Each call of a handle that `timeoutMs` limits, with the server's response and the call's result.
+const handleCalls = {
+  read: [(handle) => messagesOf(handle, false), () => new Response("[1]", { headers: atTail }), [1]],
+  SSE: [(handle) => messagesOf(handle, "sse"), (url) => (url.searchParams.has("live") ? new Response(lastBatch, { headers: sse }) : new Response("[]", { headers: atTail })), [1]],
+  head: [async (handle) => (await handle.head()).offset, () => new Response(null, { headers: atTail }), "1"],
+  create: [async (handle) => (await handle.create({ contentType: json })).contentType, () => new Response(null, { status: 201, headers: atTail }), json],
+  delete: [(handle) => handle.delete(), () => new Response(null, { status: 204 }), undefined],
+};
+
+for (const [name, [call, respond, result]] of Object.entries(handleCalls)) {
+  test(`a handle's ${name} succeeds although every response takes longer than timeoutMs`, async () => {
+    for (const [latency, options] of [[1500, { timeoutMs: 1000 }], [3500, { timeoutMs: 1000, maxRetries: 3 }], [100_000, {}]]) {
+      const { handle, signals } = handleOf((url, { signal }) => respondAfter(latency, signal, respond(url)), options);
+      assert.deepEqual(await run(call(handle)), result);
+      assert.ok(signals.every(({ aborted }) => aborted), "a request is still open");
+    }
+  });
+
+  test(`a handle's ${name} gives up on a silent server after timeoutMs for each attempt`, async () => {
+    for (const maxRetries of [0, 3]) {
+      const open = [];
+      const silent = (url, { signal }) => {
+        open.push(signals.filter(({ aborted }) => !aborted).length);
+        return respondAfter(Infinity, signal);
+      };
+      const { handle, signals } = handleOf(silent, { timeoutMs: 1000, maxRetries });
+      began = time;
+      await assert.rejects(run(call(handle)), { name: "TimeoutError" });
+      assert.deepEqual([Math.round(elapsed() / 1000), open], [maxRetries + 1, [1, 2, 2, 2].slice(0, maxRetries + 1)]);
+      assert.ok(signals.every(({ aborted }) => aborted), "a request is still open");
+    }
+  });
+}
+
+test("a handle's dead request neither delays a retry nor keeps a slow one from succeeding", async () => {
+  const [call, respond] = handleCalls.read;
+  const afterDead = (latency) => handleOf((url, { signal }, number) => respondAfter(number === 1 ? Infinity : latency, signal, respond()), { timeoutMs: 1000 });
+  const fast = afterDead(0);
+  assert.deepEqual([await run(call(fast.handle)), fast.causes], [[1], ["TimeoutError"]]);
+  assert.deepEqual(await run(call(afterDead(1500).handle)), [1]);
+});
+
+test("the late failure of a handle's request does not fail its retry", async () => {
+  const [call, respond] = handleCalls.read;
+  const answer = (url, { signal }, number) => (number === 1 ? sleep(1200).then(() => Promise.reject(new TypeError("fetch failed"))) : respondAfter(500, signal, respond()));
+  assert.deepEqual(await run(call(handleOf(answer, { timeoutMs: 1000, maxRetries: 1 }).handle)), [1]);
+});
+
+test("a handle's read succeeds although every body pauses for longer than timeoutMs, and repeats no byte", async () => {
+  const text = "0123456789".repeat(25);
+  const headers = { ...atTail, "Content-Type": "text/plain" };
+  const read = async ({ handle }) => (await handle.stream({ live: false })).text();
+  assert.equal(await run(read(handleOf(async () => trickle([text], headers), { timeoutMs: 400 }))), text);
+
+  const stalled = () => trickle([text.slice(0, 10)], headers, { open: true });
+  const recovering = handleOf(async (url, init, number) => (number === 1 ? stalled() : new Response(text, { headers })), { timeoutMs: 400 });
+  assert.deepEqual([await run(read(recovering)), recovering.causes], [text, ["TimeoutError"]]);
+
+  began = time;
+  await assert.rejects(run(read(handleOf(async () => stalled(), { timeoutMs: 400, maxRetries: 0 }))), { name: "TimeoutError" });
+  assert.equal(elapsed(), 500);
+});
+
+test("a handle's idle SSE reconnects without a failure, unless the server is silent or an event is due", async () => {
+  // Each of `responses` answers one request for SSE.
+  const follow = (...responses) => {
+    const answer = async (url) => (url.searchParams.has("live") ? responses.shift()() : new Response("[]", { headers: atTail }));
+    return run(messagesOf(handleOf(answer, { maxRetries: 0 }).handle, "sse"));
+  };
+  const idleAfter = (...parts) => () => trickle(parts, sse, { open: true });
+  const [idle, news] = [idleAfter(control("1")), () => new Response(lastBatch, { headers: sse })];
+  assert.deepEqual(await follow(idle, idleAfter(control("1"), "id:1:open\n\n"), idleAfter(control("1").replaceAll("\n", "\r\n")), news), [1]);
+  for (const dead of [[idle, never], [idle, idleAfter()], [idleAfter(control("1"), event("data", [1]))], [idleAfter(control("1"), "event: da")]]) {
+    await assert.rejects(follow(...dead, news), { name: "TimeoutError" });
+  }
+});
