@@ -10,6 +10,7 @@ import time
 import uuid
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from functools import partial
 from types import ModuleType, SimpleNamespace
 from typing import Any
 from unittest import mock
@@ -360,6 +361,32 @@ class Replacements(WrapperCase):
         with self.assertLogs("ursula", "WARNING"):
             await compact(compacting(store))
         self.assertEqual(await store.get_items(), later)
+
+    async def test_compaction_that_another_one_overtakes(self) -> None:
+        for method, part in ("POST", ""), ("PUT", "/snapshot/"), ("PUT", "/retention/"):
+            store = await self.filled()
+            second = compacting(Session(store.session_id, self.other))
+            self.link.on(method, part, self.link.after(partial(compact, second)))
+            await compact(compacting(store))
+            [summary] = await self.stored(store)
+            self.assertEqual(await store.get_items(), [summary])
+            self.assertIn("seven", summary["encrypted_content"])
+
+    async def test_read_that_a_compaction_overtakes(self) -> None:
+        for is_released in False, True:
+            store = await self.filled()
+            await store.pop_item()  # so that a read takes a second request
+            second = compacting(Session(store.session_id, self.other))
+            self.link.on(
+                "GET", "max_records", self.link.after(partial(compact, second))
+            )
+            if is_released:
+                http = self.client(self.link)
+                bucket = released.AsyncBucket(server, bucket=self.name, http=http)
+                store = released_openai.Session(store.session_id, bucket)
+            with self.assertNoLogs("ursula", "WARNING"):
+                [summary] = await store.get_items(2)
+            self.assertEqual(summary["type"], "compaction")
 
     async def test_unknown_outcome_leaves_the_old_or_the_new_history(self) -> None:
         for fault, count in (self.link.lose, 1), (self.link.hold, len(HISTORY)):
