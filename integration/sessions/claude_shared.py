@@ -1,7 +1,9 @@
 """Reads and extends the sessions of typescript/shared.test.js, and writes its own."""
 
 import asyncio
+import json
 import os
+from pathlib import Path
 from typing import Any
 
 from claude_agent_sdk import SessionKey, fold_session_summary
@@ -23,11 +25,37 @@ SECOND: list[Any] = [
     {"type": "user", "uuid": "2", "message": {"content": "later"}},
     {"type": "custom-title", "customTitle": "Plan"},
 ]
+SUMMARIES = json.loads(
+    (Path(__file__).parent / "typescript/summaries.json").read_text()
+)
+
+
+async def check_summaries(store: SessionStore, later: list[Any]) -> None:
+    """The converted summaries of TypeScript equal Python's own, except for one field."""
+    listed = await store.list_session_summaries("summaries of typescript")
+    got = {each["session_id"]: each["data"] for each in listed}
+    want = {}
+    for name, entries in SUMMARIES["cases"].items():
+        key = SessionKey(project_key="summaries of typescript", session_id=name)
+        want[name] = fold_session_summary(None, key, entries + later)["data"]
+    assert want["relocated"]["cwd"] == "/a", "Python's fold now knows relocations"
+    want["relocated"]["cwd"] = "/b"
+    assert got == want, (got, want)
+
+
+async def share_summaries(store: SessionStore) -> None:
+    await check_summaries(store, [])
+    for name, entries in SUMMARIES["cases"].items():
+        key = SessionKey(project_key="summaries of typescript", session_id=name)
+        await store.append(key, SUMMARIES["later"])
+        await store.append({**key, "project_key": "summaries of python"}, entries)
+    await check_summaries(store, SUMMARIES["later"])
 
 
 async def main() -> None:
     async with AsyncBucket(os.environ["URSULA_URL"]) as bucket:
         store = SessionStore(bucket)
+        await share_summaries(store)
         listed = await store.list_session_summaries("typescript é")
         summaries = {each["session_id"]: each["data"] for each in listed}
         for name in IDS:

@@ -1,5 +1,6 @@
 // Runs before and after claude_shared.py, which has the same IDs and entries.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { foldSessionSummary } from "@anthropic-ai/claude-agent-sdk";
 import { storeThrough } from "./setup.js";
@@ -20,12 +21,40 @@ async function assertHas(keys, entries) {
   }
 }
 
+const { cases, later } = JSON.parse(readFileSync("summaries.json", "utf8"));
+
+// The converted summaries of Python equal TypeScript's own, except for one field.
+async function assertConverted(projectKey, added) {
+  store.methods.length = 0;
+  const got = Object.fromEntries((await store.listSessionSummaries(projectKey)).map(({ sessionId, data }) => [sessionId, data]));
+  assert.deepEqual(store.methods, ["GET"]);
+  const want = {};
+  for (const [sessionId, entries] of Object.entries(cases)) want[sessionId] = foldSessionSummary(undefined, { projectKey, sessionId }, [...entries, ...added]).data;
+  assert.equal(want.relocated.cwd, "/b");
+  want.relocated.cwd = "/a";
+  assert.deepEqual(got, want);
+}
+
 if (process.env.URSULA_TEST_PHASE === "before") {
+  test("TypeScript writes summaries", async () => {
+    const projectKey = "summaries of typescript";
+    for (const [sessionId, entries] of Object.entries(cases)) await store.append({ projectKey, sessionId }, entries);
+    const { data } = (await store.listSessionSummaries(projectKey)).find(({ sessionId }) => sessionId === "every field");
+    assert.equal(Object.keys(data).length, 12, "the case has every field that the pinned folds know");
+  });
+
   test("TypeScript writes sessions", async () => {
     for (const key of keysOf("typescript")) for (const each of [key, { ...key, subpath: key.sessionId }]) await store.append(each, first);
     await assertHas(keysOf("typescript"), first);
   });
 } else {
+  test("TypeScript converts and extends the summaries of Python", async () => {
+    const projectKey = "summaries of python";
+    await assertConverted(projectKey, []);
+    for (const sessionId of Object.keys(cases)) await store.append({ projectKey, sessionId }, later);
+    await assertConverted(projectKey, later);
+  });
+
   test("TypeScript lists, loads and extends the sessions of Python", async () => {
     await assertHas(keysOf("python"), first);
     for (const key of keysOf("python")) await store.append(key, second);
