@@ -102,6 +102,21 @@ class Items(OpenAICase):
             self.assertEqual(await session.get_items(limit), want)
         self.assertGreater(session.stream.name.count("/"), 1)  # so sessions spread
 
+    async def test_id_is_text(self) -> None:
+        with self.assertRaisesRegex(TypeError, "session_id is a str, not int"):
+            Session(42, self.bucket)  # type: ignore[arg-type]
+
+    async def test_existing_sessions_keep_their_ttl_and_warn_once(self) -> None:
+        with self.assertNoLogs("ursula", "WARNING"):
+            for name in "aabb":
+                await Session(name, self.bucket, ttl_seconds=4000).add_items(items(1))
+        with self.assertLogs("ursula", "WARNING") as logs:
+            for name in "aabb":
+                session = Session(name, self.bucket)
+                await session.add_items(items(2))
+                self.assertEqual((await session.stream.head()).ttl_seconds, 4000)
+        self.assertEqual(len(logs.output), 1)
+
     async def test_long_session_is_cheap(self) -> None:
         added = items(*(f"{n:0300}" for n in range(5000)))  # more than a page
         await self.session.add_items(added)

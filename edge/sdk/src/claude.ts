@@ -1,12 +1,13 @@
 // A session store for the Claude Agent SDK, which the application installs.
 import type { Bucket, ListedStream } from "./bucket.js";
 import { encodeText } from "./bytes.js";
-import { Appends } from "./claude/appends.js";
+import { Appends, headOf } from "./claude/appends.js";
 import { entriesOf, idOf, initialAttrs, isObject, type SessionEntry, type SessionKey, type SessionMessage } from "./claude/format.js";
 import { Renewals } from "./claude/renewals.js";
 import { type Cache, cacheOf, refresh } from "./claude/summaries.js";
 import { hasCode, hasStatus } from "./errors.js";
 import { json as jsonType } from "./media.js";
+import type { Head } from "./results.js";
 import { segmentOf } from "./segments.js";
 import { type Stream, withoutRetries } from "./stream.js";
 import { escapeName } from "./urls.js";
@@ -19,7 +20,7 @@ export interface SessionStoreOptions {
   prefix?: string;
   /**
    * A new session expires after this many seconds without use. An append or a load renews all transcripts of the session, at most once
-   * in a quarter of this time.
+   * in a quarter of this time. An existing session keeps its TTL, also for new subagents. If that differs, the store warns once.
    */
   ttlSeconds?: number;
 }
@@ -43,13 +44,17 @@ function unlessMissing(error: unknown): undefined {
 /**
  * A session store for the Claude Agent SDK. Pass it as the option `sessionStore`. Each transcript is one JSON stream, in the same
  * format as the Python package's store uses.
+ *
+ * If an append keeps failing, the framework drops its entries, and only emits a `mirror_error` message. docs/use/session-stores.md shows
+ * the check and the repair.
  */
 export class SessionStore {
   readonly #bucket: Bucket;
   readonly #prefix: string;
   readonly #ttlSeconds: number | undefined;
   readonly #appends = new Appends();
-  readonly #renewals: Renewals;
+  readonly #renewals = new Renewals();
+  #warnedOfTtl = false;
   /** The streams of whose trim the store has warned. */
   readonly #trimmed = new Set<string>();
   /** For each session with writes in progress, the end of the last. */
@@ -61,7 +66,6 @@ export class SessionStore {
     if (encodeText(prefix).length > maxPrefixBytes) throw new TypeError(`the prefix has at most ${String(maxPrefixBytes)} bytes`);
     if (ttlSeconds !== undefined && (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1)) throw new TypeError("ttlSeconds is a positive integer");
     [this.#bucket, this.#prefix, this.#ttlSeconds] = [bucket, prefix, ttlSeconds];
-    this.#renewals = new Renewals(ttlSeconds);
   }
 
   /** Returns the name of a transcript's stream, for a signed URL or a live read. Its messages are of the type `SessionMessage`. */
@@ -77,9 +81,16 @@ export class SessionStore {
     const json = JSON.stringify(entries); // the caller may change them while they wait
     await this.#inTurn(key, async () => {
       const stream = await this.#stream(key);
-      await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
-      await this.#renew(key);
-      if (key.subpath !== undefined) return;
+      if (key.subpath !== undefined) {
+        const main = await headOf(await this.#stream({ ...key, subpath: undefined }));
+        await this.#appends.append(stream, json, { attrs, ttlSeconds: main ? main.ttlSeconds : this.#ttlSeconds });
+        this.#warnOfTtl(main);
+        await this.#renew(key, main);
+        return;
+      }
+      const main = await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
+      this.#warnOfTtl(main);
+      await this.#renew(key, main);
       const once = withoutRetries(stream);
       await once.attrs().then((current) => refresh(once, key, current, false)).catch(() => undefined); // the next listing repairs it
     });
@@ -97,8 +108,11 @@ export class SessionStore {
       await this.#checkBucket(key);
       return null;
     }
-    await this.#warnOfTrim(key);
-    await this.#renew(key);
+    const head = await this.#tryHead(key);
+    const main = key.subpath === undefined ? head : await this.#tryHead({ ...key, subpath: undefined });
+    this.#warnOfTrim(await this.streamName(key), head);
+    this.#warnOfTtl(main);
+    await this.#renew(key, main);
     return entries.size > 0 ? [...entries.values()] : null;
   }
 
@@ -136,10 +150,25 @@ export class SessionStore {
     });
   }
 
+  /** A failure returns `undefined`, because it must not fail a load that has its entries. */
+  async #tryHead(key: SessionKey): Promise<Head | undefined> {
+    const stream = await this.#stream(key);
+    return stream.head().catch(() => undefined);
+  }
+
+  /** Warns once for all sessions, because a change of the option affects them all. */
+  #warnOfTtl(main: Head | undefined): void {
+    if (this.#warnedOfTtl || !main || main.ttlSeconds === this.#ttlSeconds) return;
+    this.#warnedOfTtl = true;
+    console.warn(
+      `a session below ${this.#prefix} keeps its ttlSeconds of ${String(main.ttlSeconds)}, although the store has ${String(this.#ttlSeconds)}. ` +
+        "A TTL is set when the session is created, by the store or by the bucket's default",
+    );
+  }
+
   /** A read from the start of a trimmed stream begins at what is left, so only HEAD shows the loss. */
-  async #warnOfTrim(key: SessionKey): Promise<void> {
-    const [name, stream] = [await this.streamName(key), await this.#stream(key)];
-    if (this.#trimmed.has(name) || !(await stream.head().catch(() => undefined))?.firstRecord) return;
+  #warnOfTrim(name: string, head: Head | undefined): void {
+    if (this.#trimmed.has(name) || !head?.firstRecord) return;
     if (this.#trimmed.size >= maxTrimmed) this.#trimmed.clear();
     this.#trimmed.add(name);
     console.warn(`${name}: retention or a trim has deleted the beginning of the session. Use ttlSeconds instead of the bucket's keep_bytes or keep_days`);
@@ -155,9 +184,12 @@ export class SessionStore {
   }
 
   /** Renews the session's other transcripts, with reads that return no data. */
-  async #renew(key: SessionKey): Promise<void> {
+  async #renew(key: SessionKey, mainHead: Head | undefined): Promise<void> {
+    // Release 0.9 gave a new subpath the store's TTL instead of the session's.
+    const ttlSeconds = Math.min(mainHead?.ttlSeconds ?? Infinity, this.#ttlSeconds ?? Infinity);
+    if (ttlSeconds === Infinity) return;
     const main = await this.streamName({ ...key, subpath: undefined });
-    await this.#renewals.run(main, async () => {
+    await this.#renewals.run(main, ttlSeconds, async () => {
       const names = new Set([main]);
       for await (const { name } of this.#bucket.list(await this.#subpaths(key))) names.add(name);
       names.delete(await this.streamName(key));

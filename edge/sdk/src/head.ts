@@ -27,6 +27,7 @@ export async function fetchHead(connection: Connection, url: string, signal: Abo
     digestStart: response.headers.get("Stream-Digest-Start") ?? undefined,
     forkedFrom: response.headers.get("Stream-Fork-Source") ?? undefined,
     forkOffset: response.headers.get("Stream-Fork-Point") ?? undefined,
+    ttlSeconds: numberIn(response, "Stream-TTL"),
     ...originOf(response),
   };
 }

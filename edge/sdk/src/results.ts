@@ -55,6 +55,8 @@ export interface Head extends Origin {
   forkedFrom?: string;
   /** With `forkedFrom`: the offset of the source at which the fork diverges. */
   forkOffset?: string;
+  /** The stream expires after this many seconds without use. */
+  ttlSeconds?: number;
 }
 
 export type Bootstrap<T> = Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string };

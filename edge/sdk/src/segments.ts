@@ -10,8 +10,13 @@ export const toHex = (bytes: Uint8Array): string => Array.from(bytes, (byte) => 
 
 export const sha256 = async (text: string): Promise<string> => toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text))));
 
+export function checkText(name: string, value: unknown): void {
+  if (typeof value !== "string") throw new TypeError(`${name} is a string, not ${typeof value}`);
+}
+
 /** Different texts give different segments. */
 export async function segmentOf(text: string): Promise<string> {
+  checkText("an ID", text);
   const escaped = escape(text);
   return escaped.length <= maxSegment ? escaped : `${escaped.slice(0, keptOfLong)}~~${await sha256(escaped)}`;
 }

@@ -184,6 +184,49 @@ test("an append or a load renews the session's other transcripts once", async ()
   }
 });
 
+test("an existing session keeps its TTL, also in a new subpath, and the store warns once", async (t) => {
+  const warn = t.mock.method(console, "warn", () => undefined);
+  for (const [created, changed] of [[4000, undefined], [undefined, 4000], [4000, 8000]]) {
+    const [main, first, second] = [freshKey(), new SessionStore(bucket, { ttlSeconds: created }), new SessionStore(bucket, { ttlSeconds: changed })];
+    warn.mock.resetCalls();
+    for (const text of "ab") await first.append(main, titled(text));
+    assert.equal(warn.mock.callCount(), 0);
+    for (const key of [main, { ...main, subpath: "new" }]) {
+      await second.append(key, titled("c"));
+      await second.load(key);
+      assert.equal((await (await streamOf(key)).head()).ttlSeconds, created);
+    }
+    assert.equal(warn.mock.callCount(), 1);
+  }
+});
+
+test("a store without a TTL renews a session that has one", async (t) => {
+  t.mock.method(console, "warn", () => undefined);
+  const main = freshKey();
+  const keys = [main, { ...main, subpath: "a" }];
+  for (const key of keys) await new SessionStore(bucket, { ttlSeconds: 4000 }).append(key, titled("a"));
+  for (const [used, other] of [keys, keys.toReversed()]) {
+    for (const method of ["append", "load"]) {
+      const urls = [];
+      function send(url, init) {
+        urls.push(String(url));
+        return fetch(url, init);
+      }
+      await new SessionStore(new Bucket(server, { fetch: send }))[method](used, titled("b"));
+      const renewed = urls.filter((url) => url.includes("offset=now")).map((url) => url.split("?")[0]);
+      assert.deepEqual(renewed, [(await streamOf(other)).url]);
+    }
+  }
+});
+
+test("a number in a key is refused", async () => {
+  for (const field of ["projectKey", "sessionId", "subpath"]) {
+    for (const method of ["append", "load", "delete"]) {
+      await assert.rejects(store[method]({ ...freshKey(), [field]: 42 }, titled("a")), /is a string, not number/);
+    }
+  }
+});
+
 test("a deletion fails if the credential may not see the transcript", async () => {
   const refusal = (status, code) => Response.json({ code }, { status, headers: { "Content-Type": "application/problem+json" } });
   const send = async (_, { method }) => (method === "PUT" ? refusal(403, "not-allowed") : refusal(404, "stream-not-found"));

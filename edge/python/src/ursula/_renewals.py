@@ -13,17 +13,16 @@ MAX_SESSIONS = 1000
 class Renewals:
     """Remembers when the latest sessions were renewed. Threads may share it."""
 
-    def __init__(self, ttl_seconds: float | None) -> None:
-        self._ttl_seconds = ttl_seconds
+    def __init__(self) -> None:
         self._lock = threading.Lock()
         self._times: dict[str, float] = {}  # by session, oldest first
 
-    async def run(self, session: str, renew: Callable[[], Awaitable[None]]) -> None:
+    async def run(
+        self, session: str, ttl_seconds: float, renew: Callable[[], Awaitable[None]]
+    ) -> None:
         """Call renew, unless it has succeeded in the last quarter of the TTL."""
-        if self._ttl_seconds is None:
-            return
         now = time.time()  # a monotonic clock may stop while the host is suspended
-        if 0 <= now - self._times.get(session, 0) < self._ttl_seconds / 4:
+        if 0 <= now - self._times.get(session, 0) < ttl_seconds / 4:
             return
         try:
             await renew()

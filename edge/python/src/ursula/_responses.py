@@ -106,12 +106,15 @@ class Head:
     """The path of a fork's source, for stream_at, if the caller may read that."""
     fork_offset: str | None
     """The fork point, as an offset of the source."""
+    ttl_seconds: int | None = field(default=None, compare=False)
+    """The stream expires after this many seconds without use."""
 
     @classmethod
     def of(cls, response: httpx.Response) -> Self:
         get = response.headers.get
         first, following = get("Stream-Record-First"), get("Stream-Record-Next")
         algorithm, _, digest = get("Stream-Digest", "").partition("=")
+        ttl = get("Stream-TTL", "")
         return cls(
             content_type=get("Content-Type", ""),
             offset=response.headers["Stream-Next-Offset"],
@@ -126,4 +129,5 @@ class Head:
             digest_start=get("Stream-Digest-Start"),
             forked_from=get("Stream-Fork-Source"),
             fork_offset=get("Stream-Fork-Point"),
+            ttl_seconds=int(ttl) if ttl.isdecimal() else None,
         )

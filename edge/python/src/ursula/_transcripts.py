@@ -36,11 +36,17 @@ Fields = Sequence[Mapping[str, object]]
 def check_store(bucket: AsyncBucket, prefix: str, ttl_seconds: float | None) -> None:
     if not isinstance(bucket, AsyncBucket):
         raise TypeError(f"bucket is an AsyncBucket, not {type(bucket).__name__}")
+    check_text("prefix", prefix)
     if len(prefix.encode()) > MAX_PREFIX_BYTES:
         raise ValueError(f"a prefix has at most {MAX_PREFIX_BYTES} bytes")
     bucket.stream(prefix)  # refuses an invalid name
     if ttl_seconds is not None and not (ttl_seconds >= 1 and ttl_seconds % 1 == 0):
         raise ValueError("ttl_seconds is a positive whole number, or None")
+
+
+def check_text(name: str, value: object) -> None:
+    if not isinstance(value, str):
+        raise TypeError(f"{name} is a str, not {type(value).__name__}")
 
 
 def utf16(text: str) -> bytes:
@@ -49,6 +55,7 @@ def utf16(text: str) -> bytes:
 
 def segment(text: str) -> str:
     """Return a segment of a stream's name that no other text has."""
+    check_text("a session ID, project key or subpath", text)
     escaped = re.sub(
         r"[^A-Za-z0-9_-]+", lambda run: "~" + utf16(run[0]).hex("~", 2), text
     )
@@ -90,6 +97,27 @@ def warn_of_trim(path: str) -> None:
         "%s: retention or a trim has deleted the beginning of the session."
         " Use ttl_seconds instead of the bucket's keep_bytes or keep_days",
         path,
+    )
+
+
+def check_ttl(
+    head: Head | None, bucket: AsyncBucket, prefix: str, ttl_seconds: float | None
+) -> None:
+    """Warn if an existing session has another TTL than its store."""
+    if head and head.ttl_seconds != ttl_seconds:
+        _warn_of_ttl(bucket.stream(prefix)._path, head.ttl_seconds, ttl_seconds)
+
+
+@lru_cache(maxsize=1000)
+def _warn_of_ttl(prefix: str, stored: int | None, wanted: float | None) -> None:
+    """Warn once for all sessions of a prefix, because a change affects them all."""
+    log.warning(
+        "a session below %s keeps its ttl_seconds=%s, although the store has"
+        " ttl_seconds=%s. A TTL is set when the session is created, by the store or by"
+        " the bucket's default",
+        prefix,
+        stored,
+        wanted,
     )
 
 
@@ -174,15 +202,19 @@ class Appends:
         self,
         stream: AsyncStream,
         fields: Fields,
-        attrs: Mapping[str, object] | None = None,
+        options: Mapping[str, object] | None = None,
     ) -> tuple[Head | None, Appended]:
-        """Append at the tail, whose state is returned too. A new stream gets attrs."""
+        """Append at the tail, whose state is returned too.
+
+        options has the attrs of a new stream, and its ttl_seconds if that differs.
+        """
         conflicts = Conflicts()
         while True:
             head = await head_of(stream)
             count = (head.next_record or 0) if head else 0
             identity = head.identity if head else None
-            if appended := await self.append_at(count, identity, stream, fields, attrs):
+            appended = await self.append_at(count, identity, stream, fields, options)
+            if appended:
                 return head, appended
             await conflicts.pause(count, identity)
 
@@ -192,7 +224,7 @@ class Appends:
         identity: str | None,
         stream: AsyncStream,
         fields: Fields,
-        attrs: Mapping[str, object] | None = None,
+        options: Mapping[str, object] | None = None,
     ) -> Appended | None:
         """Append if the stream has this identity and count messages, or return None."""
         digest = hashlib.sha256(encode(fields, stream._default)).digest()
@@ -208,7 +240,7 @@ class Appends:
                 del self._failed[next(iter(self._failed))]
         stamp = {"append": append_id, "time": time.time_ns() // 1_000_000}
         body = encode([{**stamp, **message} for message in fields], stream._default)
-        create = {"ttl_seconds": self._ttl_seconds, "attrs": attrs}
+        create = {"ttl_seconds": self._ttl_seconds, **(options or {})}
         try:
             offset = await stream._append(
                 body,

@@ -18,6 +18,7 @@ from ._bucket import AsyncBucket
 from ._connection import log
 from ._errors import FAILURES, UnavailableError, UrsulaError, describe
 from ._renewals import Renewals
+from ._responses import Head
 from ._stream import AsyncStream
 from ._summaries import START, Cache, entries_of, metadata_of
 from ._transcripts import (
@@ -25,6 +26,8 @@ from ._transcripts import (
     Appends,
     check_bucket,
     check_store,
+    check_text,
+    check_ttl,
     head_of,
     is_missing,
     segment,
@@ -43,8 +46,13 @@ class SessionStore(_Protocol):
 
     Each transcript is a JSON stream below `prefix`. Tasks may share the store.
 
+    If an append keeps failing, the framework drops its entries, and only emits a
+    `MirrorErrorMessage`. docs/use/session-stores.md shows the check and the repair.
+
     With `ttl_seconds`, a new session expires after that many seconds without use. An
     append or a load renews all its transcripts, at most once in a quarter of the TTL.
+    An existing session keeps its TTL, also for new subagents. If that differs, the
+    store logs one warning for all such sessions.
     """
 
     def __init__(
@@ -57,7 +65,7 @@ class SessionStore(_Protocol):
         check_store(bucket, prefix, ttl_seconds)
         self._bucket, self._prefix = bucket, prefix
         self._ttl_seconds = ttl_seconds
-        self._appends, self._renewals = Appends(ttl_seconds), Renewals(ttl_seconds)
+        self._appends, self._renewals = Appends(ttl_seconds), Renewals()
 
     def stream(self, key: SessionKey) -> AsyncStream:
         """Return the stream of a transcript. Each message has an entry as "entry"."""
@@ -81,10 +89,17 @@ class SessionStore(_Protocol):
             return
         stream, fields = self.stream(key), [{"entry": entry} for entry in entries]
         async with self._appends.call(stream, self._subpaths(key)):
-            head, appended = await self._appends.append(stream, fields, attrs)
+            options: dict[str, object] = {"attrs": attrs}
             if key.get("subpath") is None:
-                await _refresh(stream, key, head.offset if head else START, appended)
-            await self._renew(key)
+                main, appended = await self._appends.append(stream, fields, options)
+                await _refresh(stream, key, main.offset if main else START, appended)
+            else:
+                main = await head_of(self.stream(_main_key(key)))
+                if main:
+                    options["ttl_seconds"] = main.ttl_seconds
+                await self._appends.append(stream, fields, options)
+            check_ttl(main, self._bucket, self._prefix, self._ttl_seconds)
+            await self._renew(key, main)
 
     async def load(self, key: SessionKey) -> list[SessionStoreEntry] | None:
         """Return the entries, or None. A later entry replaces one with its uuid."""
@@ -102,7 +117,10 @@ class SessionStore(_Protocol):
             return None
         if (head := await head_of(self.stream(key))) and head.first_record:
             warn_of_trim(self.stream(key)._path)
-        await self._renew(key)
+        is_main = key.get("subpath") is None
+        main = head if is_main else await head_of(self.stream(_main_key(key)))
+        check_ttl(main, self._bucket, self._prefix, self._ttl_seconds)
+        await self._renew(key, main)
         return list(entries.values()) or None
 
     async def list_sessions(self, project_key: str) -> list[SessionStoreListEntry]:
@@ -149,8 +167,13 @@ class SessionStore(_Protocol):
                     raise
             await stream.delete(missing_ok=True)
 
-    async def _renew(self, key: SessionKey) -> None:
+    async def _renew(self, key: SessionKey, main_head: Head | None) -> None:
         """Renew the session's other transcripts, with reads that return no data."""
+        # Release 0.9 gave a new subpath the store's TTL instead of the session's.
+        stored = main_head.ttl_seconds if main_head else None
+        ttls = [ttl for ttl in (stored, self._ttl_seconds) if ttl is not None]
+        if not ttls:
+            return
         main = self._sessions(key["project_key"]) + segment(key["session_id"])
 
         async def renew() -> None:
@@ -164,7 +187,7 @@ class SessionStore(_Protocol):
                     if not is_missing(error):
                         raise
 
-        await self._renewals.run(main, renew)
+        await self._renewals.run(main, min(ttls), renew)
 
     def _sessions(self, project_key: str) -> str:
         return f"{self._prefix}/{segment(project_key)}/main/"
@@ -208,9 +231,16 @@ class SessionStore(_Protocol):
             yield session_id, cache
 
 
+def _main_key(key: SessionKey) -> SessionKey:
+    return {"project_key": key["project_key"], "session_id": key["session_id"]}
+
+
 def _creation_attrs(key: SessionKey) -> dict[str, object] | None:
     """Return what a listing needs besides the name. Refuse a key that it would miss."""
     subpath = key.get("subpath")
+    check_text("session_id", key["session_id"])
+    if subpath is not None:
+        check_text("subpath", subpath)
     if subpath == "":
         raise ValueError("a subpath is not empty: omit it for the main transcript")
     last = subpath or key["session_id"]

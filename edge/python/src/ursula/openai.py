@@ -22,6 +22,8 @@ from ._transcripts import (
     Fields,
     check_bucket,
     check_store,
+    check_text,
+    check_ttl,
     head_of,
     segment,
 )
@@ -44,7 +46,7 @@ class Session:
 
     Several tasks and processes may use the same session. With `ttl_seconds`, a new
     session expires after that many seconds without use. An existing session keeps its
-    TTL, and a write logs a warning if that differs.
+    TTL. If that differs, `add_items` logs one warning for all such sessions.
 
     Under `OpenAIResponsesCompactionSession`, one append replaces the history, unless
     another writer has changed it. The replaced items are then erased. If a subclass
@@ -67,6 +69,7 @@ class Session:
         session_settings: SessionSettings | dict[str, Any] | None = None,
     ) -> None:
         check_store(bucket, prefix, ttl_seconds)
+        check_text("session_id", session_id)
         self.session_id = session_id
         self.session_settings = coerce_session_settings(session_settings or {})
         self.stream = bucket.stream(f"{prefix}/items/{segment(session_id)}")
@@ -95,7 +98,8 @@ class Session:
         """
         if fields := [{"item": item} for item in items]:
             async with self._appends.call(self.stream):
-                await self._appends.append(self.stream, fields)
+                head, _ = await self._appends.append(self.stream, fields)
+            check_ttl(head, self._bucket, self._prefix, self._ttl_seconds)
 
     async def pop_item(self) -> TResponseInputItem | None:
         """Remove and return the last item.

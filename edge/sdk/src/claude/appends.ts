@@ -1,5 +1,6 @@
 // Stores a batch of entries once, also if the framework repeats it after a failure.
 import { hasStatus } from "../errors.js";
+import type { Head } from "../results.js";
 import { sha256, toHex } from "../segments.js";
 import type { Stream } from "../stream.js";
 import type { WriteOptions } from "../writing.js";
@@ -17,6 +18,16 @@ interface Unsettled {
 /** The most streams whose failed append is remembered. */
 const maxFailures = 1000;
 
+/** Returns `undefined` if the stream is missing or hidden. */
+export async function headOf(stream: Stream): Promise<Head | undefined> {
+  try {
+    return await stream.head();
+  } catch (error) {
+    if (!hasStatus(error, 404, 410)) throw error;
+    return undefined;
+  }
+}
+
 async function contains(stream: Stream, record: number, id: string): Promise<boolean> {
   for await (const { messages } of stream.read({ record })) if (ownMessages(messages).some(({ append }) => append === id)) return true;
   return false;
@@ -26,13 +37,13 @@ async function contains(stream: Stream, record: number, id: string): Promise<boo
 export class Appends {
   readonly #failed = new Map<string, Unsettled>();
 
-  /** `json` is the array of the entries. */
-  async append(stream: Stream, json: string, create: WriteOptions["create"]): Promise<void> {
+  /** `json` is the array of the entries. The result is the stream's state before the append, if it existed. */
+  async append(stream: Stream, json: string, create: WriteOptions["create"]): Promise<Head | undefined> {
     const [entries, content, failed] = [JSON.parse(json) as SessionEntry[], await sha256(json), this.#failed.get(stream.url)];
     const write = failed?.content === content ? failed : { id: toHex(crypto.getRandomValues(new Uint8Array(16))), content, record: Infinity };
     this.forget(stream);
     try {
-      await send(stream, write, entries, create);
+      return await send(stream, write, entries, create);
     } catch (error) {
       this.#failed.set(stream.url, write);
       const [oldest] = this.#failed.keys();
@@ -47,18 +58,16 @@ export class Appends {
 }
 
 /** The condition refuses an earlier attempt that arrives late, and the search finds one that has arrived. */
-async function send(stream: Stream, write: Unsettled, entries: SessionEntry[], create: WriteOptions["create"]): Promise<void> {
+async function send(stream: Stream, write: Unsettled, entries: SessionEntry[], create: WriteOptions["create"]): Promise<Head | undefined> {
   for (let refused: { etag?: string; error: unknown } | undefined; ; ) {
-    const head = await stream.head().catch((error: unknown) => {
-      if (!hasStatus(error, 404, 410)) throw error; // the append reports the reason
-    });
+    const head = await headOf(stream); // if there is none, the append reports the reason
     if (refused && refused.etag === head?.etag) throw refused.error; // no other writer was the cause
     const [recordMatch, time] = [head?.nextRecord ?? 0, Date.now()];
-    if (write.record < recordMatch && (await contains(stream, Math.max(write.record, head?.firstRecord ?? 0), write.id))) return;
+    if (write.record < recordMatch && (await contains(stream, Math.max(write.record, head?.firstRecord ?? 0), write.id))) return head;
     write.record = Math.min(write.record, recordMatch);
     try {
       await stream.appendAll(entries.map((entry) => ({ append: write.id, time, entry })), { recordMatch, identityMatch: head?.identity, create });
-      return;
+      return head;
     } catch (error) {
       if (!hasStatus(error, 404, 412)) throw error;
       refused = { etag: head?.etag, error };

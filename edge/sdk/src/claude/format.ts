@@ -1,5 +1,5 @@
 // The names and messages of docs/internals/formats/sessions.md, which the Python package shares.
-import { escape, maxSegment } from "../segments.js";
+import { checkText, escape, maxSegment } from "../segments.js";
 import type { Attrs } from "../writing.js";
 
 /** Names a transcript. Without `subpath`, it is the session's main one. */
@@ -39,6 +39,8 @@ export function idOf(segment: string, attrs: Attrs | undefined): string | undefi
 
 /** Returns the attributes with which a transcript is created. It throws if the key cannot be stored. */
 export function initialAttrs({ sessionId, subpath }: SessionKey): Attrs | undefined {
+  checkText("sessionId", sessionId);
+  if (subpath !== undefined) checkText("subpath", subpath);
   if (subpath === "") throw new TypeError("the subpath is empty: omit it for the main transcript");
   if (Math.max(sessionId.length, subpath?.length ?? 0) > maxId) throw new TypeError(`a session ID or subpath has at most ${String(maxId)} characters`);
   const id = subpath ?? sessionId;

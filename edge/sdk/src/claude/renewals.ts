@@ -4,19 +4,14 @@
 const maxSessions = 1000;
 
 export class Renewals {
-  readonly #ttlSeconds: number | undefined;
   /** By session, the oldest first. */
   readonly #times = new Map<string, number>();
 
-  constructor(ttlSeconds: number | undefined) {
-    this.#ttlSeconds = ttlSeconds;
-  }
-
   /** Calls `renew`, unless it has succeeded in the last quarter of the TTL. */
-  async run(session: string, renew: () => Promise<void>): Promise<void> {
+  async run(session: string, ttlSeconds: number, renew: () => Promise<void>): Promise<void> {
     const now = Date.now(); // a monotonic clock may stop while the host is suspended
     const age = now - (this.#times.get(session) ?? 0);
-    if (this.#ttlSeconds === undefined || (age >= 0 && age < (this.#ttlSeconds * 1000) / 4)) return;
+    if (age >= 0 && age < (ttlSeconds * 1000) / 4) return;
     try {
       await renew();
     } catch {
