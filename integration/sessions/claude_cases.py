@@ -4,15 +4,22 @@ import asyncio
 import hashlib
 import importlib
 import itertools
+import json
 import os
 import subprocess
 import sys
+import tempfile
 import uuid
+from functools import partial
+from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from claude_agent_sdk import (
+    ClaudeAgentOptions,
     SessionKey,
     fold_session_summary,
+    get_session_messages_from_store,
     list_sessions_from_store,
     project_key_for_directory,
 )
@@ -111,6 +118,13 @@ class Contract(ClaudeCase):
         for key in keys:
             with self.assertRaises(ValueError):
                 await self.store.append(key, [title("a")])
+        for field in "project_key", "session_id", "subpath":
+            numbered: Any = {**KEY, field: 42}
+            for call in self.store.load, self.store.delete:
+                with self.assertRaisesRegex(TypeError, "is a str, not int"):
+                    await call(numbered)
+            with self.assertRaisesRegex(TypeError, "is a str, not int"):
+                await self.store.append(numbered, [title("a")])
         for prefix in "", "a/", "__ds", "p" * 129:
             with self.assertRaises(ValueError):
                 SessionStore(self.bucket, prefix=prefix)
@@ -151,6 +165,37 @@ class Contract(ClaudeCase):
                 [url for url in urls if "offset=now" in url],
                 [f"{store.stream(k).url}?offset=now" for k in keys if k != key],
             )
+
+    async def test_existing_session_keeps_its_ttl_and_warns_once(self) -> None:
+        for created, changed in (4000, None), (None, 4000), (4000, 8000):
+            main = key_of(f"{created} {changed}")
+            keys: list[Any] = [main, main | {"subpath": "new"}]
+            first = SessionStore(self.bucket, ttl_seconds=created)
+            with self.assertNoLogs("ursula", "WARNING"):
+                for _ in range(2):
+                    await first.append(main, [title("a")])
+            with self.assertLogs("ursula", "WARNING") as logs:
+                for key in keys:
+                    store = SessionStore(self.bucket, ttl_seconds=changed)
+                    await store.append(key, [title("b")])
+                    await store.load(key)
+                    head = await store.stream(key).head()
+                    self.assertEqual(head.ttl_seconds, created)
+            [warning] = logs.output
+            self.assertIn(f"keeps its ttl_seconds={created}", warning)
+
+    async def test_store_without_a_ttl_renews_a_session_with_one(self) -> None:
+        keys: list[Any] = [KEY, KEY | {"subpath": "a"}]
+        for key in keys:
+            await SessionStore(self.other, ttl_seconds=4000).append(key, [title("a")])
+        for (used, other), loads in itertools.product(
+            [keys, keys[::-1]], [False, True]
+        ):
+            store = SessionStore(self.bucket)
+            self.link.reset()
+            await (store.load(used) if loads else store.append(used, [title("b")]))
+            urls = [str(request.url) for request in self.link.requests]
+            self.assertIn(f"{store.stream(other).url}?offset=now", urls)
 
 
 class Appends(ClaudeCase):
@@ -355,3 +400,64 @@ class Guide(Case):
 
         await writer.stream(KEY).set_attrs({})  # which a reader cannot repair
         self.assertEqual(await titles(granted("read")), ["b", "other"])
+
+
+class DroppedEntries(ClaudeCase):
+    """Runs the guide with the real framework and fake_claude.py."""
+
+    async def asyncSetUp(self) -> None:
+        await super().asyncSetUp()
+        self.guide = importlib.import_module("claude_agent")
+        self.repair = importlib.import_module("repair")
+        fake = Path(__file__).with_name("fake_claude.py")
+        environment = {
+            "CLAUDE_CONFIG_DIR": self.enterContext(tempfile.TemporaryDirectory()),
+            "CLAUDE_AGENT_SDK_SKIP_VERSION_CHECK": "1",
+        }
+        options = partial(ClaudeAgentOptions, cli_path=fake)
+        self.enterContext(mock.patch.dict(os.environ, environment))
+        self.enterContext(mock.patch.object(self.guide, "ClaudeAgentOptions", options))
+        for module in self.guide, self.repair:
+            self.enterContext(mock.patch.object(module, "store", self.store))
+        self.last: str | None = None
+
+    async def turn(self, text: str, resume: str | None = None) -> Any:
+        entry = {"type": "user", "uuid": str(uuid.uuid4()), "parentUuid": self.last}
+        self.last = entry["uuid"]
+        entries = [{**entry, "message": {"content": text}}]
+        turn = {"session": KEY["session_id"], "project": PROJECT, "entries": entries}
+        return await self.guide.ask(json.dumps(turn), resume)
+
+    async def dropped_turn(self, text: str, resume: str | None = None) -> None:
+        for _ in range(3):
+            self.link.on("POST", "", self.link.hold)
+        with (
+            self.assertLogs("claude_agent_sdk", "ERROR"),
+            self.assertRaisesRegex(RuntimeError, f"{KEY['session_id']} lacks entries"),
+        ):
+            await self.turn(text, resume)
+
+    async def conversation(self, session_id: str) -> list[str]:
+        read = await get_session_messages_from_store(self.store, session_id)
+        return [each.message["content"] for each in read]
+
+    async def test_ask_raises_and_restore_fills_the_gap(self) -> None:
+        session_id = KEY["session_id"]
+        self.assertEqual(await self.turn("a"), (session_id, "answer"))
+        await self.dropped_turn("b")
+        await self.turn("c")
+        self.assertEqual(await self.conversation(session_id), ["c"])
+        await self.repair.restore(session_id)
+        self.assertEqual(await self.conversation(session_id), ["a", "b", "c"])
+        self.assertEqual(await self.repair.rewind(session_id), session_id)
+
+    async def test_resumed_run_has_no_local_copy_and_is_rewound(self) -> None:
+        session_id = KEY["session_id"]
+        await self.turn("a")
+        await self.dropped_turn("b", session_id)
+        self.assertEqual(await self.repair.rewind(session_id), session_id)
+        await self.turn("c", session_id)
+        await self.repair.restore(session_id)
+        self.assertEqual(await self.conversation(session_id), ["c"])
+        fork = await self.repair.rewind(session_id)
+        self.assertEqual(await self.conversation(fork), ["a"])

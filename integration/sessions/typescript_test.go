@@ -19,8 +19,9 @@ import (
 func TestTypeScriptStore(t *testing.T) {
 	harness.Parallel(t)
 	project, server := nodeProject(t, "."), harness.Start(t, harness.Config{})
-	for _, suite := range []string{"conformance", "store"} {
-		t.Run(suite, func(t *testing.T) { runNode(t, project, suite, "URSULA_URL="+server.URL()) })
+	fake := "URSULA_TEST_FAKE_CLAUDE=" + harness.Path(t, "integration", "sessions", "fake_claude.py")
+	for _, suite := range []string{"conformance", "store", "mirror"} {
+		t.Run(suite, func(t *testing.T) { runNode(t, project, suite, "URSULA_URL="+server.URL(), fake) })
 	}
 }
 
