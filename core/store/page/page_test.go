@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ursula/core/cold"
 	"ursula/core/objstore"
@@ -115,6 +117,47 @@ func TestOutdatedPlans(t *testing.T) {
 	s.moved = func() {}
 	if _, err := r.Piece(t.Context(), page.Range{Name: "fork", To: 10}); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("an object that is gone: %v", err)
+	}
+}
+
+// failing is an object store whose reads fail with err after a delay.
+type failing struct {
+	page.Objects
+	delay time.Duration
+	err   error
+	reads int
+}
+
+func (f *failing) Plan(_ context.Context, r page.Range) (page.Plan, error) {
+	return page.Plan{Spans: []stream.Span{{From: r.From, To: r.To, Cold: &stream.Cold{Object: 1}}}, Objects: f}, nil
+}
+
+func (f *failing) ReadSpan(context.Context, stream.Cold, int) (*cold.Bytes, error) {
+	f.reads++
+	time.Sleep(f.delay)
+	return nil, f.err
+}
+
+func (f *failing) Release() {}
+
+func TestATimeoutOfTheStoreIsNotRepeated(t *testing.T) {
+	for _, c := range []struct {
+		delay time.Duration
+		err   error
+		reads int
+	}{
+		{30 * time.Second, objstore.ErrUnavailable, 1},
+		{time.Second, objstore.ErrUnavailable, 2},
+		{30 * time.Second, objstore.ErrNotFound, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			objects := &failing{delay: c.delay, err: c.err}
+			r := page.Reader{Planner: objects, PieceBytes: 1000}
+			_, err := r.Piece(t.Context(), page.Range{Name: "s", To: 10})
+			if !errors.Is(err, c.err) || objects.reads != c.reads {
+				t.Errorf("%q after %v: %d reads, want %d; got %v", c.err, c.delay, objects.reads, c.reads, err)
+			}
+		})
 	}
 }
 

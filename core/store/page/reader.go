@@ -20,6 +20,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
@@ -99,12 +100,26 @@ func sourceError(err error) error {
 	return err
 }
 
+// slowFailure is the duration from which a failed read counts as a timeout of the object store.
+// The error cannot tell: each kind of store reports its timeouts differently.
+const slowFailure = 5 * time.Second
+
+// mayBeStale reports whether a new plan may help a read that failed with err after the given time.
+// An unavailable object may have moved, but after a timeout a retry would double the client's wait.
+func mayBeStale(err error, took time.Duration) bool {
+	if errors.Is(err, ErrSourceGone) || errors.Is(err, objstore.ErrNotFound) {
+		return true
+	}
+	return errors.Is(err, objstore.ErrUnavailable) && took < slowFailure
+}
+
 // withReplan calls read, and retries if its plan of r may be stale because the range has moved or
 // the stream was deleted. It marks r for each retry. The first needs no leader. A second one, with
 // confirmed replicas, follows if a fork's source is still gone.
 func withReplan[T any](r *Range, read func() (T, error)) (T, error) {
+	began := time.Now()
 	result, err := read()
-	if errors.Is(err, ErrSourceGone) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) {
+	if err != nil && mayBeStale(err, time.Since(began)) {
 		r.Again = true
 		result, err = read()
 	}
