@@ -131,10 +131,13 @@ func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stre
 	isJSON := stream.IsJSON(c.ContentType)
 	data := b.data[:0] // compact in place: without the length prefixes the data is shorter
 	if isJSON {
-		if err := b.mem.growTo(ctx, b.mem.all+int64(len(b.data))); err != nil {
+		size := 0
+		for _, frame := range frames {
+			size += stream.MaxFramedJSON(frame)
+		}
+		if data, err = b.conversionBuffer(ctx, size, 0); err != nil {
 			return nil, err
 		}
-		data = b.pool.buffers.Get(len(b.data) + 64)
 	}
 	results := make([]*frameResult, len(frames))
 	for i, frame := range frames {
@@ -150,9 +153,10 @@ func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stre
 		results[i].end = len(data)
 	}
 	if isJSON {
-		b.pool.buffers.Put(b.data)
+		b.replace(ctx, data)
+	} else {
+		b.data = data
 	}
-	b.data = data
 	return results, nil
 }
 

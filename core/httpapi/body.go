@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,17 @@ type bodyPool struct {
 	buffers *buffer.Pool
 	maxBody int64  // Options.MaxBody
 	setBy   string // Options.MaxBodySetBy
+
+	// A body may wait for its client while it has the overdraft for receiving. Bodies that have
+	// arrived have their own, so that a slow client cannot keep them from being converted.
+	receiving, converting *overdraft
+}
+
+func newBodyPool(o *Options, memory *memory, buffers *buffer.Pool) *bodyPool {
+	return &bodyPool{
+		memory: memory, buffers: buffers, maxBody: o.MaxBody, setBy: o.MaxBodySetBy,
+		receiving: newOverdraft(), converting: newOverdraft(),
+	}
 }
 
 // body holds the bytes of a request body, and the memory reservation that covers them.
@@ -29,6 +41,10 @@ type body struct {
 	pool *bodyPool
 	data []byte
 	mem  reservation
+
+	needs      int64        // bytes that the body uses; more than mem has if it is overdrawn
+	overdrafts []*overdraft // those that cover the difference
+	compressed []byte       // the source of data, while the body is decompressed
 
 	// If arrived is not nil, body.read uses it instead of the request's Body; see arrivedBody.
 	arrived []byte
@@ -59,7 +75,7 @@ func (b *body) copyArrived(ctx context.Context, isGzip bool) error {
 	if isGzip || len(b.arrived) > smallBody {
 		return errWouldBlock
 	}
-	if err := b.mem.growTo(ctx, int64(len(b.arrived))); err != nil {
+	if err := b.mem.growTo(ctx, int64(b.pool.buffers.Capacity(len(b.arrived)))); err != nil {
 		return err
 	}
 	b.data, b.arrived = append(b.pool.buffers.Get(len(b.arrived)), b.arrived...), nil
@@ -105,7 +121,7 @@ func (b *body) tooLong(limit int64) error {
 // fails if the body has more than limit bytes.
 func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int64) error {
 	for marked := 0; ; {
-		if size := b.sizeFor(length); size > cap(b.data) {
+		if size := b.sizeFor(length, limit); size > cap(b.data) {
 			if err := b.grow(ctx, size, length); err != nil {
 				return err
 			}
@@ -122,21 +138,21 @@ func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int
 			return bodyReadError(err)
 		case len(b.data)-marked >= smallBody:
 			marked = len(b.data)
+			b.repay(ctx)
 			b.mem.markProgress(source)
 		}
 	}
 }
 
 // trustedBody is how much of a body must arrive before its whole Content-Length is allocated.
-// Doubling the buffer beyond that would create garbage as large as the body, and concurrent uploads
-// would each wait for memory that the others hold.
+// Doubling the buffer beyond that would create garbage as large as the body.
 const trustedBody = 1 << 20
 
 // sizeFor returns the capacity that the body's buffer should have before the next read. length is
 // the Content-Length, or negative if unknown. The capacity grows with the bytes that have arrived,
 // and not with the announced length. So a client that announces a large body and sends nothing
 // holds little memory.
-func (b *body) sizeFor(length int64) int {
+func (b *body) sizeFor(length, limit int64) int {
 	size, known := cap(b.data), length >= 0
 	switch {
 	case size == 0 && known:
@@ -152,7 +168,7 @@ func (b *body) sizeFor(length int64) int {
 	case known:
 		return int(min(length, max(smallBody, 2*int64(size))))
 	}
-	return 2 * size
+	return int(min(2*int64(size), limit+1)) // one more byte shows that the body is too long
 }
 
 // limit returns the index in b.data at which the next read must stop: the buffer's capacity, or the
@@ -180,7 +196,11 @@ func (b *body) grow(ctx context.Context, size int, length int64) error {
 			return err
 		}
 	}
-	if err := b.mem.growTo(ctx, int64(size)); err != nil {
+	stage := b.pool.receiving
+	if b.compressed != nil {
+		stage = b.pool.converting
+	}
+	if err := b.reserve(ctx, int64(cap(b.compressed)+b.pool.buffers.Capacity(size)), stage); err != nil {
 		return err
 	}
 	larger := append(b.pool.buffers.Get(size), b.data...)
@@ -214,18 +234,41 @@ func (b *body) store(ctx context.Context, settings *configured.Writes, c *stream
 // frameJSON validates the body as JSON, and replaces it with the form in which a stream stores it:
 // each message followed by a comma and a newline.
 func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
-	if size := int64(len(b.data)); size > freeBody {
-		if err := b.mem.growTo(ctx, b.mem.all+size); err != nil {
-			return err
-		}
-	}
-	framed, err := stream.FrameJSON(b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
+	framed, err := b.conversionBuffer(ctx, stream.MaxFramedJSON(b.data), 0)
 	if err != nil {
 		return err
 	}
-	b.pool.buffers.Put(b.data)
-	b.data = framed
+	if framed, err = stream.FrameJSON(framed, b.data, allowEmpty); err != nil {
+		return err
+	}
+	b.replace(ctx, framed)
 	return nil
+}
+
+// conversionBuffer returns an empty buffer for size bytes of the body in another form. It reserves
+// memory for the body, for the buffer, and for extra bytes that the conversion holds.
+func (b *body) conversionBuffer(ctx context.Context, size, extra int) ([]byte, error) {
+	if len(b.data) > freeBody {
+		total := cap(b.data) + b.pool.buffers.Capacity(size) + extra
+		if err := b.reserve(ctx, int64(total), b.pool.converting); err != nil {
+			return nil, err
+		}
+	}
+	return b.pool.buffers.Get(size), nil
+}
+
+// replace makes converted the body's data, and frees the previous form.
+func (b *body) replace(ctx context.Context, converted []byte) {
+	b.pool.buffers.Put(b.data)
+	b.data = converted
+	b.keepOnlyData(ctx)
+}
+
+// keepOnlyData releases the memory that was reserved for a conversion.
+func (b *body) keepOnlyData(ctx context.Context) {
+	b.needs = int64(cap(b.data))
+	b.mem.shrinkTo(b.needs)
+	b.repay(ctx)
 }
 
 // release gives up the body's memory reservation. If reuse is true, it also returns the buffer to
@@ -233,6 +276,7 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 // call that returned an error while its command is still in progress.
 func (b *body) release(reuse bool) {
 	b.mem.release()
+	b.releaseOverdrafts()
 	if reuse {
 		b.pool.buffers.Put(b.data)
 	}
@@ -258,16 +302,31 @@ func contentCoding(head http.Header) (isGzip bool, err error) {
 
 // gunzip decompresses the data, up to limit bytes.
 func (b *body) gunzip(ctx context.Context, limit int64) error {
-	compressed := *b
-	defer compressed.release(true)
-	*b = *b.pool.newBody(compressed.mem.client)
-	b.appends, b.appender = compressed.appends, compressed.appender
-	source, err := gzip.NewReader(bytes.NewReader(compressed.data))
+	source, err := gzip.NewReader(bytes.NewReader(b.data))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errGzip, err)
 	}
-	if err = b.readFrom(ctx, source, -1, limit); errors.Is(err, errBodyBroken) {
+	b.compressed, b.data = b.data, nil
+	// One more byte leaves room for the read that finds the end.
+	err = b.grow(ctx, int(min(gunzippedSize(b.compressed), limit)+1), -1)
+	if err == nil {
+		err = b.readFrom(ctx, source, -1, limit)
+	}
+	b.pool.buffers.Put(b.compressed)
+	b.compressed = nil
+	b.keepOnlyData(ctx)
+	if errors.Is(err, errBodyBroken) {
 		return fmt.Errorf("%w: %v", errGzip, err)
 	}
 	return err
+}
+
+// maxDeflateRatio is the highest compression ratio that DEFLATE can reach.
+const maxDeflateRatio = 1032
+
+// gunzippedSize returns the size that the trailer of gzip data announces (RFC 1952, ISIZE), as far
+// as the data can have it. It is too low for data with several members. data has at least a header.
+func gunzippedSize(data []byte) int64 {
+	announced := binary.LittleEndian.Uint32(data[len(data)-4:])
+	return min(int64(announced), maxDeflateRatio*int64(len(data)))
 }

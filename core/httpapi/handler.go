@@ -67,7 +67,7 @@ func New(opts Options) *Handler {
 		buffers   = new(buffer.Pool)
 		responses = newMemory(answerBodies, o.Answers, o.BodyWait, responseStall)
 		requests  = newMemory(requestBodies, o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
-		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody, setBy: o.MaxBodySetBy}
+		bodies    = newBodyPool(&o, requests, buffers)
 		settings  = configured.Writes{Settings: o.Settings, Writer: o.Writer, Present: o.Present}
 		pages     = &pageWriter{responses: responses, searches: newSearches(o.Answers), pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
 		locator   = &locator{present: o.Present, records: o.Records}

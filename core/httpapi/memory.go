@@ -159,6 +159,27 @@ func (s *reservation) growTo(ctx context.Context, n int64) error {
 	return s.take(ctx, &s.transfer.all, &s.all, min(n, m.all.Size()))
 }
 
+// tryGrowTo is growTo without a wait. It reports whether the reservation has grown to n bytes.
+func (s *reservation) tryGrowTo(ctx context.Context, n int64) bool {
+	noWait := s.noWait
+	s.noWait = true
+	err := s.growTo(ctx, n)
+	s.noWait = noWait
+	return err == nil
+}
+
+// shrinkTo releases what the reservation holds above n bytes.
+func (s *reservation) shrinkTo(n int64) {
+	if s.all > n {
+		s.transfer.all.Shrink(n)
+		s.all = n
+	}
+	if s.large > n {
+		s.transfer.large.Shrink(n)
+		s.large = n
+	}
+}
+
 func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, wants int64) error {
 	n := wants - *has
 	if n <= 0 {

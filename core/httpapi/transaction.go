@@ -86,7 +86,15 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	if err != nil {
 		return err
 	}
-	c.Appends, c.Data = make([]stream.Command, len(operations)), b.pool.buffers.Get(len(b.data))
+	size := 0
+	for i := range operations {
+		size += operations[i].maxStored()
+	}
+	// The decoded payloads are smaller than the body.
+	if c.Data, err = b.conversionBuffer(r.Context(), size, len(b.data)); err != nil {
+		return err
+	}
+	c.Appends = make([]stream.Command, len(operations))
 	ends := make([]int, len(operations))
 	for i := range operations {
 		if c.Appends[i], err = operations[i].command(t); err == nil {
@@ -104,8 +112,7 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	for i, end := range ends {
 		c.Appends[i].Data, start = c.Data[start:end:end], end
 	}
-	b.pool.buffers.Put(b.data)
-	b.data = c.Data
+	b.replace(r.Context(), c.Data)
 	return nil
 }
 
@@ -116,7 +123,7 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 // very many tiny operations could take about thirty times its size, far more than was reserved.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
-		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
+		if err := b.reserve(ctx, int64(cap(b.data))+3*size, b.pool.converting); err != nil {
 			return nil, err
 		}
 	}
@@ -228,6 +235,14 @@ func (o *transactionAppend) check() error {
 		return fmt.Errorf("%w: producer_epoch and producer_seq are integers from 0 to 2^53-1", errTransaction)
 	}
 	return nil
+}
+
+// maxStored returns an upper bound on the bytes that store appends.
+func (o *transactionAppend) maxStored() int {
+	if stream.IsJSON(o.ContentType) {
+		return stream.MaxFramedJSON(o.Payload)
+	}
+	return len(o.Payload)
 }
 
 // store appends the payload of c to dst, converted to the form in which the stream stores it.

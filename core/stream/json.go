@@ -45,6 +45,16 @@ func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	return c.dst, nil
 }
 
+// MaxFramedJSON returns an upper bound on the bytes that FrameJSON and MarkAppend produce for a
+// body. Each comma between two messages gains a newline and a mark.
+func MaxFramedJSON(body []byte) int {
+	commas := 0
+	if text := bytes.TrimLeft(body, " \t\r\n"); len(text) > 0 && text[0] == '[' {
+		commas = min(bytes.Count(text, []byte{','}), len(text)/2)
+	}
+	return len(body) + 2*commas + len(messageEnd)
+}
+
 // CutJSON takes JSON in stored form, and returns its length up to the end of the last complete
 // message. The result is 0 if no message ends in it.
 func CutJSON(stored []byte) int { return bytes.LastIndexByte(stored, '\n') + 1 }

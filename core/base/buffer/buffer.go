@@ -35,6 +35,16 @@ func (p *Pool) Get(n int) []byte {
 	return make([]byte, 0, unit<<class)
 }
 
+// Capacity returns the capacity of the slice that Get(n) returns.
+func (p *Pool) Capacity(n int) int {
+	unit := cmp.Or(p.Smallest, smallest)
+	class := bits.Len(uint(max(n, 1)-1) / uint(unit))
+	if n > largest || class >= classes {
+		return n
+	}
+	return unit << class
+}
+
 // Put adds a slice that is no longer used to the pool. It need not come from Get.
 func (p *Pool) Put(b []byte) {
 	unit := cmp.Or(p.Smallest, smallest)
