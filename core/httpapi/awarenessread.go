@@ -191,7 +191,8 @@ func (c *channelRead) sendBatch(ctx context.Context, to eventWire, prefix string
 		return !batch.Dropped
 	}
 	size := batch.Bytes*4/3 + awarenessEventOverhead
-	mem, err := c.reserve(ctx, size)
+	_, compressed := to.(*zipWire)
+	mem, err := c.reserve(ctx, int(writeMemory(size, compressed)))
 	defer mem.release()
 	if err != nil {
 		return false

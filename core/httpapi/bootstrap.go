@@ -20,7 +20,8 @@ type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
 	updates  *store.Page
-	// mem reserves memory for one store.Piece of each of the two pages, and for the write buffer.
+	mayZip   bool // the response is compressed if isCompressible
+	// mem reserves memory for one store.Piece of each of the two pages, and for the buffers.
 	mem reservation
 }
 
@@ -35,6 +36,27 @@ func (b *bootstrap) size() uint64 {
 
 // buffer returns the size of the write buffer for the multipart response.
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
+
+// buffers returns the memory of the write buffer, and of its compressed form.
+func (b *bootstrap) buffers() int64 {
+	if b.mayZip {
+		return 2 * b.buffer()
+	}
+	return b.buffer()
+}
+
+// updatesMemory returns the memory that a piece of the messages needs.
+func (b *bootstrap) updatesMemory(pieceBytes int64) int64 {
+	const endBytes = 8 // an element of store.Piece.Ends
+	size := min(int64(b.updates.Next-b.updates.From), pieceBytes)
+	switch {
+	case b.updates.Offsets:
+		return offsetsMemoryFactor * size
+	case !b.updates.Info.JSON:
+		return size + endBytes*min(size, store.MaxPieceEnds)
+	}
+	return size
+}
 
 // isCompressible reports whether the response is worth compressing: it is either text above
 // minCompressed, or its messages are so small that multipart framing adds more than an eighth. The
@@ -77,7 +99,7 @@ func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 		if err != nil {
 			return err
 		}
-		b, err := h.findBootstrap(r, t)
+		b, err := h.findBootstrap(r, t, form.gzip && !h.uncompressed)
 		if err != nil {
 			h.advisor.suggestBootstrap(w, r, t, err)
 			return err
@@ -117,9 +139,9 @@ func hasOption(query url.Values, name, want string) (bool, error) {
 	return given, nil
 }
 
-func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstrap, err error) {
+func (h *bootstrapHandler) findBootstrap(r *http.Request, t target, mayZip bool) (b *bootstrap, err error) {
 	failed := store.Restart(r.Context(), h.present, t.name, func(info *stream.Info) bool {
-		b = &bootstrap{info: *info, mem: reservation{memory: h.responses, client: t.client}}
+		b = &bootstrap{info: *info, mayZip: mayZip, mem: reservation{memory: h.responses, client: t.client}}
 		if err = h.tryBootstrap(r, t.name, b); err != nil {
 			b.release()
 		}
@@ -166,7 +188,7 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates
 	b.mem.isLarge = b.size() > smallBody
-	if err := b.mem.growTo(ctx, min(snapshot, h.pieceBytes)+min(updates, h.pieceBytes)+b.buffer()); err != nil {
+	if err := b.mem.growTo(ctx, min(snapshot, h.pieceBytes)+b.updatesMemory(h.pieceBytes)+b.buffers()); err != nil {
 		return err
 	}
 	if b.snapshot == nil || b.snapshot.Loaded() || b.updates.Loaded() {
@@ -205,7 +227,7 @@ func (b *bootstrap) loadUpdates(ctx context.Context) error {
 // both, so it holds at most two pieces in memory, however long the stream is.
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap, form bootstrapForm) error {
 	head := w.Header()
-	compress := form.gzip && !h.uncompressed && b.isCompressible()
+	compress := b.mayZip && b.isCompressible()
 	parts := newMultipartWriter(w, r, &b.mem, h.buffers, int(b.buffer()), compress)
 	defer parts.client.finish(&b.mem)
 	setContentType(head, "multipart/mixed; boundary="+parts.boundary)
@@ -255,16 +277,18 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap, asLines bool)
 	err := p.page(r, b.updates, func(piece *store.Piece) {
 		switch {
 		case offsets != nil:
-			p.err = cmp.Or(p.err, offsets.reserve(r.Context(), &b.mem, b.buffer()))
+			p.err = cmp.Or(p.err, offsets.reserve(r.Context(), &b.mem, b.buffers(), offsetsMemoryFactor))
 			if p.err == nil {
-				p.json(offsets.add())
+				converted := offsets.add()
+				piece.Release()
+				p.json(converted)
 			}
 		case b.updates.Info.JSON:
 			p.json(piece.Parts)
 		default:
 			p.binary(piece, at)
+			at += piece.Size()
 		}
-		at += piece.Size()
 	})
 	if err != nil {
 		return err

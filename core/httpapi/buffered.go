@@ -38,7 +38,7 @@ func (h *bufferedResponse) Write(p []byte) (int, error) {
 	if h.err != nil {
 		return len(p), nil
 	}
-	h.err = h.grow(int64(len(h.body) + len(p)))
+	h.err = h.grow(len(h.body) + len(p))
 	if h.err == nil {
 		h.body = append(h.body, p...)
 	} else {
@@ -48,13 +48,21 @@ func (h *bufferedResponse) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// grow reserves memory for a body of the given size. Only the first write queues for memory. Later
+// grow makes room for a body of the given size. Only the first write queues for memory. Later
 // writes relay the response of another node, which holds all of it in memory until it has been
 // read. A POST may always queue: its only large response is a subscription claim, and dropping that
 // would leave a lease that no worker can use.
-func (h *bufferedResponse) grow(size int64) error {
+func (h *bufferedResponse) grow(size int) error {
+	if size <= cap(h.body) {
+		return nil
+	}
+	capacity := size + len(h.body)/4 // more writes are likely to follow a second one
 	h.mem.isLarge, h.mem.noQueue = size > smallBody, len(h.body) > 0 && h.r.Method != http.MethodPost
-	return h.mem.growTo(h.r.Context(), size)
+	if err := h.mem.growTo(h.r.Context(), int64(capacity)); err != nil {
+		return err
+	}
+	h.body = append(make([]byte, 0, capacity), h.body...)
+	return nil
 }
 
 // send writes the buffered response to the client. If it returns an error, it has written nothing.

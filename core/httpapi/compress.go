@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -86,26 +87,40 @@ func newCompressor() *compressor {
 	return c
 }
 
+// gzipOverhead is about the most that gzip adds to a piece that it cannot compress.
+const gzipOverhead = 128
+
+// joined returns the bytes of parts in one slice. It copies them only if there are several parts.
+func joined(parts [][]byte) []byte {
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	return bytes.Join(parts, nil)
+}
+
 // add compresses the next piece of the body, given as parts. If last is true, it also ends the gzip
 // data. The result is valid until the next call.
 func (c *compressor) add(parts [][]byte, last bool) [][]byte {
-	c.out.Reset()
-	_, _ = c.zip.Write(bytes.Join(parts, nil)) // a Buffer never fails
+	text := joined(parts)
+	c.out = *bytes.NewBuffer(emptied(c.out.Bytes(), len(text)+gzipOverhead))
+	_, _ = c.zip.Write(text) // a Buffer never fails
 	if last {
 		_ = c.zip.Close()
 	}
 	return [][]byte{c.out.Bytes()}
 }
 
-// compressingWriter compresses each write as one piece.
+// compressingWriter compresses each write in pieces of at most multipartBuffer bytes.
 type compressingWriter struct {
 	*compressor
 	to io.Writer
 }
 
 func (c *compressingWriter) Write(p []byte) (int, error) {
-	if _, err := c.to.Write(c.add([][]byte{p}, false)[0]); err != nil {
-		return 0, err
+	for piece := range slices.Chunk(p, multipartBuffer) {
+		if _, err := c.to.Write(c.add([][]byte{piece}, false)[0]); err != nil {
+			return 0, err
+		}
 	}
 	return len(p), nil
 }

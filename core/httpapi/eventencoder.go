@@ -72,6 +72,7 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 //   - the change begins or ends inside a UTF-8 character;
 //   - the client reads by record number or as NDJSON;
 //   - the client needs its own Stream-Cursor value;
+//   - the change has too many lines to be shared (see frame.wire);
 //   - the change has no data.
 //
 // The last case is for a change that closes a fork which has only inherited bytes. Offsets in
@@ -81,7 +82,7 @@ func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
 	}
-	if f := enc.frame(entries[0]); f.held == 0 && enc.sharesCursor() {
+	if f := enc.frame(entries[0]); f.isWhole() && enc.sharesCursor() {
 		return f
 	}
 	return nil
@@ -99,32 +100,66 @@ func (enc *eventEncoder) frame(e *feed.Entry) *frame {
 	return f
 }
 
-// appendEntry encodes one stream change as an SSE data event and a control event for this client,
-// and appends them to out. If newest is true, the control event says that the client is up to date.
-// appendEntry appends nothing if all bytes of the change are held back as an incomplete UTF-8
-// character.
-func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []byte {
-	shared := enc.frame(e)
+// recordOverhead is the most that the framing of an event and an envelope add to a record.
+const recordOverhead = 64 + maxEnvelopeStart
+
+// recordsSize returns an upper bound on the data events for records of the given size and number.
+func (enc *eventEncoder) recordsSize(size, records int) int {
+	events := records/int(min(enc.maxRecords, uint64(records)+1)) + 1
+	if enc.lines {
+		size += records * len(sse.NextLine)
+	}
+	return size + events*recordOverhead
+}
+
+// pageSize returns an upper bound on the events of a page, whatever its bytes are.
+func (enc *eventEncoder) pageSize(page *store.Page) int {
+	size := int(page.Len() * growthFactor(page.Offsets))
+	if enc.maxRecords > 0 {
+		return enc.recordsSize(size, int(page.Len())/minRecord) + eventOverhead
+	}
+	return enc.encoding.MaxSize(size) + eventOverhead
+}
+
+// entriesSize returns an upper bound on the events of the given stream changes.
+func (enc *eventEncoder) entriesSize(entries []*feed.Entry) (total int) {
+	for _, e := range entries {
+		size := enc.encoding.Size(e.Data)
+		if enc.offsets {
+			size = stream.SizeWithOffsets(e.Data)
+		}
+		if enc.maxRecords > 0 {
+			size = enc.recordsSize(size, int(stream.CountRecords(e.Data)))
+		}
+		total += size + eventOverhead
+	}
+	return total
+}
+
+// writeEntry encodes one stream change as an SSE data event and a control event for this client. If
+// newest is true, the control event says that the client is up to date. writeEntry writes nothing
+// if all bytes of the change are held back as an incomplete UTF-8 character.
+func (enc *eventEncoder) writeEntry(out *sse.Writer, e *feed.Entry, newest bool) {
 	before := enc.sent()
 	enc.pos = e.To
-	switch {
-	case enc.maxRecords > 0:
+	if enc.maxRecords > 0 {
 		data := e.Data
 		if enc.offsets {
 			data = e.WithOffsets(enc.next().Incarnation)
 		}
-		out = enc.appendRecords(out, e.Data, data, e.From)
-	case enc.nHeld == 0 && shared.held == 0:
+		enc.writeRecords(out, e.Data, data, e.From)
+	} else if shared := enc.frame(e); enc.nHeld == 0 && shared.isWhole() {
 		enc.count(e.Data)
-		out = append(out, shared.wire[:shared.control]...)
-	default:
+		out.Bytes(shared.wire[:shared.control])
+	} else {
 		text := enc.join(&e.Event)
-		out = appendData(out, enc.encoding, text, enc.next())
+		writeData(out, enc.encoding, text, enc.next())
 	}
 	if enc.sent() > before || e.Closed {
-		out = sse.AppendControl(out, sse.Control{Next: enc.next(), Cursor: enc.nextCursor(), UpToDate: newest, Closed: e.Closed, Records: enc.records})
+		out.Control(sse.Control{
+			Next: enc.next(), Cursor: enc.nextCursor(), UpToDate: newest, Closed: e.Closed, Records: enc.records,
+		})
 	}
-	return out
 }
 
 // join returns the text to send for the stream change e, so that no UTF-8 character is split. The
@@ -190,11 +225,11 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 	}
 }
 
-// appendRecords encodes whole JSON records as SSE data events, and appends these to out. The
-// records are given as stored (see stream.FrameJSON) and as they are served, together with the
-// stream position where they start. Each event has at most enc.maxRecords records, if that is set.
-func (enc *eventEncoder) appendRecords(out, stored, served []byte, at uint64) []byte {
-	for len(stored) > 0 {
+// writeRecords encodes whole JSON records as SSE data events. The records are given as stored (see
+// stream.FrameJSON) and as they are served, together with the stream position where they start.
+// Each event has at most enc.maxRecords records, if that is set.
+func (enc *eventEncoder) writeRecords(out *sse.Writer, stored, served []byte, at uint64) {
+	for len(stored) > 0 && out.Err == nil {
 		length, count := stream.SkipJSON(stored, cmp.Or(enc.maxRecords, maxInteger))
 		stored, at = stored[length:], at+uint64(length)
 		if enc.offsets {
@@ -202,19 +237,39 @@ func (enc *eventEncoder) appendRecords(out, stored, served []byte, at uint64) []
 		}
 		switch {
 		case enc.envelope:
-			out = sse.AppendBegin(out, enc.info.At(at))
-			out = append(appendEnvelope(out, enc.records.Next, served[:length]), sse.End...)
+			writeEnvelope(out, enc.records.Next, served[:length], enc.info.At(at))
 		case enc.lines:
-			out = sse.AppendData(out, sse.Text, [][]byte{stream.AppendLines(nil, served[:length])}, enc.info.At(at))
+			writeLines(out, served[:length], enc.info.At(at))
 		default:
-			out = sse.AppendData(out, sse.JSON, [][]byte{served[:length]}, enc.info.At(at))
+			out.Data(sse.JSON, [][]byte{served[:length]}, enc.info.At(at))
 		}
 		served = served[length:]
 		if enc.records != nil {
 			enc.records.Next += count
 		}
 	}
-	return out
+}
+
+// writeEnvelope writes a data event with one stored record in an envelope.
+func writeEnvelope(out *sse.Writer, number uint64, stored []byte, next stream.Offset) {
+	record, _ := stream.CutMessage(stored)
+	out.Begin(next)
+	out.Room(maxEnvelopeStart)
+	out.Buffer = appendEnvelopeStart(out.Buffer, number)
+	out.Bytes(record)
+	out.Literal(envelopeEnd + sse.End)
+}
+
+// writeLines writes a data event with stored records as NDJSON.
+func writeLines(out *sse.Writer, stored []byte, next stream.Offset) {
+	out.Begin(next)
+	for len(stored) > 0 {
+		var record []byte
+		record, stored = stream.CutMessage(stored)
+		out.Bytes(record)
+		out.Literal(sse.NextLine)
+	}
+	out.Literal(sse.End)
 }
 
 // sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers.

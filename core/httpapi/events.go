@@ -84,13 +84,23 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 		return nil, nil, nil
 	}
 	var mem reservation
+	var enc eventEncoder
 	if err == nil {
 		q.lines = q.lines && page.Info.JSON
 		if q.lines {
 			// NDJSON uses the per-record encoder, which a nonzero maxRecords selects.
 			q.records.maxRecords = cmp.Or(q.records.maxRecords, maxInteger)
 		}
-		mem, err = h.pages.loadEvents(r.Context(), q.grant.Client, page, q.records.maxRecords)
+		enc = eventEncoder{
+			frames:     h.frames,
+			info:       page.Info,
+			encoding:   sse.EncodingOf(page.Info.ContentType),
+			limit:      q.limit,
+			envelope:   q.records.envelope,
+			lines:      q.lines,
+			maxRecords: q.records.maxRecords,
+		}
+		mem, err = h.load(r.Context(), q.grant.Client, page, &enc, h.conns.compresses(r))
 	}
 	if err != nil {
 		page.Release()
@@ -106,15 +116,7 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 		incarnation: page.Info.CurrentIncarnation(),
 		mem:         mem,
 		grant:       q.grant,
-		enc: eventEncoder{
-			frames:     h.frames,
-			info:       page.Info,
-			encoding:   sse.EncodingOf(page.Info.ContentType),
-			limit:      q.limit,
-			envelope:   q.records.envelope,
-			lines:      q.lines,
-			maxRecords: q.records.maxRecords,
-		},
+		enc:         enc,
 	}
 	if q.records.by != byOffset {
 		f.enc.records = &sse.Records{First: page.Info.FirstRecord, Next: q.records.first}
@@ -124,6 +126,19 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	}
 	return f, page, nil
 }
+
+// load reserves memory for a page and for the buffer of its events, and reads its first piece. The
+// caller releases the reservation.
+func (h *sseHandler) load(
+	ctx context.Context, client string, page *store.Page, enc *eventEncoder, compressed bool,
+) (reservation, error) {
+	buffer := h.bufferSize(enc.pageSize(page))
+	return h.pages.load(ctx, client, page, h.pages.eventMemory(page, enc.maxRecords)+writeMemory(buffer, compressed))
+}
+
+// bufferSize returns the capacity of the buffer for events of the given size. Larger events pass
+// through it in several writes.
+func (h *sseHandler) bufferSize(events int) int { return h.buffers.Capacity(min(events, progressStep)) }
 
 // atLeastOneRune raises a client's limit on the bytes of one SSE event to at least 4, the size of
 // the longest UTF-8 character. Text events never split a character, so a smaller limit might leave

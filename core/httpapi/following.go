@@ -214,6 +214,8 @@ func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	f.client.Send = func(p []byte) error { return sendInSteps(to, p, f.markProgress) }
 	f.client.Begin = func(p []byte) error { return beginInSteps(to, p, f.markProgress) }
 	f.client.Load, f.client.Advance, f.client.Reserve = f.load, f.advance, f.reserve
+	_, compressed := to.(*zipWire)
+	f.client.ReserveBuffer = func(size int) (func(), bool) { return f.tryReserve(ctx, writeMemory(size, compressed)) }
 	if f.list == nil {
 		f.h.server.Prefix(ctx, &f.client, prefix, f.attributes)
 		return
@@ -263,6 +265,16 @@ func (f *followRequest) reserve(ctx context.Context, bytes int64) (func(), error
 		return nil, err
 	}
 	return f.trackUnsent(&mem), nil
+}
+
+// tryReserve is reserve without a wait.
+func (f *followRequest) tryReserve(ctx context.Context, bytes int64) (release func(), ok bool) {
+	mem := reservation{memory: f.h.responses, client: f.grant.Client, isLarge: bytes > smallBody}
+	if !mem.tryGrowTo(ctx, bytes) {
+		mem.release()
+		return nil, false
+	}
+	return f.trackUnsent(&mem), true
 }
 
 // load implements follow.Client.Load.

@@ -11,6 +11,9 @@ import (
 // frame is the SSE encoding of one stream change: a data event and a control event in one slice.
 // All readers share it, so it must not be modified.
 type frame struct {
+	// wire is nil for large text that consists mostly of line ends. Its events are up to six times
+	// as large as the bytes that the change feed counts, so each reader encodes it through its
+	// buffer.
 	wire    []byte
 	control int // index in wire where the control event starts; 0 if there is no data event
 	// held is the number of bytes left out at the end of the data, because they are an incomplete
@@ -21,7 +24,12 @@ type frame struct {
 	cursor  uint64
 	once    sync.Once
 	offsets *frame // see withOffsets
+
+	charge *frameCharge // nil if wire has at most freeBody bytes
 }
+
+// isWhole reports whether wire has all data of the change.
+func (f *frame) isWhole() bool { return f.wire != nil && f.held == 0 }
 
 // withOffsets returns the frame of the same JSON messages for readers that get headers.offset.
 func (f *frame) withOffsets() *frame {
@@ -75,33 +83,35 @@ func encodeFrame(e *stream.Event, encoding sse.Encoding, cursor uint64) *frame {
 	if encoding == sse.Text && !e.Closed {
 		f.held = store.UnfinishedRune(e.Data)
 	}
+	size := encoding.Size(e.Data) + eventOverhead
+	if size > max(freeBody, maxFrameGrowth*len(e.Data)) {
+		return f
+	}
 	next := stream.Offset{Position: e.To - uint64(f.held), Incarnation: e.ID}
-	f.wire = appendData(make([]byte, 0, frameSize(e, encoding)), encoding, [][]byte{e.Data[:len(e.Data)-f.held]}, next)
+	out := sse.Writer{Buffer: make([]byte, 0, size)}
+	writeData(&out, encoding, [][]byte{e.Data[:len(e.Data)-f.held]}, next)
+	f.wire = out.Buffer
 	f.control = len(f.wire)
 	f.wire = sse.AppendControl(f.wire, sse.Control{Next: next, Cursor: cursor, UpToDate: true, Closed: e.Closed})
+	if len(f.wire) > freeBody {
+		f.charge = newFrameCharge()
+	}
 	return f
 }
 
-// frameSize estimates how many bytes a stream change takes when it is encoded as SSE events. The
-// estimate is rarely too low.
-func frameSize(e *stream.Event, encoding sse.Encoding) int {
-	n := len(e.Data) + len(e.Data)/16
-	if encoding == sse.Base64 {
-		n = (len(e.Data)+2)/3*4 + 4
-	}
-	return n + eventOverhead
-}
+// maxFrameGrowth is the highest ratio of a large frame to its data.
+const maxFrameGrowth = 2
 
 // eventOverhead estimates the bytes of an SSE data event and its control event, not counting the
 // stream data.
 const eventOverhead = 300
 
-// appendData appends an SSE data event to dst. It appends nothing if all parts are empty.
-func appendData(dst []byte, encoding sse.Encoding, parts [][]byte, next stream.Offset) []byte {
+// writeData writes an SSE data event. It writes nothing if all parts are empty.
+func writeData(out *sse.Writer, encoding sse.Encoding, parts [][]byte, next stream.Offset) {
 	for _, part := range parts {
 		if len(part) > 0 {
-			return sse.AppendData(dst, encoding, parts, next)
+			out.Data(encoding, parts, next)
+			return
 		}
 	}
-	return dst
 }

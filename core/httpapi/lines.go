@@ -1,6 +1,9 @@
 package httpapi
 
-import "ursula/core/stream"
+import (
+	"ursula/core/store"
+	"ursula/core/stream"
+)
 
 // lines converts stored JSON messages to NDJSON, piece by piece.
 type lines struct {
@@ -10,7 +13,7 @@ type lines struct {
 
 // add converts the next piece of the page. The result is valid until the next call.
 func (l *lines) add(parts [][]byte) [][]byte {
-	l.out = l.out[:0]
+	l.out = emptied(l.out, len(l.held)+int((&store.Piece{Parts: parts}).Size()))
 	for _, part := range parts {
 		for len(l.held) > 0 && len(part) > 0 {
 			l.convert(append(l.held, part[0]))

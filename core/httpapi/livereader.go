@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"sync/atomic"
@@ -41,13 +40,14 @@ type liveReader struct {
 	wire wire
 	// unsent is the rest of an SSE event, compressed if the response is, that relay could not write
 	// because the socket buffer was full.
-	unsent []byte
-	name   stream.Name
-	pages  *store.CatchUp // closed while the reader is at the tail
-	grant  access.Grant
-	mem    reservation // memory of the data being sent
-	timer  *time.Timer
-	rotate time.Time
+	unsent   []byte
+	unsentOf *frame // the frame of unsent
+	name     stream.Name
+	pages    *store.CatchUp // closed while the reader is at the tail
+	grant    access.Grant
+	mem      reservation // memory of the data being sent
+	timer    *time.Timer
+	rotate   time.Time
 
 	// unwatch unregisters r.revoke from grant.Watch. It is nil if the grant cannot be revoked.
 	unwatch      func()
@@ -181,7 +181,7 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	if page.Info.ID != r.enc.info.ID {
 		return page, stream.ErrNotFound
 	}
-	r.mem, err = r.h.pages.loadEvents(ctx, r.grant.Client, page, r.enc.maxRecords)
+	r.mem, err = r.h.load(ctx, r.grant.Client, page, &r.enc, r.zip != nil)
 	return page, err
 }
 
@@ -195,73 +195,63 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 		r.mem.release()
 		return true
 	}
-	out := r.h.buffers.Get(int(min(page.Len(), store.PieceBytes))*3/2 + eventOverhead)
+	out := sse.Writer{Buffer: r.h.buffers.Get(r.h.bufferSize(r.enc.pageSize(page))), Sink: r}
 	if first {
-		out = append(out, sse.First...)
+		out.Literal(sse.First)
 	}
-	out, err := r.appendPage(ctx, out, page)
-	if err != nil {
+	if r.writePage(ctx, &out, page) != nil {
 		r.mem.release()
 		return false
 	}
-	out = sse.AppendControl(out, sse.Control{
+	page.Piece.Release()
+	out.Control(sse.Control{
 		Next: r.enc.next(), Cursor: r.enc.nextCursor(), UpToDate: page.UpToDate(), Closed: end, Records: r.enc.records,
 	})
-	return r.flush(out) && !end
+	return r.finishEvents(&out) && !end
 }
 
-// appendPage encodes a page as SSE data and appends it to out. It appends nothing for an empty
-// page.
-func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
+// writePage encodes a page as SSE data events. It writes nothing for an empty page.
+func (r *liveReader) writePage(ctx context.Context, out *sse.Writer, page *store.Page) error {
 	r.enc.pos, r.enc.offsets = page.Next, page.Offsets
 	switch {
 	case page.Len() == 0:
 		r.enc.nHeld = 0
-		return out, nil
-	case r.enc.maxRecords > 0 || page.Offsets:
-		parts, err := readWhole(ctx, page)
-		if err != nil { // the last record may be incomplete
-			return out, err
-		}
-		if len(parts) > 1 {
-			parts = [][]byte{bytes.Join(parts, nil)}
-		}
-		return r.enc.appendRecords(out, parts[0], served(page, parts[0]), page.From), nil
-	case r.enc.encoding == sse.JSON:
-		return r.appendMessages(ctx, out, page)
+		return nil
+	case encodesInPieces(page, r.enc.maxRecords):
+		return r.writeMessages(ctx, out, page)
 	}
 	parts, err := readWhole(ctx, page)
-	parts = r.enc.hold(parts, page.Closed() || !page.AtTail)
-	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
+	if err != nil {
+		return err
+	}
+	if !page.Info.JSON {
+		parts = r.enc.hold(parts, page.Closed() || !page.AtTail)
+		writeData(out, r.enc.encoding, parts, r.enc.next())
+		return nil
+	}
+	stored := joined(parts)
+	if len(parts) > 1 {
+		page.Piece.Release() // stored is a copy
+	}
+	r.enc.writeRecords(out, stored, served(page, stored), page.From)
+	return nil
 }
 
-// appendMessages encodes the page's JSON messages as one SSE data event, and appends the event to
-// out.
-//
-// A single message may be much larger than a store.Piece. To bound memory, appendMessages does not
-// always buffer the whole event. Whenever the buffer grows larger than a piece, it sends the buffer
-// to the client and empties it. If reading a later piece fails, the event stays incomplete, and the
-// client discards it.
-func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
+// writeMessages encodes the page's JSON messages as one SSE data event, piece by piece: a single
+// message may be much larger than a store.Piece. If reading a later piece fails, the event stays
+// incomplete, and the client discards it.
+func (r *liveReader) writeMessages(ctx context.Context, out *sse.Writer, page *store.Page) error {
 	body := newPageBody(page, false)
-	for out = sse.AppendBegin(out, r.enc.next()); ; {
+	out.Begin(r.enc.next())
+	for {
 		r.enc.count(page.Parts...)
-		out = sse.AppendJSON(out, body.parts())
-		if page.Last() {
-			return append(out, sse.End...), nil
-		}
-		if len(out) > store.PieceBytes {
-			if err := beginInSteps(r.wire, out, func() error { return r.mem.checkProgress(r.wire) }); err != nil {
-				return out, err
-			}
-			// Others may abort this reader for its memory only during a write, not a read.
-			if r.mem.endTransfer() {
-				return out, errEvicted
-			}
-			out = out[:0]
+		out.JSON(body.parts())
+		if page.Last() || out.Err != nil {
+			out.Literal(sse.End)
+			return out.Err
 		}
 		if err := page.Advance(ctx); err != nil {
-			return out, err
+			return err
 		}
 	}
 }

@@ -65,7 +65,7 @@ func startLiveReaderWith(t *testing.T, h *Handler, st *httpapitest.Store, w wire
 	if err != nil {
 		t.Fatal(err)
 	}
-	room, err := h.reads.pages.load(t.Context(), "", page)
+	room, err := h.reads.pages.load(t.Context(), "", page, int64(page.Len()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"ursula/core/base/socket"
@@ -9,6 +10,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/sse"
 	"ursula/core/httpapi/writev"
+	"ursula/core/stream/message"
 )
 
 // ended is an extra feed.Status that only liveReader.tail returns. It means that the connection
@@ -62,7 +64,7 @@ func (r *liveReader) relay() bool {
 	n, err := socket.TryWrite(r.direct, out)
 	r.enc.pos, r.silent = entries[0].To, false
 	if n < len(out) {
-		r.unsent = out[n:]
+		r.unsent, r.unsentOf = out[n:], shared
 		// From now on, a close sends a TCP reset, so the client discards the partial event.
 		_ = r.zip.unwrap(r.wire).begin(nil)
 		return false
@@ -73,9 +75,9 @@ func (r *liveReader) relay() bool {
 // sendUnsent sends the rest of an event that relay wrote only in part. It returns false if the
 // write fails.
 func (r *liveReader) sendUnsent() bool {
-	rest := r.unsent
-	r.unsent = nil
-	if rest != nil && r.zip.unwrap(r.wire).send(rest) != nil {
+	rest, of := r.unsent, r.unsentOf
+	r.unsent, r.unsentOf = nil, nil
+	if rest != nil && r.sendShared(r.liveCtx, of, r.zip.unwrap(r.wire), rest) != nil {
 		r.zip = nil // the gzip trailer must not follow a partial event
 		return false
 	}
@@ -172,28 +174,89 @@ func (r *liveReader) askToReconnect() bool {
 // the connection must end.
 func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) bool {
 	if shared := r.enc.shared(entries); shared != nil {
+		err := r.sendShared(ctx, shared, r.wire, shared.wire)
+		if err == errFrameRefused {
+			return r.askToReconnect()
+		}
 		r.enc.pos, r.silent = entries[0].To, false
-		return r.wire.send(shared.wire) == nil && !entries[0].Closed
+		return err == nil && !entries[0].Closed
 	}
-	size := batchSize(entries) * int(growthFactor(r.enc.offsets))
+	size := r.enc.entriesSize(entries)
+	buffer := r.h.bufferSize(size)
+	bytes := writeMemory(buffer, r.zip != nil)
+	if size > buffer {
+		bytes += entriesMemory(entries, r.enc.offsets)
+	}
 	r.mem = reservation{memory: r.h.responses, client: r.grant.Client, isLarge: size > smallBody}
-	if r.mem.growTo(ctx, int64(size)) != nil {
+	if r.mem.growTo(ctx, bytes) != nil {
 		return r.askToReconnect()
 	}
-	out := r.h.buffers.Get(size)
+	out := sse.Writer{Buffer: r.h.buffers.Get(buffer), Sink: r}
 	for i, e := range entries {
-		out = r.enc.appendEntry(out, e, i == len(entries)-1)
+		r.enc.writeEntry(&out, e, i == len(entries)-1)
 	}
-	return r.flush(out) && !entries[len(entries)-1].Closed
+	closed := entries[len(entries)-1].Closed
+	clear(entries) // the last write holds only the buffer
+	return r.finishEvents(&out) && !closed
 }
 
-// batchSize estimates the size of the given stream changes as SSE events.
-func batchSize(entries []*feed.Entry) int {
-	size := 0
-	for _, e := range entries {
-		size += len(e.Data)*3/2 + eventOverhead
+// entriesMemory returns the memory that stream changes keep from being freed: their data and their
+// frames.
+func entriesMemory(entries []*feed.Entry, offsets bool) int64 {
+	copies := int64(1 + maxFrameGrowth)
+	if offsets {
+		copies += 2 * message.MaxGrowth // the converted data, and its frame
 	}
-	return size
+	return copies * int64(entries[len(entries)-1].To-entries[0].From)
+}
+
+// errFrameRefused means that a frame was not sent for lack of memory. No client sees it.
+var errFrameRefused = errors.New("no memory for a shared event")
+
+// sendShared sends p, which is the frame f or the rest of it, to one of the reader's wires.
+func (r *liveReader) sendShared(ctx context.Context, f *frame, to wire, p []byte) error {
+	if f.charge == nil {
+		return to.send(p)
+	}
+	bytes := int64(len(f.event.Data) + cap(f.wire))
+	if r.enc.offsets { // the stored data, and the frame without offsets
+		bytes += 2 * int64(f.event.To-f.event.From)
+	}
+	if r.h.conns.compressor != nil {
+		bytes += int64(min(len(f.wire), progressStep))
+	}
+	// One reader's dismissal must not end the wait of the others.
+	if f.charge.join(context.WithoutCancel(ctx), r, bytes) != nil {
+		return errFrameRefused
+	}
+	defer f.charge.leave(r)
+	return sendInSteps(to, p, f.charge.checkProgress)
+}
+
+// Spill implements sse.Sink.
+func (r *liveReader) Spill(p []byte) error {
+	if err := r.mem.checkProgress(r.wire); err != nil {
+		return err
+	}
+	if err := r.wire.begin(p); err != nil {
+		return err
+	}
+	// Others may abort this reader for its memory only during a write, not while it reads a piece.
+	if r.mem.endTransfer() {
+		return errEvicted
+	}
+	return nil
+}
+
+// finishEvents sends the events that remain in out, and releases the reader's memory. The data of
+// the events must have been released. It returns false if any write has failed.
+func (r *liveReader) finishEvents(out *sse.Writer) bool {
+	if out.Err != nil {
+		r.mem.release()
+		return false
+	}
+	r.mem.shrinkTo(writeMemory(cap(out.Buffer), r.zip != nil))
+	return r.flush(out.Buffer)
 }
 
 // flush sends out to the client, and then gives the buffer back to the pool. It returns false if

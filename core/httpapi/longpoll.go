@@ -71,7 +71,7 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 		}
 		return h.pages.writeRecords(w, r, page, q)
 	}
-	mem, err := h.pages.load(r.Context(), q.grant.Client, page)
+	mem, err := h.pages.load(r.Context(), q.grant.Client, page, h.pages.bodyMemory(r, page, q.lines))
 	if err != nil {
 		return err
 	}

@@ -56,20 +56,11 @@ type pageWriter struct {
 	bursts       writev.Bursts
 }
 
-// load reserves memory for a page and reads its first piece (see store.Piece). Call it before
-// writing the response headers, so that a failure can still be reported with an HTTP error status.
-// The caller releases the reservation.
-func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
-	mem, err := p.reserve(ctx, client, page, p.pieceMemory(page))
-	if err == nil {
-		err = loadFirst(ctx, page, &mem)
-	}
-	return mem, err
-}
-
-// loadEvents is load for a page that will be sent as SSE events.
-func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
-	mem, err := p.reserve(ctx, client, page, p.eventMemory(page, maxRecords))
+// load reserves the given memory for a page, and reads its first piece (see store.Piece). Call it
+// before writing the response headers, so that a failure can still be reported with an HTTP error
+// status. The caller releases the reservation.
+func (p *pageWriter) load(ctx context.Context, client string, page *store.Page, bytes int64) (reservation, error) {
+	mem, err := p.reserve(ctx, client, page, bytes)
 	if err == nil {
 		err = loadFirst(ctx, page, &mem)
 	}
@@ -96,24 +87,45 @@ func loadFirst(ctx context.Context, page *store.Page, mem *reservation) error {
 	return nil
 }
 
-// pieceMemory returns the memory that a page needs if it is sent piece by piece.
-func (p *pageWriter) pieceMemory(page *store.Page) int64 {
-	size := min(int64(page.Len()), p.pieceBytes)
-	if page.Offsets {
-		size *= offsetsMemoryFactor
-	}
-	return size
+// pieceSize returns the size of the largest piece of a page that is not loaded yet.
+func (p *pageWriter) pieceSize(page *store.Page) int64 {
+	return max(min(int64(page.Len()), p.pieceBytes), int64(page.Preloaded()))
 }
 
-// eventMemory returns the memory that a page needs if it is sent as SSE events.
+// bodyMemory returns the memory that writePage needs.
+func (p *pageWriter) bodyMemory(r *http.Request, page *store.Page, asLines bool) int64 {
+	return p.bodyCopies(r, page, asLines) * p.pieceSize(page)
+}
+
+// bodyCopies returns the bytes that writePage holds for each byte of a piece. Each conversion has a
+// buffer, and the piece is released once it is converted.
+func (p *pageWriter) bodyCopies(r *http.Request, page *store.Page, asLines bool) int64 {
+	copies := int64(0)
+	if page.Offsets {
+		copies += offsetsMemoryFactor
+	}
+	if asLines && page.Info.JSON {
+		copies += int64(growthFactor(page.Offsets))
+	}
+	if p.compresses(r, page) {
+		copies += int64(growthFactor(page.Offsets))
+	}
+	return max(copies, 1)
+}
+
+// eventMemory returns the memory that the data of a page needs while it is encoded as SSE events.
+// The buffer of the events is not included.
 //
 // SSE reads ask for at most one piece, so a page is larger only if it has a large record or append.
-// If such a page is encoded at once, it takes three times its size, and more with offsets.
+// Most kinds of events need such a page whole.
 func (p *pageWriter) eventMemory(page *store.Page, maxRecords uint64) int64 {
-	if size := page.Len(); size > store.PieceBytes && !encodesInPieces(page, maxRecords) {
-		return int64((1 + 2*growthFactor(page.Offsets)) * size)
+	switch {
+	case page.Offsets:
+		return offsetsMemoryFactor * int64(page.Len())
+	case encodesInPieces(page, maxRecords):
+		return p.pieceSize(page)
 	}
-	return p.pieceMemory(page)
+	return int64(page.Len())
 }
 
 // encodesInPieces reports whether the SSE event of a page can be encoded piece by piece.
@@ -150,10 +162,11 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 	body.describe(w.Header(), parts)
 	w.WriteHeader(http.StatusOK)
 	out := download{sender: newSender(w, r, mem)}
-	if body.compressor == nil && body.lines == nil && body.offsets == nil {
+	if !body.isConverted() {
 		out.bursts = &p.bursts
 	}
 	defer out.close()
+	copies := p.bodyCopies(r, page, lines)
 	for {
 		if out.send(page, parts) != nil {
 			panic(http.ErrAbortHandler) // otherwise net/http would treat the response as complete
@@ -168,7 +181,7 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 		case err != nil:
 			p.errs.abort(r, err)
 		}
-		if err := body.offsets.reserve(r.Context(), mem, 0); err != nil {
+		if err := body.offsets.reserve(r.Context(), mem, 0, copies); err != nil {
 			p.errs.abort(r, err)
 		}
 		parts = body.parts()
@@ -208,6 +221,11 @@ func newPageBody(page *store.Page, asLines bool) pageBody {
 	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
 }
 
+// isConverted reports whether the body is sent from buffers of its own, and not from the page.
+func (b *pageBody) isConverted() bool {
+	return b.compressor != nil || b.lines != nil || b.offsets != nil
+}
+
 // describe sets the Content-Type, Content-Encoding and Content-Length headers. first is the page's
 // first piece in encoded form. If the page has only that piece, first is the whole body, so the
 // length is known even for a converted or compressed body.
@@ -220,7 +238,7 @@ func (b *pageBody) describe(head http.Header, first [][]byte) {
 		head["Content-Encoding"] = gzipped
 	}
 	size := b.size
-	if b.compressor != nil || b.lines != nil || b.offsets != nil {
+	if b.isConverted() {
 		if !b.page.Last() {
 			return // the length is unknown
 		}
@@ -230,11 +248,14 @@ func (b *pageBody) describe(head http.Header, first [][]byte) {
 }
 
 // parts returns the encoded bytes for the page's current piece. They are copied only if they are
-// compressed or converted.
+// compressed or converted, and the piece is then released.
 func (b *pageBody) parts() [][]byte {
 	parts := b.plain()
 	if b.compressor != nil {
-		return b.compressor.add(parts, b.page.Last())
+		parts = b.compressor.add(parts, b.page.Last())
+	}
+	if b.isConverted() {
+		b.page.Piece.Release()
 	}
 	return parts
 }

@@ -139,7 +139,7 @@ func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name strea
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	mem, err := h.pages.load(r.Context(), q.grant.Client, page)
+	mem, err := h.pages.load(r.Context(), q.grant.Client, page, h.pages.bodyMemory(r, page, q.lines))
 	if err != nil {
 		return err
 	}

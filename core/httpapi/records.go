@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -239,7 +240,8 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 	}
 	mem := reservation{memory: p.responses, client: q.grant.Client, isLarge: size > smallBody}
 	defer mem.release()
-	if err := mem.growTo(r.Context(), size); err != nil {
+	buffer := q.records.bufferSize(page)
+	if err := mem.growTo(r.Context(), size+int64(buffer)); err != nil {
 		return err
 	}
 	stored, err := recordsOf(r.Context(), page, enough)
@@ -260,10 +262,12 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	if err := mem.growTo(r.Context(), size+q.records.size(records)); err != nil {
-		return err
+	if q.records.envelope {
+		q.records.sendEnvelopes(w, r, &mem, records, buffer)
+		return nil
 	}
-	body := q.records.render(nil, records)
+	// Lines are shorter than records, which is a copy, so they can replace it.
+	body := stream.AppendLines(records[:0], records)
 	setUint(head, "Content-Length", uint64(len(body)))
 	w.WriteHeader(http.StatusOK)
 	sendBody(w, r, &mem, body)
@@ -275,16 +279,22 @@ func firstRecords(stored []byte, count uint64) []byte {
 	return stored[:length]
 }
 
-// envelopeBytes estimates the size of an envelope: the JSON object {"record":N,"value":...} that
-// wraps a record to give its number.
-const envelopeBytes = 32
+// An envelope is the JSON object {"record":N,"value":...} that wraps a record to give its number.
+const (
+	maxEnvelopeStart = len(`{"record":18446744073709551615,"value":`)
+	envelopeEnd      = "}"
+)
 
-// size estimates the size of the given records after recordQuery.render has encoded them.
-func (r *recordQuery) size(stored []byte) int64 {
+// minRecord is the size of the smallest stored record.
+const minRecord = len("0" + messageEnd)
+
+// bufferSize returns the size of the buffer through which the records of a page are sent.
+func (r *recordQuery) bufferSize(page *store.Page) int {
 	if !r.envelope {
-		return int64(len(stored))
+		return 0
 	}
-	return int64(len(stored)) + envelopeBytes*int64(stream.CountRecords(stored))
+	size := int(page.Len())
+	return min(size*int(growthFactor(page.Offsets))+size/minRecord*maxEnvelopeStart, progressStep)
 }
 
 // describeRecords sets the response headers for a read by record number. count is the number of
@@ -311,10 +321,14 @@ func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []
 	var count uint64
 	err := page.Advance(ctx)
 	for ; err == nil; err = page.Advance(ctx) {
+		if need := len(all) + int(page.Size()); need > cap(all) {
+			all = append(make([]byte, 0, min(len(all)+need, int(page.Len()))), all...)
+		}
 		for _, part := range page.Parts {
 			all = append(all, part...)
 			count += stream.CountRecords(part)
 		}
+		page.Piece.Release()
 		if maxRecords > 0 && count >= maxRecords {
 			return all, nil
 		}
@@ -325,27 +339,43 @@ func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []
 	return all, err
 }
 
-// render appends the given records to dst as NDJSON. If the client asked for envelopes, it wraps
-// each record in an object with its number.
-func (r *recordQuery) render(dst, stored []byte) []byte {
-	if !r.envelope {
-		return stream.AppendLines(dst, stored)
+// sendEnvelopes responds with records as NDJSON, each in an envelope. The envelopes of tiny records
+// are ten times their size, so they pass through a buffer of at most the given size.
+func (r *recordQuery) sendEnvelopes(
+	w http.ResponseWriter, req *http.Request, mem *reservation, records []byte, buffer int,
+) {
+	length := r.envelopesLength(records)
+	setUint(w.Header(), "Content-Length", uint64(length))
+	w.WriteHeader(http.StatusOK)
+	client := newSender(w, req, mem)
+	defer client.finish()
+	out := bufio.NewWriterSize(&client, max(min(length, buffer), 1))
+	start := make([]byte, 0, maxEnvelopeStart)
+	for number := r.first; len(records) > 0; number++ {
+		var record []byte
+		record, records = stream.CutMessage(records)
+		_, _ = out.Write(appendEnvelopeStart(start, number)) // Flush reports errors
+		_, _ = out.Write(record)
+		_, _ = out.WriteString(envelopeEnd + "\n")
 	}
-	next := r.first
-	for len(stored) > 0 {
-		length, _ := stream.SkipJSON(stored, 1)
-		dst = append(appendEnvelope(dst, next, stored[:length]), '\n')
-		stored = stored[length:]
-		next++
+	if out.Flush() != nil {
+		panic(http.ErrAbortHandler)
 	}
-	return dst
 }
 
-// appendEnvelope appends one stored JSON record to dst, wrapped as
-// {"record":number,"value":record}.
-func appendEnvelope(dst []byte, number uint64, stored []byte) []byte {
+// envelopesLength returns the length of the body that sendEnvelopes sends.
+func (r *recordQuery) envelopesLength(records []byte) (length int) {
+	var start [maxEnvelopeStart]byte
+	for number := r.first; len(records) > 0; number++ {
+		var record []byte
+		record, records = stream.CutMessage(records)
+		length += len(appendEnvelopeStart(start[:0], number)) + len(record) + len(envelopeEnd+"\n")
+	}
+	return length
+}
+
+// appendEnvelopeStart appends the part of an envelope that precedes its record.
+func appendEnvelopeStart(dst []byte, number uint64) []byte {
 	dst = strconv.AppendUint(append(dst, `{"record":`...), number, 10)
-	dst = append(dst, `,"value":`...)
-	record, _ := stream.CutMessage(stored)
-	return append(append(dst, record...), '}')
+	return append(dst, `,"value":`...)
 }

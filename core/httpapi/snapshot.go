@@ -113,7 +113,7 @@ func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t
 		return err
 	}
 	defer page.Release()
-	mem, err := h.pages.load(r.Context(), t.client, page)
+	mem, err := h.pages.load(r.Context(), t.client, page, h.pages.bodyMemory(r, page, false))
 	if err != nil {
 		return err
 	}

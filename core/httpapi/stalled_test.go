@@ -46,8 +46,11 @@ func TestStalledAnswersGiveWay(t *testing.T) {
 			defer end()
 			slow := l.get(t, "s")
 			stalled := l.get(t, "s"+query)
-			for h.reads.pages.responses.large.Free() >= 128<<10 {
+			for h.reads.pages.responses.large.Free() >= 256<<10 { // SSE has a piece and a buffer
 				l.get(t, "s"+query)
+			}
+			for h.reads.pages.responses.large.Free() >= 128<<10 {
+				l.get(t, "s")
 			}
 			if res := l.get(t, "s"); res.StatusCode != http.StatusServiceUnavailable {
 				t.Errorf("at once: %s", res.Status)

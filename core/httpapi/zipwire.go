@@ -18,11 +18,25 @@ func (s *sseConns) negotiate(head http.Header, r *http.Request) *zipWire {
 		return nil
 	}
 	vary(head, byDecoder)
-	if !decodesEvents(r.UserAgent()) || !acceptsGzip(r.Header["Accept-Encoding"]) {
+	if !s.compresses(r) {
 		return nil
 	}
 	head["Content-Encoding"] = gzipped
 	return &zipWire{body: s.compressor.NewBody()}
+}
+
+// compresses reports whether the events of the response to r are compressed.
+func (s *sseConns) compresses(r *http.Request) bool {
+	return s.compressor != nil && decodesEvents(r.UserAgent()) && acceptsGzip(r.Header["Accept-Encoding"])
+}
+
+// writeMemory returns the memory that a blocked write of a buffer of events holds. A compressed
+// response holds the compressed bytes too.
+func writeMemory(buffer int, compressed bool) int64 {
+	if compressed {
+		return 2 * int64(buffer)
+	}
+	return int64(buffer)
 }
 
 // decodesEvents reports whether a client is known to deliver each compressed event immediately, and

@@ -169,7 +169,7 @@ func TestNoTrailerFollowsAPartOfAnEvent(t *testing.T) {
 	for name, cut := range map[string]func(*liveReader){
 		"begun":   func(r *liveReader) { _ = r.wire.begin([]byte("data:")) },
 		"failed":  func(r *liveReader) { _ = r.wire.send([]byte("data:x\n\n")) },
-		"relayed": func(r *liveReader) { r.unsent = []byte("rest"); r.sendUnsent() },
+		"relayed": func(r *liveReader) { r.unsent, r.unsentOf = []byte("rest"), new(frame); r.sendUnsent() },
 	} {
 		to := &recorder{}
 		if name != "begun" {

@@ -14,6 +14,10 @@ import (
 // PieceBytes is the usual size of a piece.
 const PieceBytes = 128 << 10
 
+// MaxPieceEnds limits Piece.Ends. For tiny records, the ends take many times more memory than the
+// data.
+const MaxPieceEnds = 4096
+
 // Piece is a part of a page that is in memory.
 type Piece struct {
 	Parts [][]byte // adjacent, in order; not to be modified, valid until Release
@@ -166,6 +170,10 @@ func (p *Page) mapError(err error) error {
 func (p *Page) Loaded() bool {
 	return !p.prefix.pending() && (p.at == p.Next || p.first.Parts != nil)
 }
+
+// Preloaded returns the number of bytes that the page holds for its first Advance. After Extend,
+// that may be more than a piece.
+func (p *Page) Preloaded() uint64 { return p.first.Size() }
 
 // Preload fetches what the first Advance needs, for a caller that has another source if that fails.
 func (p *Page) Preload(ctx context.Context) error {

@@ -112,9 +112,15 @@ func (i *Info) AppendWithOffsets(dst, stored []byte, at, lastEnd uint64) []byte 
 	return dst
 }
 
+// SizeWithOffsets returns an upper bound on the bytes that Info.AppendWithOffsets appends.
+func SizeWithOffsets(stored []byte) int {
+	const member = len(`,"offset":""`) + tokenLength
+	return min(len(stored)+member*int(CountRecords(stored)), message.MaxGrowth*len(stored))
+}
+
 // WithOffsets is Info.AppendWithOffsets for the data of an event. incarnation is that of the
 // stream's new offsets.
 func (e *Event) WithOffsets(incarnation uint64) []byte {
 	info := Info{ID: incarnation}
-	return info.AppendWithOffsets(make([]byte, 0, len(e.Data)+len(e.Data)/2+2*tokenLength), e.Data, e.From, 0)
+	return info.AppendWithOffsets(make([]byte, 0, SizeWithOffsets(e.Data)), e.Data, e.From, 0)
 }

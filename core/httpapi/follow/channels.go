@@ -106,6 +106,9 @@ func (cs *channels) takeOpened(ctx context.Context, o opened) {
 	}
 }
 
+// messageBytes is the size of an awareness.Message without its data.
+const messageBytes = 40
+
 // deliver sends up to turnBytes of new messages from each woken channel.
 func (cs *channels) deliver(ctx context.Context) {
 	for ln := range cs.woken.Take() {
@@ -113,7 +116,7 @@ func (cs *channels) deliver(ctx context.Context) {
 			continue
 		}
 		batch := ln.reader.Next(turnBytes)
-		release, err := cs.list.client.Reserve(ctx, 2*int64(batch.Bytes))
+		release, err := cs.list.client.Reserve(ctx, 2*int64(batch.Bytes)+messageBytes*int64(cap(batch.Messages)))
 		if err != nil {
 			cs.fail(ln, err)
 			continue

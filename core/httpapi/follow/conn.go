@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"ursula/core/httpapi/sse"
@@ -11,6 +12,12 @@ import (
 
 // flushAt is the number of buffered bytes at which SSE events are sent without waiting for more.
 const flushAt = 16 << 10
+
+// The capacity of the buffer of unsent events. Up to freeBuffer, it needs no reservation.
+const (
+	freeBuffer = 4 << 10
+	maxBuffer  = store.PieceBytes
+)
 
 // conn buffers the SSE events for one client, and sends them in batches. It does not close the
 // network connection itself. To end the response, it cancels the context that Server.open returned.
@@ -23,8 +30,10 @@ type conn struct {
 	tick    *time.Ticker // fires twice per Options.Heartbeat
 	expiry  *time.Timer  // nil until beginLifetime is called
 
-	out    []byte // unsent events, in a pooled buffer; nil if there are none
-	silent bool   // nothing was sent since the last tick
+	out     sse.Writer // unsent events, in a pooled buffer; that is nil if there are none
+	release func()     // releases the reservation of the buffer; nil without one
+
+	silent bool // nothing was sent since the last tick
 	broken bool
 }
 
@@ -34,6 +43,7 @@ type conn struct {
 func (s *Server) open(ctx context.Context, client *Client) (context.Context, *conn) {
 	c := &conn{Client: client, server: s, request: ctx, tick: time.NewTicker(max(s.options.Heartbeat/2, time.Millisecond))}
 	ctx, c.end = context.WithCancel(ctx)
+	c.out.Sink = c
 	c.write(sse.Later)
 	return ctx, c
 }
@@ -70,37 +80,101 @@ func (c *conn) heartbeat() {
 	c.silent = true
 }
 
-func (c *conn) write(text string) { c.out = append(c.buffer(len(text)), text...) }
+func (c *conn) write(text string) {
+	c.prepare(len(text))
+	c.out.Literal(text)
+}
 
-// buffer returns the buffer of unsent events, to which the caller will append about n bytes.
-func (c *conn) buffer(n int) []byte {
-	if c.out == nil {
-		return c.server.buffers.Get(n)
+// prepare provides a buffer for about n more bytes. It is called between events.
+//
+// The request may hold pages, so waiting for the memory of a buffer could block requests on each
+// other. Without that memory, the bytes pass through a small buffer in several writes.
+func (c *conn) prepare(n int) {
+	buffers := &c.server.buffers
+	size := buffers.Capacity(min(len(c.out.Buffer)+n, maxBuffer))
+	if size <= cap(c.out.Buffer) {
+		return
 	}
-	return c.out
-}
-
-// begin starts an SSE event in the buffer of unsent events, and returns that buffer. The caller
-// appends the event's data, about n bytes, and passes the result to conn.finish.
-func (c *conn) begin(event string, n int) []byte {
-	return append(append(append(c.buffer(n), "event: "...), event...), "\ndata:"...)
-}
-
-// appendPieces continues the event in out with the JSON messages of a page that is at its first
-// piece. It sends each piece before it loads the next, and returns the bytes that are still unsent.
-// If that fails or takes pieceWait, the connection ends inside the event, which the client
-// discards.
-func (c *conn) appendPieces(out []byte, page *store.Page) []byte {
-	for !c.broken {
-		if out = sse.AppendJSON(out, page.Parts); page.Last() {
-			return out
+	var release func()
+	if size > freeBuffer {
+		var reserved bool
+		if release, reserved = c.ReserveBuffer(size); !reserved {
+			c.flush()
+			size = freeBuffer
 		}
-		last := len(out) - 1 // kept back, because it may be the comma after the last message
-		c.broken = c.Begin(out[:last]) != nil || c.advance(page) != nil
-		out = append(out[:0], out[last])
+	}
+	larger := append(buffers.Get(size), c.out.Buffer...)
+	c.dropBuffer()
+	c.out.Buffer, c.release = larger, release
+}
+
+func (c *conn) dropBuffer() {
+	c.server.buffers.Put(c.out.Buffer)
+	if c.release != nil {
+		c.release()
+	}
+	c.out.Buffer, c.release = nil, nil
+}
+
+// errBroken ends the spills of a connection that has failed.
+var errBroken = errors.New("the connection is broken")
+
+// Spill implements sse.Sink.
+func (c *conn) Spill(p []byte) error {
+	if !c.broken && c.Begin(p) == nil {
+		return nil
+	}
+	c.broken = true
+	c.end()
+	return errBroken
+}
+
+// begin starts an SSE event. The caller writes the event's data, about n bytes, to c.out, and then
+// calls conn.finish.
+func (c *conn) begin(event string, n int) {
+	c.prepare(n + eventOverhead)
+	c.out.Literal("event: ")
+	c.out.Literal(event)
+	c.out.Literal("\ndata:")
+}
+
+// writePieces continues an event with the JSON messages of a page that is at its first piece. If
+// loading a piece fails or takes pieceWait, the connection ends inside the event, which the client
+// discards.
+func (c *conn) writePieces(page *store.Page) {
+	for !c.broken {
+		if c.out.JSON(page.Parts); page.Last() {
+			return
+		}
+		c.sendBegun()
+		c.broken = c.broken || c.advance(page) != nil
 	}
 	c.end()
-	return out
+}
+
+// sendBegun sends the buffer, which ends inside an event. It keeps the last byte, which may be the
+// comma after the last message.
+func (c *conn) sendBegun() {
+	unsent := c.out.Buffer
+	last := len(unsent) - 1
+	if c.Spill(unsent[:last]) == nil {
+		c.out.Buffer = append(unsent[:0], unsent[last])
+	}
+}
+
+// maxEscaped is the most bytes that a byte of text takes in a JSON string.
+const maxEscaped = len(`\u0000`)
+
+// writeText writes valid UTF-8 as the content of a JSON string, in parts that fit into the buffer.
+func (c *conn) writeText(text []byte) {
+	for len(text) > 0 && !c.broken {
+		c.out.Room(min(maxEscaped*len(text), sse.MinBuffer))
+		n := min(len(text), c.out.Free()/maxEscaped)
+		n -= store.UnfinishedRune(text[:n])
+		quoted := marshal(string(text[:n]))
+		c.out.Bytes(quoted[1 : len(quoted)-1])
+		text = text[n:]
+	}
 }
 
 func (c *conn) advance(page *store.Page) error {
@@ -109,31 +183,38 @@ func (c *conn) advance(page *store.Page) error {
 	return c.Advance(ctx, page)
 }
 
-func (c *conn) finish(out []byte) {
-	c.out = append(out, sse.End...)
-	if len(c.out) >= flushAt {
+func (c *conn) finish() {
+	c.out.Literal(sse.End)
+	if len(c.out.Buffer) >= flushAt {
 		c.flush()
 	}
 }
 
 // event buffers an SSE event of the given type, whose data is the JSON encoding of document.
-func (c *conn) event(event string, document any) { c.finish(appendJSON(c.begin(event, 0), document)) }
+func (c *conn) event(event string, document any) { c.encodedEvent(event, marshal(document)) }
+
+// encodedEvent buffers an SSE event of the given type, whose data is one line.
+func (c *conn) encodedEvent(event string, data []byte) {
+	c.begin(event, len(data))
+	c.out.Bytes(data)
+	c.finish()
+}
 
 func (c *conn) flush() {
-	if c.out == nil {
+	if c.out.Buffer == nil {
 		return
 	}
-	c.broken = c.broken || c.Send(c.out) != nil
+	c.broken = c.broken || c.Send(c.out.Buffer) != nil
 	if c.broken {
 		c.end()
 	}
-	c.server.buffers.Put(c.out)
-	c.out, c.silent = nil, false
+	c.dropBuffer()
+	c.silent = false
 }
 
-// appendJSON appends the JSON encoding of value to dst. The encoding contains no newline. Use
-// appendJSON only for values whose encoding cannot fail, such as strings and this package's types.
-func appendJSON(dst []byte, value any) []byte {
+// marshal returns the JSON encoding of value, which contains no newline. Use it only for values
+// whose encoding cannot fail, such as strings and this package's types.
+func marshal(value any) []byte {
 	text, _ := json.Marshal(value) // strings, numbers and booleans never fail
-	return append(dst, text...)
+	return text
 }

@@ -1,8 +1,6 @@
 package follow
 
 import (
-	"bytes"
-	"encoding/base64"
 	"unicode/utf8"
 
 	"ursula/core/httpapi/sse"
@@ -121,7 +119,7 @@ func (c *cursor) takePage(page *store.Page, data []byte) part {
 	p.data = data[:len(data)-held]
 	c.offsets = page.Offsets
 	if c.offsets {
-		p.data = page.WithOffsets(nil, data, page.From)
+		p.data = page.WithOffsets(make([]byte, 0, stream.SizeWithOffsets(data)), data, page.From)
 	}
 	c.From, c.Now, c.Earliest = info.At(page.Next-uint64(held)), false, false
 	return p
@@ -132,38 +130,56 @@ const eventOverhead = 160
 
 const beginMessages = `,"messages":[`
 
-// endMessages replaces the comma after the last message with the end of the array.
-func endMessages(out []byte) []byte { return append(bytes.TrimSuffix(out, []byte{','}), ']') }
-
 // send adds an SSE data event with p to the connection's buffer. The cursor must already have been
 // advanced past p.
 func (c *cursor) send(to *conn, p part) {
-	size := len(p.data) * 3 / 2
+	size := len(p.data)
 	if p.pieces != nil {
 		size = int(p.pieces.Size())
+	} else if c.encoding != sse.JSON {
+		size += size / 2
 	}
-	out := to.begin("data", len(c.Name)+size+eventOverhead)
-	out = appendJSON(append(out, `{"stream_id":`...), c.Name.Path())
-	out = append(c.From.AppendTo(append(out, `,"next_offset":"`...)), '"')
-	if p.contentType != "" {
-		out = appendJSON(append(out, `,"content_type":`...), p.contentType)
-	}
-	if p.upToDate {
-		out = append(out, `,"up_to_date":true`...)
-	}
-	if p.closed {
-		out = append(out, `,"closed":true`...)
-	}
+	to.begin("data", len(c.Name)+size)
+	out := &to.out
+	c.describe(out, p)
 	switch {
 	case p.pieces != nil:
-		out = endMessages(to.appendPieces(append(out, beginMessages...), p.pieces))
+		out.Literal(beginMessages)
+		to.writePieces(p.pieces)
+		out.EndArray()
 	case len(p.data) == 0:
 	case c.encoding == sse.JSON:
-		out = endMessages(sse.AppendJSON(append(out, beginMessages...), [][]byte{p.data}))
+		out.Literal(beginMessages)
+		out.JSON([][]byte{p.data})
+		out.EndArray()
 	case c.encoding == sse.Text && utf8.Valid(p.data):
-		out = appendJSON(append(out, `,"text":`...), string(p.data))
+		out.Literal(`,"text":"`)
+		to.writeText(p.data)
+		out.Literal(`"`)
 	default:
-		out = append(base64.StdEncoding.AppendEncode(append(out, `,"base64":"`...), p.data), '"')
+		out.Literal(`,"base64":"`)
+		out.Base64([][]byte{p.data})
+		out.Literal(`"`)
 	}
-	to.finish(append(out, '}'))
+	out.Literal("}")
+	to.finish()
+}
+
+// describe writes the members of a data event that precede the data.
+func (c *cursor) describe(out *sse.Writer, p part) {
+	const maxOffset = 64 // bytes of the member next_offset
+	out.Literal(`{"stream_id":`)
+	out.Bytes(marshal(c.Name.Path()))
+	out.Room(maxOffset)
+	out.Buffer = append(c.From.AppendTo(append(out.Buffer, `,"next_offset":"`...)), '"')
+	if p.contentType != "" {
+		out.Literal(`,"content_type":`)
+		out.Bytes(marshal(p.contentType))
+	}
+	if p.upToDate {
+		out.Literal(`,"up_to_date":true`)
+	}
+	if p.closed {
+		out.Literal(`,"closed":true`)
+	}
 }

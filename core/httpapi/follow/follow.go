@@ -99,6 +99,9 @@ type Client struct {
 	// Reserve charges the client for the given number of bytes of memory, until release is called.
 	// It is for memory that Load does not cover, such as a listing that waits to be sent.
 	Reserve func(ctx context.Context, bytes int64) (release func(), err error)
+	// ReserveBuffer is like Reserve, for a buffer that is passed to Send or Begin. It does not
+	// wait, and returns false if the memory is not free.
+	ReserveBuffer func(size int) (release func(), ok bool)
 	// MayRead returns nil if the client may read the stream now, and otherwise the error that a GET
 	// of the stream would get.
 	MayRead func(stream.Name) error

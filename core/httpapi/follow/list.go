@@ -296,7 +296,7 @@ func (l *List) takeChanges(ctx context.Context) {
 			}
 			l.reread(c, &l.reads.changed)
 		case l.mayRead(c):
-			l.deliver(c, c.takeChange(e), false)
+			l.deliverChange(c, e)
 		}
 	}
 	for _, c := range flagged {
@@ -306,6 +306,22 @@ func (l *List) takeChanges(ctx context.Context) {
 	if gap {
 		l.readAll()
 	}
+}
+
+// deliverChange sends a change that begins at the client's offset. The inbox has reserved its data,
+// but not a copy with offsets. Without free memory for that copy, a read delivers the change.
+func (l *List) deliverChange(c *cursor, e *stream.Event) {
+	if c.offsets {
+		if size := stream.SizeWithOffsets(e.Data); size > freeBuffer {
+			release, reserved := l.conn.ReserveBuffer(size)
+			if !reserved {
+				l.reread(c, &l.reads.changed)
+				return
+			}
+			defer release()
+		}
+	}
+	l.deliver(c, c.takeChange(e), false)
 }
 
 func (l *List) readAll() {

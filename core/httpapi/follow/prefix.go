@@ -295,7 +295,7 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 			p.conn.end()
 			break
 		}
-		p.conn.finish(append(p.conn.begin("stream", len(text)), text...))
+		p.conn.encodedEvent("stream", text)
 	}
 	return ctx.Err() == nil
 }

@@ -7,8 +7,6 @@
 package sse
 
 import (
-	"bytes"
-	"encoding/base64"
 	"strconv"
 	"strings"
 
@@ -46,35 +44,15 @@ const (
 // and must be the stream offset after those bytes. With the JSON encoding, the bytes must be one or
 // more whole messages, each followed by ",\n".
 func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offset) []byte {
-	dst = AppendBegin(dst, next)
-	switch encoding {
-	case JSON:
-		dst = AppendJSON(append(dst, '['), parts)
-		dst = append(bytes.TrimSuffix(dst, []byte{','}), ']')
-	case Base64:
-		dst = appendBase64(dst, parts)
-	default:
-		dst = appendText(dst, parts)
-	}
-	return append(dst, End...)
+	w := Writer{Buffer: dst}
+	w.Data(encoding, parts, next)
+	return w.Buffer
 }
 
 // AppendBegin appends the start of a data event to dst. The event's id is the given offset, which
 // must be the offset after its data.
 func AppendBegin(dst []byte, next stream.Offset) []byte {
 	return append(appendID(dst, next, "\n"), dataEvent+field...)
-}
-
-// AppendJSON appends the bytes of JSON messages to dst, and leaves out the newline that is stored
-// after each message. A newline would end the SSE data line. The caller supplies the brackets of
-// the JSON array.
-func AppendJSON(dst []byte, parts [][]byte) []byte {
-	for _, part := range parts {
-		for line := range bytes.SplitSeq(part, []byte{'\n'}) {
-			dst = append(dst, line...)
-		}
-	}
-	return dst
 }
 
 // End ends every event.
@@ -119,81 +97,6 @@ func AppendControl(dst []byte, c Control) []byte {
 		dst = append(dst, `,"streamClosed":true`...)
 	}
 	return append(dst, "}\n\n"...)
-}
-
-// appendText appends an SSE data line for each line of text. SSE clients strip one space after
-// "data:". So if a line begins with a space, appendText adds a second space for the client to
-// strip.
-func appendText(dst []byte, parts [][]byte) []byte {
-	fresh, afterCR := true, false
-	for _, part := range parts {
-		if afterCR && len(part) > 0 && part[0] == '\n' {
-			part = part[1:]
-			afterCR = false
-		}
-		for len(part) > 0 {
-			line, rest, end := cutLine(part)
-			if fresh && len(line) > 0 && line[0] == ' ' {
-				dst = append(dst, ' ')
-			}
-			dst = append(dst, line...)
-			fresh = end != lineOpen
-			if fresh {
-				dst = append(dst, "\n"+field...)
-			}
-			afterCR = end == lineCR
-			part = rest
-		}
-	}
-	return dst
-}
-
-type lineEnd uint8
-
-const (
-	lineOpen lineEnd = iota // the text ends within the line
-	lineDone                // ended by \n, \r\n, or \r before another byte
-	lineCR                  // ended by \r as the last byte; a \n may follow
-)
-
-// cutLine splits text into its first line and the rest, and reports how the line ends. text must
-// not be empty.
-func cutLine(text []byte) (line, rest []byte, end lineEnd) {
-	line, rest, found := bytes.Cut(text, []byte{'\n'})
-	cr := bytes.IndexByte(line, '\r')
-	switch {
-	case cr < 0 && !found:
-		return line, nil, lineOpen
-	case cr < 0:
-		return line, rest, lineDone
-	case cr == len(text)-1:
-		return line[:cr], nil, lineCR
-	case cr == len(line)-1:
-		return line[:cr], rest, lineDone
-	}
-	return line[:cr], text[cr+1:], lineDone
-}
-
-// appendBase64 encodes parts as one text. Base64 encodes groups of three bytes, so leftover bytes
-// at the end of one part are carried over to the next.
-func appendBase64(dst []byte, parts [][]byte) []byte {
-	var carry [3]byte
-	held := 0
-	for _, part := range parts {
-		if held > 0 {
-			n := copy(carry[held:], part)
-			held += n
-			part = part[n:]
-			if held < len(carry) {
-				continue
-			}
-			dst = base64.StdEncoding.AppendEncode(dst, carry[:])
-		}
-		whole := len(part) - len(part)%len(carry)
-		dst = base64.StdEncoding.AppendEncode(dst, part[:whole])
-		held = copy(carry[:], part[whole:])
-	}
-	return base64.StdEncoding.AppendEncode(dst, carry[:held])
 }
 
 // These constants are SSE retry fields. When a connection ends, a browser's EventSource waits for

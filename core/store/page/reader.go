@@ -59,9 +59,7 @@ func (r *Reader) Piece(ctx context.Context, of Range) (store.Piece, error) {
 	return result, err
 }
 
-// maxEnds limits the record ends of a piece. For tiny records, the ends take many times more memory
-// than the data.
-const maxEnds = 4096
+const maxEnds = store.MaxPieceEnds
 
 // limitRecords truncates a piece, which starts at position from, to maxEnds records.
 func limitRecords(p *store.Piece, from uint64) {
