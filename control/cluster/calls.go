@@ -125,7 +125,7 @@ var errPrivateMetadata = errors.New("edges may read the map of slots only")
 
 // serveMetadata gives edges only the listed keys, because the admin secret is shared metadata too.
 func serveMetadata(mux rpc.Mux, next func(context.Context, string, uint64) ([]byte, uint64, error), edgeKeys []string) {
-	edgeKeys = append([]string{routing.RecordKey, buckets.ChangedKey}, edgeKeys...)
+	edgeKeys = append([]string{routing.RecordKey, namespace.ChangedKey}, edgeKeys...)
 	metadataCall.Handle(mux, func(ctx context.Context, from string, r metadataRequest) (a metadataAnswer, err error) {
 		if transport.IsEdge(from) && !slices.Contains(edgeKeys, r.Key) {
 			return a, errPrivateMetadata

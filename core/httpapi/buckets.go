@@ -30,7 +30,7 @@ type Buckets interface {
 	Get(ctx context.Context, bucket string) (namespace.Bucket, error)
 	Delete(ctx context.Context, bucket string) error
 	// List returns the buckets whose names begin with a prefix, in order.
-	List(ctx context.Context, prefix string) ([]namespace.Bucket, error)
+	List(ctx context.Context, prefix, after string, limit int) ([]namespace.Bucket, error)
 	Usage(ctx context.Context, bucket string) (stream.BucketUsage, error)
 	// Streams lists the streams whose names begin with the given prefix and sort after the given
 	// name, in name order. It returns at most limit streams, and reports whether there are more.
@@ -143,20 +143,17 @@ type bucketList struct {
 // listBuckets serves the list of all buckets that clients have created.
 func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
 	return h.auth.grantedList(w, r, access.Manage, "*", func(w http.ResponseWriter, q listQuery) error {
-		// All buckets are read, whatever the limit.
+		// A node of an earlier release sends all buckets, whatever the limit.
 		return h.lists.serve(w, r, q.client, maxListed*listedBytes, func() (any, error) {
-			all, err := h.buckets.List(r.Context(), q.prefix)
-			return pageOfBuckets(all, q), err
+			found, err := h.buckets.List(r.Context(), q.prefix, q.after, q.limit+1)
+			return pageOfBuckets(found, q), err
 		})
 	})
 }
 
-func pageOfBuckets(all []namespace.Bucket, q listQuery) bucketList {
+func pageOfBuckets(found []namespace.Bucket, q listQuery) bucketList {
 	list := bucketList{Buckets: []bucketDocument{}}
-	for _, b := range all {
-		if b.Name <= q.after {
-			continue
-		}
+	for _, b := range found {
 		list.More = len(list.Buckets) == q.limit
 		if list.More {
 			break

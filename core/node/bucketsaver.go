@@ -6,8 +6,8 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
-	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
@@ -39,7 +39,7 @@ func (s *bucketSaver) unsaved() *coldGroup {
 		return nil
 	}
 	var changed uint64
-	c.g.View(func(m *stream.Machine) { _, changed = m.Metadata(buckets.ChangedKey) })
+	c.g.View(func(m *stream.Machine) { _, changed = m.Metadata(namespace.ChangedKey) })
 	if changed <= c.cutMetadata.Load() {
 		return nil
 	}

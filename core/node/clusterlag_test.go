@@ -138,7 +138,7 @@ func TestAFollowerThatLagsGivesNoOldExpiry(t *testing.T) {
 		if !knows(followers[0], "docs/a") {
 			t.Fatal("the follower knows of the deletion already, so nothing is proved")
 		}
-		followers[0].policy.Adopt(map[string]namespace.Bucket{"docs": {Settings: namespace.Settings{TTL: 5}}})
+		followers[0].policy.Adopt(namespace.Bucket{Name: "docs", Settings: namespace.Settings{TTL: 5}})
 		for _, name := range []stream.Name{"docs/a", "docs/a/b"} { // both are in one group
 			if r, err := followers[0].Create(t.Context(), creation(name, octets)); err != nil || !r.Created || r.Info.Expiry.TTL != 3600 {
 				t.Errorf("%+v, %v", r.Info, err)

@@ -35,6 +35,7 @@ import (
 	"ursula/core/routing"
 	"ursula/core/store"
 	"ursula/core/store/configured"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )
@@ -294,7 +295,7 @@ func (n *Node) wireBuckets() {
 	policy := buckets.PolicyOptions{Groups: n.groups, Service: n.Buckets}
 	local := buckets.Local{Groups: n.groups}
 	if c := o.Cluster; c != nil {
-		policy.Changes, policy.Edge, policy.Peers, policy.Count = n.ClusterMetadata(buckets.ChangedKey), c.Buckets != nil, c.Peers, c.Count
+		policy.Changes, policy.Edge, policy.Peers, policy.Count = n.ClusterMetadata(namespace.ChangedKey), c.Buckets != nil, c.Peers, c.Count
 		local.Configurable, n.buckets = c.Configurable, c.Buckets
 		if n.directory != nil {
 			policy.Recorded = n.directory.FeatureVersion

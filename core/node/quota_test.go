@@ -134,7 +134,7 @@ func TestExpiryAndRetentionSettingsHoldInEachBucket(t *testing.T) {
 		if info, err := n.Head(t.Context(), name("a")); err != nil || info.First != 900 {
 			t.Errorf("the stream begins at %d: %v", info.First, err)
 		}
-		if all, err := n.Buckets().List(t.Context(), ""); err != nil || len(all) != 1 || all[0].Name != "docs" {
+		if all, err := n.Buckets().List(t.Context(), "", "", 10); err != nil || len(all) != 1 || all[0].Name != "docs" {
 			t.Errorf("the buckets are %+v: %v", all, err)
 		}
 		if err := n.Buckets().Delete(t.Context(), stream.DefaultBucket); !errors.Is(err, namespace.ErrBuiltIn) {
@@ -215,8 +215,8 @@ func (unreachableBuckets) Get(context.Context, string) (namespace.Bucket, error)
 	return namespace.Bucket{}, store.ErrUnavailable
 }
 
-func (unreachableBuckets) Refresh(context.Context, map[string]namespace.Bucket) (map[string]namespace.Bucket, error) {
-	return nil, store.ErrUnavailable
+func (unreachableBuckets) Refresh(context.Context, stream.MetadataStamp) (namespace.Changes, error) {
+	return namespace.Changes{}, store.ErrUnavailable
 }
 
 func TestTheBuiltInBucketNeedsGroup0OnlyOnceItHasHadSettings(t *testing.T) {

@@ -83,7 +83,7 @@ func TestALeaderThatHasNotHeardOfABucketAppliesItsTTL(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		c.createDocs(namespace.Settings{TTL: 3600})
 		leader, _ := c.leads("docs/a")
-		leader.policy.Adopt(map[string]namespace.Bucket{})
+		leader.policy.Adopt()
 		wantTTL(t, leader.Node, "docs/a/b", 3600)
 	})
 }

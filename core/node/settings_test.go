@@ -57,8 +57,8 @@ func TestAStreamGetsNoExpiryOfADeletedBucket(t *testing.T) {
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{TTL: 60}); err != nil {
 			t.Fatal(err)
 		}
-		old, err := n.Buckets().Refresh(t.Context(), nil)
-		if err != nil || old["docs"].Settings.TTL != 60 {
+		old, err := n.Buckets().Refresh(t.Context(), stream.MetadataStamp{})
+		if err != nil || old.Buckets[0].Settings.TTL != 60 {
 			t.Fatal(old, err)
 		}
 		if err := n.Buckets().Delete(t.Context(), "docs"); err != nil {
@@ -67,7 +67,7 @@ func TestAStreamGetsNoExpiryOfADeletedBucket(t *testing.T) {
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{}); err != nil {
 			t.Fatal(err)
 		}
-		n.policy.Adopt(old)
+		n.policy.Adopt(old.Buckets...)
 		if r, err := n.Create(t.Context(), creation("docs/a", octets)); err != nil || r.Info.Expiry != stream.Forever() {
 			t.Errorf("%+v, %v", r.Info, err)
 		}

@@ -20,6 +20,7 @@ type local struct {
 	metadata      int64 // sum of MetadataMemory
 	metadataBytes int64 // sum of storedMetadata
 	outbox        int64 // sum of releaseMemory
+	metadataLog   metadataLog
 	pins          map[uint64]*pin
 	media         mediaTypes
 	lastTicket    uint64

@@ -242,7 +242,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	case OpSweep:
 		return m.sweep(c.Objects), events
 	case OpMetadata:
-		return m.setMetadata(c.Metadata), events
+		return m.setMetadata(c.Metadata, c.Now), events
 	case OpAttributes:
 		return m.setAttributes(c, events)
 	case OpTransaction:

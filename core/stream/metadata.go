@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"fmt"
+	"sort"
 	"strings"
 )
 
@@ -55,7 +56,7 @@ func inEachGroup(key string) bool {
 
 // setMetadata applies OpMetadata, an atomic compare-and-set. If every entry in b.Checks has the
 // expected version, it makes all changes in b.Sets. Otherwise it makes none.
-func (m *Machine) setMetadata(b *MetadataBatch) Result {
+func (m *Machine) setMetadata(b *MetadataBatch, now int64) Result {
 	for _, check := range b.Checks {
 		if r, _ := tree(&m.metadata).Get(check.Key); r.version != check.Version {
 			return Result{Err: fmt.Errorf("%w: %q is at %d, not %d",
@@ -64,6 +65,7 @@ func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	}
 	m.lastVersion++
 	for _, set := range b.Sets {
+		m.local.metadataLog.add(MetadataStamp{Version: m.lastVersion, Time: now}, set.Key)
 		if old, found := tree(&m.metadata).Get(set.Key); found {
 			m.local.countEntry(set.Key, old.value, -1)
 		}
@@ -91,7 +93,28 @@ func (m *Machine) MetadataVersion() uint64 { return m.lastVersion }
 // EachMetadata calls fn with the metadata entries whose keys begin with prefix, in order,
 // until fn returns false.
 func (m *Machine) EachMetadata(prefix string, fn func(key string, value []byte, version uint64) bool) {
-	tree(&m.metadata).Ascend(prefix, func(key string, r metadataEntry) bool {
+	m.eachMetadataFrom(prefix, prefix, fn)
+}
+
+// EachMetadataAfter is EachMetadata for the keys that are greater than after.
+func (m *Machine) EachMetadataAfter(prefix, after string, fn func(key string, value []byte, version uint64) bool) {
+	m.eachMetadataFrom(prefix, max(prefix, after+"\x00"), fn)
+}
+
+func (m *Machine) eachMetadataFrom(prefix, first string, fn func(key string, value []byte, version uint64) bool) {
+	tree(&m.metadata).Ascend(first, func(key string, r metadataEntry) bool {
 		return strings.HasPrefix(key, prefix) && fn(key, r.value, r.version)
 	})
+}
+
+// CountMetadata returns the number of metadata entries whose keys begin with prefix, without
+// visiting them.
+func (m *Machine) CountMetadata(prefix string) int {
+	entries := tree(&m.metadata)
+	keyAt := func(i int) string {
+		key, _, _ := entries.GetAt(i)
+		return key
+	}
+	first := sort.Search(entries.Len(), func(i int) bool { return keyAt(i) >= prefix })
+	return sort.Search(entries.Len()-first, func(i int) bool { return !strings.HasPrefix(keyAt(first+i), prefix) })
 }

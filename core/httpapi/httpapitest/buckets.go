@@ -74,19 +74,28 @@ func (r registry) Entry(_ context.Context, key string) (namespace.Entry, error) 
 	return namespace.Entry{Key: key, Value: value, Version: version}, nil
 }
 
-func (r registry) Entries(_ context.Context, prefix string) (all []namespace.Entry, err error) {
+func (r registry) Entries(_ context.Context, q namespace.Query) (all namespace.Listing, err error) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
-	r.store.machine.EachMetadata(prefix, func(key string, value []byte, version uint64) bool {
-		all = append(all, namespace.Entry{Key: key, Value: value, Version: version})
+	r.store.machine.EachMetadata(q.Prefix, func(key string, value []byte, version uint64) bool {
+		all.Entries = append(all.Entries, namespace.Entry{Key: key, Value: value, Version: version})
 		return true
 	})
 	return all, nil
 }
 
-func (r registry) Replace(ctx context.Context, key string, version uint64, value []byte) error {
+func (r registry) Count(_ context.Context, prefix string) (int, error) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	return r.store.machine.CountMetadata(prefix), nil
+}
+
+func (r registry) Replace(
+	ctx context.Context, key string, version uint64, value []byte, further ...stream.MetadataCheck,
+) error {
 	_, err := r.Apply(ctx, stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
-		Checks: []stream.MetadataCheck{{Key: key, Version: version}}, Sets: []stream.MetadataSet{{Key: key, Value: value}},
+		Checks: append([]stream.MetadataCheck{{Key: key, Version: version}}, further...),
+		Sets:   []stream.MetadataSet{{Key: key, Value: value}, {Key: namespace.ChangedKey, Value: []byte("changed")}},
 	}})
 	return err
 }

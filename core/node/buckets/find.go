@@ -12,8 +12,8 @@ import (
 // Cached is like Of, but reports false if the result may lack a setting of feature.Applications,
 // because the node has just started or has not learned of the bucket yet.
 func (p *Policy) Cached(bucket string) (namespace.Settings, bool) {
-	known := p.known.Load()
-	return known.buckets[bucket].Settings, known.has(bucket) || !p.mayHaveApplications()
+	b, known := p.known.get(bucket)
+	return b.Settings, known || !p.mayHaveApplications()
 }
 
 // mayHaveApplications reports whether the cluster may have reached feature.Applications. The member
@@ -42,13 +42,12 @@ func (p *Policy) Find(ctx context.Context, name stream.Name) (namespace.Settings
 // Reading returns the namespace.Reading of all buckets by name, or nil if the settings have not
 // been read yet.
 func (p *Policy) Reading() map[string]uint8 {
-	known := p.known.Load().buckets
-	if known == nil {
+	if !p.known.loaded.Load() {
 		return nil
 	}
 	all := map[string]uint8{stream.DefaultBucket: 0}
-	for name, b := range known {
-		all[name] = uint8(b.Settings.Reading())
+	for b := range p.known.all() {
+		all[b.Name] = uint8(b.Settings.Reading())
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/node/replica"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
@@ -97,16 +98,14 @@ func (f *Folder) Run(ctx context.Context) {
 	defer workers.Wait()
 	workers.Go(func() { f.work(ctx, f.quick) })
 	workers.Go(func() { f.work(ctx, f.slow) })
-	for known := (*settings)(nil); ctx.Err() == nil; {
-		if now := f.o.Policy.known.Load(); now != known {
-			known = now
-			l.adopt(known)
+	for seen := (*revision)(nil); ctx.Err() == nil; {
+		if now := f.o.Policy.known.latest.Load(); now != seen {
+			seen = now
+			l.adopt(f.o.Policy.known)
 		}
 		if len(l.buckets) == 0 {
-			select {
-			case <-ctx.Done():
-			case <-known.replaced:
-			}
+			seen.await(ctx, func(s namespace.Settings) bool { return bool(s.CompactState) })
+			seen = nil // so that it is not kept during the wait
 			continue
 		}
 		l.round(ctx)
@@ -114,18 +113,18 @@ func (f *Folder) Run(ctx context.Context) {
 	}
 }
 
-func (l *foldLoop) adopt(known *settings) {
+func (l *foldLoop) adopt(known *cache) {
 	for name := range l.buckets {
-		if _, exists := known.buckets[name]; !exists && name != stream.DefaultBucket {
+		if !known.has(name) && name != stream.DefaultBucket {
 			delete(l.buckets, name)
 		} else {
 			l.buckets[name] = false
 		}
 	}
 	active := false
-	for name, b := range known.buckets {
+	for b := range known.all() {
 		if b.Settings.CompactState {
-			l.buckets[name], active = true, true
+			l.buckets[b.Name], active = true, true
 		}
 	}
 	if active {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Record is the metadata entry ChangedKey.
+// Record is the metadata entry namespace.ChangedKey.
 type Record interface {
 	// Next waits until the entry has a later version than the given one. It fails only when ctx
 	// ends.
@@ -48,38 +47,29 @@ type Policy struct {
 	// refreshing is a semaphore that serializes refreshes, so that old settings never replace newer
 	// ones.
 	refreshing chan struct{}
-	known      atomic.Pointer[settings]
+	known      *cache
 	// confirmed is when the last successful refresh began; nil before the first.
 	confirmed atomic.Pointer[time.Time]
 	// totals is the usage in all groups at the last count; nil before the first.
 	totals atomic.Pointer[map[string]namespace.Used]
 }
 
-// settings is immutable.
-type settings struct {
-	buckets  map[string]namespace.Bucket // nil until they were read
-	replaced chan struct{}               // closed when there are newer ones
-}
-
-// has reports whether a bucket's settings are known. The built-in bucket has an entry only once it
-// has settings.
-func (s *settings) has(bucket string) bool {
-	_, ok := s.buckets[bucket]
-	return ok || bucket == stream.DefaultBucket && s.buckets != nil
-}
-
 // NewPolicy returns a Policy that knows no settings yet.
 func NewPolicy(o PolicyOptions) *Policy {
-	p := &Policy{o: o, refreshing: make(chan struct{}, 1)}
-	p.known.Store(&settings{replaced: make(chan struct{})})
-	return p
+	return &Policy{o: o, refreshing: make(chan struct{}, 1), known: newCache()}
 }
 
 // Of returns the settings of a bucket.
-func (p *Policy) Of(bucket string) namespace.Settings { return p.known.Load().buckets[bucket].Settings }
+func (p *Policy) Of(bucket string) namespace.Settings {
+	b, _ := p.known.get(bucket)
+	return b.Settings
+}
 
 // Created returns when a bucket was created, or 0 if it is unknown.
-func (p *Policy) Created(bucket string) int64 { return p.known.Load().buckets[bucket].Created }
+func (p *Policy) Created(bucket string) int64 {
+	b, _ := p.known.get(bucket)
+	return b.Created
+}
 
 // IsPublic reports whether the streams of a bucket can be read without a credential.
 func (p *Policy) IsPublic(bucket string) bool { return bool(p.Of(bucket).PublicRead) }
@@ -92,29 +82,27 @@ func (p *Policy) Used(bucket string) namespace.Used {
 	return namespace.Used{}
 }
 
-// refresh reads the settings of all buckets.
-func (p *Policy) refresh(ctx context.Context) error {
+// refresh brings the settings of all buckets up to date, and returns how many buckets it has read.
+func (p *Policy) refresh(ctx context.Context) (read int, err error) {
 	select {
 	case p.refreshing <- struct{}{}:
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return 0, context.Cause(ctx)
 	}
 	defer func() { <-p.refreshing }()
-	before, asked := p.known.Load(), time.Now()
-	now, err := p.o.Service().Refresh(ctx, before.buckets)
+	stamp, asked := p.known.currentStamp(), time.Now()
+	changes, err := p.o.Service().Refresh(ctx, stamp)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	if before.buckets == nil || !maps.Equal(before.buckets, now) {
-		p.Adopt(now)
-	}
+	p.known.update(stamp, changes)
 	p.confirmed.Store(&asked)
-	return nil
+	return len(changes.Buckets), nil
 }
 
 // Adopt replaces the cached settings of all buckets until the next refresh.
-func (p *Policy) Adopt(all map[string]namespace.Bucket) {
-	close(p.known.Swap(&settings{buckets: all, replaced: make(chan struct{})}).replaced)
+func (p *Policy) Adopt(all ...namespace.Bucket) {
+	p.known.update(stream.MetadataStamp{}, namespace.Changes{Buckets: all})
 }
 
 const retryPause = 250 * time.Millisecond
@@ -126,26 +114,27 @@ const pausePerBucket = 100 * time.Microsecond
 // Follow reads the settings, and keeps them up to date until ctx ends.
 func (p *Policy) Follow(ctx context.Context) {
 	for known := uint64(0); ctx.Err() == nil; {
-		if err := p.refresh(ctx); err != nil {
+		read, err := p.refresh(ctx)
+		if err != nil {
 			_ = backoff.Sleep(ctx, retryPause)
 			continue
 		}
 		known = p.awaitChange(ctx, known)
-		if p.o.Edge { // a member lists all buckets for each edge
-			_ = backoff.Sleep(ctx, time.Duration(len(p.known.Load().buckets))*pausePerBucket)
+		if p.o.Edge { // a member of an earlier release lists all buckets for each edge
+			_ = backoff.Sleep(ctx, time.Duration(read)*pausePerBucket)
 		}
 	}
 }
 
-// awaitChange waits until ChangedKey has a later version than known, and returns that. A standalone
-// node makes all changes itself, but does not learn of those whose outcome was unknown.
+// awaitChange waits until namespace.ChangedKey has a later version than known, and returns that. A
+// standalone node makes all changes itself, but does not learn of those whose outcome was unknown.
 func (p *Policy) awaitChange(ctx context.Context, known uint64) (version uint64) {
 	if p.o.Changes != nil {
 		_, version, _ = p.o.Changes.Next(ctx, known)
 		return version
 	}
 	for ctx.Err() == nil {
-		_, version, changed := p.o.Groups.Get(replica.MetadataGroup).Engine.Replica().WatchMetadata(ChangedKey)
+		_, version, changed := p.o.Groups.Get(replica.MetadataGroup).Engine.Replica().WatchMetadata(namespace.ChangedKey)
 		if version > known {
 			return version
 		}
@@ -175,7 +164,7 @@ func (p *Policy) MayBeStale() bool {
 func (p *Policy) Confirm(ctx context.Context) {
 	public := func(s namespace.Settings) bool { return bool(s.PublicRead) }
 	p.repeat(ctx, confirmEvery, public, func(map[string]namespace.Settings) {
-		_ = p.refresh(ctx) // the next round tries again
+		_, _ = p.refresh(ctx) // the next round tries again
 	})
 }
 
@@ -214,7 +203,7 @@ func confirm(ctx context.Context, g *replica.Group, mayWait bool) error {
 // may lack them if it has just started, or has not heard of a new bucket, whose creation fence an
 // earlier leader may have lifted.
 func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) error {
-	lacks := c.Op == stream.OpBucket && c.Fence == stream.FenceOpen || c.Op == stream.OpCreate && !p.known.Load().has(c.Name.Bucket())
+	lacks := c.Op == stream.OpBucket && c.Fence == stream.FenceOpen || c.Op == stream.OpCreate && !p.known.has(c.Name.Bucket())
 	if !lacks {
 		return nil
 	}
@@ -227,13 +216,14 @@ func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Comman
 		}
 	}
 	b, err := p.o.Service().Get(ctx, cmp.Or(c.Bucket, c.Name.Bucket()))
-	if errors.Is(err, stream.ErrNoBucket) || err == nil && b.Settings == p.Of(b.Name) && p.known.Load().buckets != nil {
+	if errors.Is(err, stream.ErrNoBucket) || err == nil && b.Settings == p.Of(b.Name) && p.known.loaded.Load() {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return p.refresh(ctx)
+	_, err = p.refresh(ctx)
+	return err
 }
 
 // builtInConfigured reports whether the built-in bucket may have settings. It does not need
@@ -348,18 +338,15 @@ func (p *Policy) repeat(
 	ctx context.Context, every time.Duration, kind func(namespace.Settings) bool, do func(map[string]namespace.Settings),
 ) {
 	for ctx.Err() == nil {
-		known := p.known.Load()
+		seen := p.known.latest.Load()
 		found := make(map[string]namespace.Settings)
-		for name, b := range known.buckets {
+		for b := range p.known.all() {
 			if kind(b.Settings) {
-				found[name] = b.Settings
+				found[b.Name] = b.Settings
 			}
 		}
 		if len(found) == 0 {
-			select {
-			case <-ctx.Done():
-			case <-known.replaced:
-			}
+			seen.await(ctx, kind)
 			continue
 		}
 		next := time.After(every + time.Duration(len(found))*pausePerBucket)

@@ -14,6 +14,7 @@ import (
 	"ursula/core/routing"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
+	"ursula/core/stream"
 )
 
 // member is the only member that an edge reaches. It never reports a change of the settings.
@@ -36,10 +37,10 @@ func (m *member) Get(_ context.Context, name string) (namespace.Bucket, error) {
 	return namespace.Bucket{Name: name, Settings: namespace.Settings{PublicRead: namespace.Switch(!m.private.Load())}}, nil
 }
 
-func (m *member) Refresh(ctx context.Context, _ map[string]namespace.Bucket) (map[string]namespace.Bucket, error) {
+func (m *member) Refresh(ctx context.Context, _ stream.MetadataStamp) (namespace.Changes, error) {
 	b, err := m.Get(ctx, "docs")
 	_ = backoff.Sleep(ctx, time.Duration(m.delay.Load()))
-	return map[string]namespace.Bucket{b.Name: b}, err
+	return namespace.Changes{Buckets: []namespace.Bucket{b}}, err
 }
 
 // startEdge returns the policy of an edge that has trusted the public bucket of m for a minute.

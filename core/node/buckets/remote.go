@@ -1,10 +1,12 @@
 package buckets
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -37,7 +39,7 @@ const (
 // request is the payload of a call, in JSON (docs/internals/formats/forward.md).
 type request struct {
 	Operation operation          `json:"operation"`
-	Bucket    string             `json:"bucket,omitempty"`
+	Bucket    string             `json:"bucket,omitempty"`  // list begins after it
 	Settings  namespace.Settings `json:"settings,omitzero"` // settings of a new bucket
 	Patch     json.RawMessage    `json:"patch,omitempty"`   // changes to the settings
 	// Stream is the stream to open, or after which streams are listed.
@@ -45,6 +47,8 @@ type request struct {
 	Prefix    string           `json:"prefix,omitempty"`
 	Limit     int              `json:"limit,omitempty"`
 	Selection stream.Selection `json:"selection,omitempty"`
+	// ChangedAfter makes list a Service.Refresh. Releases up to 0.9 ignore it.
+	ChangedAfter *stream.MetadataStamp `json:"changed_after,omitempty"`
 }
 
 // answer is the response to a call, in JSON.
@@ -54,6 +58,11 @@ type answer struct {
 	Usage   *stream.BucketUsage `json:"usage,omitempty"`
 	Streams []stream.Info       `json:"streams,omitempty"`
 	More    bool                `json:"more,omitempty"`
+
+	// Stamp confirms request.ChangedAfter. These fields are those of namespace.Changes.
+	Stamp   *stream.MetadataStamp `json:"stamp,omitempty"`
+	Partial bool                  `json:"partial,omitempty"`
+	Deleted []string              `json:"deleted,omitempty"`
 }
 
 // bucket is the part of a bucket's metadata entry that edges may see.
@@ -111,7 +120,13 @@ func (r *request) execute(ctx context.Context, b Service) (a answer, err error) 
 	case remove:
 		err = b.Delete(ctx, r.Bucket)
 	case list:
-		found, err = b.List(ctx, r.Prefix)
+		if r.ChangedAfter == nil {
+			found, err = b.List(ctx, r.Prefix, r.Bucket, cmp.Or(max(r.Limit, 0), math.MaxInt32))
+			break
+		}
+		var changes namespace.Changes
+		changes, err = b.Refresh(ctx, *r.ChangedAfter)
+		found, a.Stamp, a.Partial, a.Deleted = changes.Buckets, &changes.Stamp, changes.Partial, changes.Deleted
 	case open:
 		err = b.Open(ctx, r.Stream)
 	case usage:
@@ -240,38 +255,46 @@ func (c *Client) Delete(ctx context.Context, bucket string) error {
 }
 
 // List implements Service. It returns what Get does.
-func (c *Client) List(ctx context.Context, prefix string) ([]namespace.Bucket, error) {
-	return c.buckets(ctx, request{Operation: list, Prefix: prefix})
+func (c *Client) List(ctx context.Context, prefix, after string, limit int) ([]namespace.Bucket, error) {
+	found, err := c.buckets(ctx, request{Operation: list, Prefix: prefix, Bucket: after, Limit: limit})
+	// Releases up to 0.9 return all that have the prefix.
+	found = slices.DeleteFunc(found, func(b namespace.Bucket) bool { return b.Name <= after })
+	return found[:min(len(found), limit)], err
 }
 
-// Refresh implements Service.
-func (c *Client) Refresh(ctx context.Context, _ map[string]namespace.Bucket) (map[string]namespace.Bucket, error) {
-	all, err := c.List(ctx, "")
+// Refresh implements Service. It returns of each bucket what Get does.
+func (c *Client) Refresh(ctx context.Context, after stream.MetadataStamp) (namespace.Changes, error) {
+	a, err := c.ask(ctx, request{Operation: list, ChangedAfter: &after})
 	if err != nil {
-		return nil, err
+		return namespace.Changes{}, err
 	}
+	if a.Stamp != nil {
+		return namespace.Changes{Stamp: *a.Stamp, Partial: a.Partial, Buckets: a.buckets(), Deleted: a.Deleted}, nil
+	}
+	// Releases up to 0.9 list all buckets except the built-in one.
+	all := a.buckets()
 	switch builtIn, err := c.Get(ctx, stream.DefaultBucket); {
 	case errors.Is(err, stream.ErrNoBucket):
 		// The member runs release 0.2, so there are no settings yet.
 	case err != nil:
-		return nil, err
+		return namespace.Changes{}, err
 	case builtIn.Settings != namespace.Settings{}:
 		all = append(all, builtIn)
 	}
-	now := make(map[string]namespace.Bucket, len(all))
-	for _, b := range all {
-		now[b.Name] = b
-	}
-	return now, nil
+	return namespace.Changes{Buckets: all}, nil
 }
 
 func (c *Client) buckets(ctx context.Context, r request) ([]namespace.Bucket, error) {
 	a, err := c.ask(ctx, r)
+	return a.buckets(), err
+}
+
+func (a answer) buckets() []namespace.Bucket {
 	found := make([]namespace.Bucket, len(a.Buckets))
 	for i, b := range a.Buckets {
 		found[i] = namespace.Bucket{Name: b.Name, Created: b.Created, Settings: b.Settings}
 	}
-	return found, err
+	return found
 }
 
 // Open implements Service.

@@ -1,6 +1,7 @@
 package buckets_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -45,17 +46,17 @@ func (h *here) Get(_ context.Context, bucket string) (namespace.Bucket, error) {
 	return namespace.Bucket{Name: bucket, Created: 7, Settings: namespace.Settings{PublicRead: true}}, h.ask("get", bucket)
 }
 
-func (h *here) List(_ context.Context, prefix string) ([]namespace.Bucket, error) {
-	return []namespace.Bucket{{Name: prefix + "1", Created: 7}, {Name: prefix + "2", Created: 8}}, h.ask("list", prefix)
+func (h *here) List(_ context.Context, prefix, after string, limit int) ([]namespace.Bucket, error) {
+	return []namespace.Bucket{{Name: prefix + "1", Created: 7}, {Name: prefix + "2", Created: 8}}, h.ask("list", prefix, after, limit)
 }
 
-func (h *here) Refresh(ctx context.Context, _ map[string]namespace.Bucket) (map[string]namespace.Bucket, error) {
-	all, err := h.List(ctx, "")
-	if err != nil {
-		return nil, err
-	}
-	builtIn, err := h.Get(ctx, stream.DefaultBucket)
-	return map[string]namespace.Bucket{all[0].Name: all[0], all[1].Name: all[1], builtIn.Name: builtIn}, err
+func (h *here) Refresh(_ context.Context, after stream.MetadataStamp) (namespace.Changes, error) {
+	return namespace.Changes{
+		Stamp:   stream.MetadataStamp{Version: 9, Time: 8},
+		Partial: true,
+		Buckets: []namespace.Bucket{{Name: "docs", Created: 7}},
+		Deleted: []string{"gone"},
+	}, h.ask("refresh", after)
 }
 
 func (h *here) Usage(_ context.Context, bucket string) (stream.BucketUsage, error) {
@@ -80,11 +81,13 @@ func operations(ctx context.Context) map[string]func(b buckets.Service) []any {
 		"configure": func(b buckets.Service) []any { return results(b.Configure(ctx, "docs", []byte(`{"max_bytes":null}`))) },
 		"get":       func(b buckets.Service) []any { return results(b.Get(ctx, "docs")) },
 		"delete":    func(b buckets.Service) []any { return results(b.Delete(ctx, "docs")) },
-		"list":      func(b buckets.Service) []any { return results(b.List(ctx, "do")) },
-		"refresh":   func(b buckets.Service) []any { return results(b.Refresh(ctx, nil)) },
-		"open":      func(b buckets.Service) []any { return results(b.Open(ctx, "docs/a")) },
-		"usage":     func(b buckets.Service) []any { return results(b.Usage(ctx, "docs")) },
-		"streams":   func(b buckets.Service) []any { return results(b.Streams(ctx, "docs/a", "docs/a1", 3)) },
+		"list":      func(b buckets.Service) []any { return results(b.List(ctx, "do", "do0", 5)) },
+		"refresh": func(b buckets.Service) []any {
+			return results(b.Refresh(ctx, stream.MetadataStamp{Version: 3, Time: 2}))
+		},
+		"open":    func(b buckets.Service) []any { return results(b.Open(ctx, "docs/a")) },
+		"usage":   func(b buckets.Service) []any { return results(b.Usage(ctx, "docs")) },
+		"streams": func(b buckets.Service) []any { return results(b.Streams(ctx, "docs/a", "docs/a1", 3)) },
 		"charges": func(b buckets.Service) []any {
 			return results(b.Charges(ctx, stream.PinnedDeleted, "docs/a", "docs/a1", 3))
 		},
@@ -198,4 +201,22 @@ func TestOnlyOperationsThatCanBeRepeatedGoPastAHungMember(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Releases up to 0.9 know no stamps and no pages of buckets.
+func TestAMemberOfAnEarlierReleaseListsAllBuckets(t *testing.T) {
+	old := buckets.NewClient(func() []string { return []string{"0"} }, func() string { return "0" },
+		func(_ context.Context, _ string, payload []byte) ([]byte, error) {
+			if bytes.Contains(payload, []byte(`"get"`)) {
+				return []byte(`{"buckets":[{"name":"v1","settings":{"ttl_seconds":60}}]}`), nil
+			}
+			return []byte(`{"buckets":[{"name":"a"},{"name":"b"},{"name":"c"}]}`), nil
+		})
+	changes, err := old.Refresh(t.Context(), stream.MetadataStamp{Version: 3, Time: 2})
+	if err != nil || changes.Partial || len(changes.Buckets) != 4 || changes.Buckets[3].Settings.TTL != 60 {
+		t.Errorf("refresh: %+v, %v", changes, err)
+	}
+	if page, err := old.List(t.Context(), "", "a", 1); err != nil || len(page) != 1 || page[0].Name != "b" {
+		t.Errorf("list: %+v, %v", page, err)
+	}
 }

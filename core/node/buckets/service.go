@@ -26,10 +26,11 @@ type Service interface {
 	Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error)
 	Get(ctx context.Context, bucket string) (namespace.Bucket, error)
 	Delete(ctx context.Context, bucket string) error
-	// List returns the buckets whose names begin with a prefix, in order.
-	List(ctx context.Context, prefix string) ([]namespace.Bucket, error)
-	// Refresh returns all buckets by name, given those that it returned before.
-	Refresh(ctx context.Context, known map[string]namespace.Bucket) (map[string]namespace.Bucket, error)
+	// List returns at most limit buckets whose names begin with a prefix and come after a name, in
+	// order.
+	List(ctx context.Context, prefix, after string, limit int) ([]namespace.Bucket, error)
+	// Refresh returns the changes of all buckets after the stamp of its previous result.
+	Refresh(ctx context.Context, after stream.MetadataStamp) (namespace.Changes, error)
 	// Open lifts the creation fence of a stream's bucket in the stream's group.
 	Open(ctx context.Context, name stream.Name) error
 	// Usage sums what a bucket has in all groups. The groups are not asked at one instant.
@@ -51,10 +52,6 @@ type Proposer interface {
 	Do(ctx context.Context, group uint32, c *stream.Command) error
 }
 
-// ChangedKey is the key of a metadata entry whose version rises with every change of a bucket's
-// entry.
-const ChangedKey = "buckets"
-
 // Cluster implements namespace.Cluster.
 type Cluster struct {
 	Groups   *replica.Set
@@ -73,24 +70,42 @@ func (c Cluster) Entry(ctx context.Context, key string) (namespace.Entry, error)
 }
 
 // Entries implements namespace.Cluster.
-func (c Cluster) Entries(ctx context.Context, prefix string) (all []namespace.Entry, err error) {
-	listed, err := c.Groups.List(ctx, replica.MetadataGroup, forward.List{Metadata: true, Prefix: prefix})
+func (c Cluster) Entries(ctx context.Context, q namespace.Query) (namespace.Listing, error) {
+	listed, err := c.Groups.List(ctx, replica.MetadataGroup, forward.List{
+		Metadata:      true,
+		Prefix:        q.Prefix,
+		MetadataAfter: q.ChangedAfter,
+		AfterKey:      q.AfterKey,
+		MaxEntries:    q.Limit,
+	})
+	listing := namespace.Listing{Stamp: listed.MetadataStamp, Partial: listed.Partial}
 	for _, e := range listed.Metadata {
-		all = append(all, namespace.Entry(e))
+		listing.Entries = append(listing.Entries, namespace.Entry(e))
 	}
-	return all, err
+	return listing, err
+}
+
+// Count implements namespace.Cluster.
+func (c Cluster) Count(ctx context.Context, prefix string) (int, error) {
+	listed, err := c.Groups.List(ctx, replica.MetadataGroup, forward.List{Metadata: true, Prefix: prefix, Count: true})
+	if listed.Count == nil { // releases up to 0.9 send the entries
+		return len(listed.Metadata), err
+	}
+	return *listed.Count, err
 }
 
 // Replace implements namespace.Cluster. This node knows the new settings when it returns, and the
 // others soon after.
-func (c Cluster) Replace(ctx context.Context, key string, version uint64, value []byte) error {
+func (c Cluster) Replace(
+	ctx context.Context, key string, version uint64, value []byte, further ...stream.MetadataCheck,
+) error {
 	err := c.Proposer.Do(ctx, replica.MetadataGroup, &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
-		Checks: []stream.MetadataCheck{{Key: key, Version: version}},
-		Sets:   []stream.MetadataSet{{Key: key, Value: value}, {Key: ChangedKey, Value: []byte("changed")}},
+		Checks: append([]stream.MetadataCheck{{Key: key, Version: version}}, further...),
+		Sets:   []stream.MetadataSet{{Key: key, Value: value}, {Key: namespace.ChangedKey, Value: []byte("changed")}},
 	}})
 	if err == nil {
-		// If this fails, the node still follows ChangedKey.
-		_ = c.Policy.refresh(context.WithoutCancel(ctx))
+		// If this fails, the node still follows namespace.ChangedKey.
+		_, _ = c.Policy.refresh(context.WithoutCancel(ctx))
 	}
 	return replica.Unavailable(err)
 }

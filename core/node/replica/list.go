@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ursula/core/replication/forward"
 	"ursula/core/store"
@@ -41,7 +42,7 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	g.View(func(m *stream.Machine) {
 		if q.Metadata {
 			err = m.CheckHome(q.Home)
-			listed.Metadata = entries(m, q.Prefix, q.Keys)
+			listed = listMetadata(m, q)
 			return
 		}
 		listed.Children, listed.Usage = Children(m), new(m.BucketUsage(q.Bucket, g.Now()))
@@ -81,19 +82,31 @@ func (g *Group) changed(q forward.List) (forward.Listed, error) {
 	return listed, nil
 }
 
-// entries returns the metadata entries that have one of the keys, or without keys those that have
-// the prefix.
-func entries(m *stream.Machine, prefix string, keys []string) (found []forward.Entry) {
-	for _, key := range keys {
-		if value, version := m.Metadata(key); version != 0 {
-			found = append(found, forward.Entry{Key: key, Value: value, Version: version})
-		}
-	}
-	if len(keys) == 0 {
-		m.EachMetadata(prefix, func(key string, value []byte, version uint64) bool {
-			found = append(found, forward.Entry{Key: key, Value: value, Version: version})
-			return true
+// listMetadata answers a query for metadata entries.
+func listMetadata(m *stream.Machine, q forward.List) (listed forward.Listed) {
+	listed.MetadataStamp = m.MetadataStamp()
+	changed, remembered := m.ChangedMetadata(q.Prefix, q.MetadataAfter)
+	switch {
+	case q.Count:
+		listed.Count = new(m.CountMetadata(q.Prefix))
+	case remembered:
+		listed.Metadata, listed.Partial = entries(m, changed), true
+	case len(q.Keys) > 0:
+		listed.Metadata = slices.DeleteFunc(entries(m, q.Keys), func(e forward.Entry) bool { return e.Version == 0 })
+	default:
+		m.EachMetadataAfter(q.Prefix, q.AfterKey, func(key string, value []byte, version uint64) bool {
+			listed.Metadata = append(listed.Metadata, forward.Entry{Key: key, Value: value, Version: version})
+			return len(listed.Metadata) != q.MaxEntries
 		})
+	}
+	return listed
+}
+
+// entries returns the metadata entry of each key. A missing one has version 0.
+func entries(m *stream.Machine, keys []string) (found []forward.Entry) {
+	for _, key := range keys {
+		value, version := m.Metadata(key)
+		found = append(found, forward.Entry{Key: key, Value: value, Version: version})
 	}
 	return found
 }

@@ -332,7 +332,7 @@ func (s *Set) Entry(ctx context.Context, id uint32, home, key string) (forward.E
 	return Find(ctx, s, id, func(g *Group) (e forward.Entry, err error) {
 		e.Key = key
 		if g.Remote != nil {
-			listed, err := g.List(ctx, forward.List{Metadata: true, Home: home, Prefix: key})
+			listed, err := g.List(ctx, forward.List{Metadata: true, Home: home, Prefix: key, Keys: []string{key}})
 			if i := slices.IndexFunc(listed.Metadata, func(e forward.Entry) bool { return e.Key == key }); i >= 0 {
 				return listed.Metadata[i], nil
 			}

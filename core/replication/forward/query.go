@@ -94,6 +94,15 @@ type List struct {
 	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it,
 	// and return all.
 	Keys []string `json:"keys,omitempty"`
+	// MetadataAfter asks for the metadata entries that have changed after this
+	// Listed.MetadataStamp. Releases up to 0.9 ignore it, and return all.
+	MetadataAfter stream.MetadataStamp `json:"metadata_after,omitzero"`
+	// Count asks for Listed.Count in place of the metadata entries. Releases up to 0.9 ignore it.
+	Count bool `json:"count,omitempty"`
+	// AfterKey and MaxEntries select a page of the metadata entries; 0 means all. Releases up to
+	// 0.9 ignore both.
+	AfterKey   string `json:"after_key,omitempty"`
+	MaxEntries int    `json:"max_entries,omitempty"`
 
 	// Charged asks for the selected streams, with what they add to their bucket's usage
 	// (stream.Machine.ListCharged).
@@ -123,6 +132,14 @@ type Listed struct {
 	// Next is the name at which a listing with List.After goes on. It may be set although there are
 	// few streams.
 	Next stream.Name `json:"next,omitempty"`
+
+	// MetadataStamp is the group's stream.Machine.MetadataStamp when its metadata was listed.
+	MetadataStamp stream.MetadataStamp `json:"metadata_stamp,omitzero"`
+	// Partial confirms List.MetadataAfter: Metadata has only the changed entries, and a deleted one
+	// has version 0.
+	Partial bool `json:"partial,omitempty"`
+	// Count is the number of metadata entries that have the prefix, if List.Count was honoured.
+	Count *int `json:"count,omitempty"`
 
 	// Charged confirms List.Charged or List.Sources. Releases up to 0.7 ignore both.
 	Charged bool `json:"charged,omitempty"`

@@ -40,11 +40,14 @@ type Cluster interface {
 	// Entry returns a metadata entry of the cluster, linearizably; version 0 means that there is
 	// none.
 	Entry(ctx context.Context, key string) (Entry, error)
-	// Entries returns those whose keys begin with a prefix, in order, linearizably.
-	Entries(ctx context.Context, prefix string) ([]Entry, error)
+	// Entries returns the entries that a query selects, in order, linearizably.
+	Entries(ctx context.Context, q Query) (Listing, error)
+	// Count returns the number of entries whose keys begin with a prefix, linearizably.
+	Count(ctx context.Context, prefix string) (int, error)
 	// Replace sets an entry that is at a version, 0 if there is none, or deletes it if value is
-	// nil. It returns stream.ErrMetadataConflict if the entry is at another version.
-	Replace(ctx context.Context, key string, version uint64, value []byte) error
+	// nil, and raises the version of ChangedKey. It returns stream.ErrMetadataConflict if the entry
+	// is at another version, or one of the further checks fails.
+	Replace(ctx context.Context, key string, version uint64, value []byte, further ...stream.MetadataCheck) error
 	// Apply applies an OpBucket in the group of c.Name. If that is empty, it does so in all groups,
 	// including the children of concurrent splits. With stream.ErrStaleBucket it returns the epoch
 	// of the fence.
@@ -59,6 +62,27 @@ type Entry struct {
 	Value   []byte
 	Version uint64
 }
+
+// Query selects the metadata entries whose keys begin with Prefix. The other fields only save work:
+// a Cluster may ignore them.
+type Query struct {
+	Prefix       string
+	ChangedAfter stream.MetadataStamp // Listing.Stamp of an earlier query
+	AfterKey     string
+	Limit        int // 0: none
+}
+
+// Listing is the answer to a Query.
+type Listing struct {
+	Entries []Entry
+	Stamp   stream.MetadataStamp
+	// Partial means that Query.ChangedAfter was honoured. A deleted entry then has version 0.
+	Partial bool
+}
+
+// ChangedKey is the key of a metadata entry whose version rises with every change of a bucket's
+// entry.
+const ChangedKey = "buckets"
 
 // Bucket is a bucket's entry.
 type Bucket struct {
@@ -118,64 +142,126 @@ func decodeBucket(e Entry) (b Bucket, err error) {
 	return b, nil
 }
 
-// List returns the buckets whose names begin with a prefix, in order, without the built-in one.
-func (r Registry) List(ctx context.Context, prefix string) ([]Bucket, error) {
-	entries, err := r.Cluster.Entries(ctx, keyPrefix+prefix)
+// List returns at most limit buckets whose names begin with a prefix and come after a name, in
+// order, without the built-in one.
+func (r Registry) List(ctx context.Context, prefix, after string, limit int) ([]Bucket, error) {
+	// One more, in case the built-in bucket is among them.
+	q := Query{Prefix: keyPrefix + prefix, AfterKey: keyPrefix + after, Limit: limit + 1}
+	listing, err := r.Cluster.Entries(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	entries = slices.DeleteFunc(entries, isBuiltIn)
-	found := make([]Bucket, len(entries))
-	for i, e := range entries {
-		if found[i], err = decodeBucket(e); err != nil {
+	entries := slices.DeleteFunc(listing.Entries, func(e Entry) bool { return isBuiltIn(e) || e.Key <= q.AfterKey })
+	found := make([]Bucket, min(len(entries), limit))
+	for i := range found {
+		if found[i], err = decodeBucket(entries[i]); err != nil {
 			return nil, err
 		}
 	}
 	return found, nil
 }
 
-// Refresh returns all buckets by name. known is its previous result, whose unchanged entries are
-// not decoded again.
-func (r Registry) Refresh(ctx context.Context, known map[string]Bucket) (map[string]Bucket, error) {
-	entries, err := r.Cluster.Entries(ctx, keyPrefix)
+// Changes brings a copy of all buckets up to date.
+type Changes struct {
+	Stamp stream.MetadataStamp // for the next Refresh
+	// Partial means that Buckets has only the new and changed buckets. Otherwise it has all, and
+	// Deleted is empty.
+	Partial bool
+	Buckets []Bucket
+	Deleted []string
+}
+
+// Refresh returns the changes after the stamp of its previous result. It returns all buckets if the
+// stamp is zero or too old.
+func (r Registry) Refresh(ctx context.Context, after stream.MetadataStamp) (Changes, error) {
+	listing, err := r.Cluster.Entries(ctx, Query{Prefix: keyPrefix, ChangedAfter: after})
 	if err != nil {
-		return nil, err
+		return Changes{}, err
 	}
-	now := make(map[string]Bucket, len(entries))
-	for _, e := range entries {
-		b := known[strings.TrimPrefix(e.Key, keyPrefix)]
-		if b.version != e.Version {
-			if b, err = decodeBucket(e); err != nil {
-				return nil, err
-			}
+	changes := Changes{Stamp: listing.Stamp, Partial: listing.Partial}
+	for _, e := range listing.Entries {
+		if e.Version == 0 {
+			changes.Deleted = append(changes.Deleted, strings.TrimPrefix(e.Key, keyPrefix))
+			continue
 		}
-		now[b.Name] = b
+		b, err := decodeBucket(e)
+		if err != nil {
+			return Changes{}, err
+		}
+		changes.Buckets = append(changes.Buckets, b)
 	}
-	return now, nil
+	return changes, nil
 }
 
 // Create creates a bucket, or returns ErrExists or ErrTooMany.
 func (r Registry) Create(ctx context.Context, name string, s Settings) error {
+	for {
+		if err := r.tryCreate(ctx, name, s); !errors.Is(err, errRecount) {
+			return err
+		}
+	}
+}
+
+var errRecount = errors.New("the buckets have changed since they were counted")
+
+func (r Registry) tryCreate(ctx context.Context, name string, s Settings) error {
 	asked := r.Cluster.Now()
-	all, err := r.Cluster.Entries(ctx, keyPrefix)
+	existing, err := r.Cluster.Entry(ctx, keyPrefix+name)
 	if err != nil {
 		return err
 	}
-	if name == stream.DefaultBucket || slices.ContainsFunc(all, func(e Entry) bool { return e.Key == keyPrefix+name }) {
+	if existing.Version != 0 || name == stream.DefaultBucket {
 		return ErrExists
 	}
-	if len(slices.DeleteFunc(all, isBuiltIn)) >= MaxBuckets {
-		return ErrTooMany
+	unchanged, err := r.checkRoom(ctx)
+	if err != nil {
+		return err
 	}
 	if err := r.clearLeftovers(ctx, name, asked); err != nil {
 		return err
 	}
 	now := r.Cluster.Now()
-	err = r.put(ctx, Bucket{Name: name, Epoch: uint64(now), Created: now, Settings: s})
-	if errors.Is(err, stream.ErrMetadataConflict) {
-		return ErrExists
+	e := Bucket{Name: name, Epoch: uint64(now), Created: now, Settings: s}.entry()
+	err = r.Cluster.Replace(ctx, e.Key, 0, e.Value, unchanged...)
+	switch {
+	case !errors.Is(err, stream.ErrMetadataConflict):
+		return err
+	case len(unchanged) > 0:
+		return errRecount
 	}
-	return err
+	return ErrExists
+}
+
+// lastBuckets is the room below MaxBuckets in which creations exclude each other. With more room
+// they run concurrently, so the limit holds unless that many creations overtake one in progress.
+const lastBuckets = 1000
+
+// checkRoom returns ErrTooMany if there is no room for another bucket. If there is little, it
+// returns a check that fails once any bucket has changed.
+func (r Registry) checkRoom(ctx context.Context) ([]stream.MetadataCheck, error) {
+	count, err := r.Cluster.Count(ctx, keyPrefix)
+	if err != nil || count < MaxBuckets-lastBuckets {
+		return nil, err
+	}
+	changed, err := r.Cluster.Entry(ctx, ChangedKey)
+	if err != nil {
+		return nil, err
+	}
+	builtIn, err := r.Cluster.Entry(ctx, keyPrefix+stream.DefaultBucket)
+	if err != nil {
+		return nil, err
+	}
+	// Count again, because the check covers only what was read after ChangedKey.
+	if count, err = r.Cluster.Count(ctx, keyPrefix); err != nil {
+		return nil, err
+	}
+	if builtIn.Version != 0 {
+		count--
+	}
+	if count >= MaxBuckets {
+		return nil, ErrTooMany
+	}
+	return []stream.MetadataCheck{{Key: ChangedKey, Version: changed.Version}}, nil
 }
 
 // Configure changes the settings of a bucket by a JSON merge patch, and returns the result. It

@@ -154,21 +154,27 @@ func (t *task) Entry(_ context.Context, key string) (e namespace.Entry, err erro
 	return e, err
 }
 
-func (t *task) Entries(_ context.Context, prefix string) (all []namespace.Entry, err error) {
+func (t *task) Entries(_ context.Context, q namespace.Query) (all namespace.Listing, err error) {
 	err = t.call(func() {
-		t.groups[0].EachMetadata(prefix, func(key string, value []byte, version uint64) bool {
-			all = append(all, namespace.Entry{Key: key, Value: value, Version: version})
+		t.groups[0].EachMetadata(q.Prefix, func(key string, value []byte, version uint64) bool {
+			all.Entries = append(all.Entries, namespace.Entry{Key: key, Value: value, Version: version})
 			return true
 		})
 	})
 	return all, err
 }
 
-func (t *task) Replace(_ context.Context, key string, version uint64, value []byte) error {
+func (t *task) Count(_ context.Context, prefix string) (count int, err error) {
+	err = t.call(func() { count = t.groups[0].CountMetadata(prefix) })
+	return count, err
+}
+
+func (t *task) Replace(_ context.Context, key string, version uint64, value []byte, further ...stream.MetadataCheck) error {
 	var r stream.Result
 	err := t.call(func() {
 		r = t.apply(0, stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
-			Checks: []stream.MetadataCheck{{Key: key, Version: version}}, Sets: []stream.MetadataSet{{Key: key, Value: value}},
+			Checks: append([]stream.MetadataCheck{{Key: key, Version: version}}, further...),
+			Sets:   []stream.MetadataSet{{Key: key, Value: value}, {Key: namespace.ChangedKey, Value: []byte("changed")}},
 		}})
 	})
 	return errors.Join(err, r.Err)
