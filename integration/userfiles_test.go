@@ -10,14 +10,11 @@ import (
 // reason.
 func rawReaders() map[string]string {
 	return map[string]string{
-		"cmd/ursula/accesspolicy/files.go":   "the parsers decode, because a key file may be binary",
+		"cmd/ursula/accesspolicy/files.go":   "it watches the open file, which it reads with textfile.ReadOpen",
 		"control/agent/host/files.go":        "programs",
 		"control/agent/host/objects.go":      "programs",
-		"cmd/ursula/filecheck/filecheck.go":  "the parsers decode",
-		"cmd/ursula/tokencmd/revoke.go":      "tokenfile.Parse decodes, and revoke keeps the encoding of the file",
-		"cmd/ursula/tokencmd/tokencmd.go":    "signedurl.ParseKeys decodes, and new appends in the encoding of the file",
 		"infra/userfile/userfile.go":         "its callers decode, and may keep the encoding of the file",
-		"core/base/textfile/textfile.go":     "the reader itself",
+		"core/base/textfile/read.go":         "the reader itself",
 		"infra/aws/remotefile/remotefile.go": "copies are exact, and are decoded where they are used",
 	}
 }
@@ -33,7 +30,23 @@ func TestFilesThatPeopleWriteGoThroughTextfile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if call := raw.Find(source); call != nil && rawReaders()[file.path] == "" {
-			t.Errorf("%s calls %s): use textfile.Read for text that people write, or add the file to rawReaders", file.path, call)
+			t.Errorf("%s calls %s): use textfile.Read or ReadRaw, which are bounded, for files that people write, or add the file to rawReaders", file.path, call)
+		}
+	}
+}
+
+func TestTOMLIsDecodedOnlyByTomlfile(t *testing.T) {
+	unbounded := regexp.MustCompile(`\btoml\.(Unmarshal|NewDecoder)\(|\.(Read|Merge)Config\(`)
+	for _, file := range sourceTree(t) {
+		if file.test || matchesAny([]string{"ursula/integration/...", "ursula/core/base/tomlfile"}, file.pkg) {
+			continue
+		}
+		source, err := os.ReadFile("../" + file.path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if call := unbounded.Find(source); call != nil {
+			t.Errorf("%s calls %s): use package tomlfile, which bounds time and memory", file.path, call)
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/textfile"
 	"ursula/core/storage/vfs"
 )
 
@@ -43,13 +44,20 @@ type File struct {
 
 // Write replaces the content of the file.
 func (f File) Write(ctx context.Context, content []byte) error {
-	return f.Update(ctx, func([]byte) ([]byte, error) { return content, nil })
+	// The old content matters only if it is a prefix of the new one.
+	readStart := func(old *os.File) ([]byte, error) { return io.ReadAll(io.LimitReader(old, int64(len(content))+1)) }
+	return f.update(ctx, readStart, func([]byte) ([]byte, error) { return content, nil })
 }
 
 // Update locks the file, and replaces its content atomically and durably with the result of edit.
 // If edit fails, nothing changes. For a missing file it is first tried with nil. It also gets nil
-// for a pipe or device, such as /dev/stdout, to which its result is written.
+// for a pipe or device, such as /dev/stdout, to which its result is written. A file above
+// textfile.MaxSize is refused.
 func (f File) Update(ctx context.Context, edit func(old []byte) ([]byte, error)) error {
+	return f.update(ctx, textfile.ReadOpen, edit)
+}
+
+func (f File) update(ctx context.Context, read func(*os.File) ([]byte, error), edit func([]byte) ([]byte, error)) error {
 	if info, err := os.Stat(f.Path); err != nil || !info.Mode().IsRegular() || isDescriptor(f.Path) {
 		content, refused := edit(nil)
 		if refused != nil {
@@ -64,7 +72,7 @@ func (f File) Update(ctx context.Context, edit func(old []byte) ([]byte, error))
 		return err
 	}
 	defer locked.Close()
-	old, err := io.ReadAll(locked)
+	old, err := read(locked)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/textfile"
 	"ursula/infra/credentials/reload"
 )
 
@@ -74,20 +75,33 @@ func (f *accessFile[T]) apply(version T) {
 	f.policy.Guard.Reset()
 }
 
-// read sets f.settled if the file is valid and complete. It watches the file that it has opened and
-// not the path, so a complete version counts even if a newer one is renamed over it meanwhile.
+// read sets f.settled if the file is valid and complete.
 func (f *accessFile[T]) read() error {
+	if running := f.policy.Guard != nil; running {
+		return f.readAgain()
+	}
+	text, err := textfile.ReadRaw(f.path)
+	if err != nil {
+		return err
+	}
+	f.settled, err = f.parse(text)
+	return err
+}
+
+// readAgain watches the file that it has opened and not the path, so a complete version counts even
+// if a newer one is renamed over it meanwhile.
+func (f *accessFile[T]) readAgain() error {
 	opened, err := os.Open(f.path)
 	if err != nil {
 		return err
 	}
 	defer opened.Close()
-	text, err := io.ReadAll(opened)
+	text, err := textfile.ReadOpen(opened)
 	if err != nil {
 		return err
 	}
 	version, err := f.parse(text)
-	if running := f.policy.Guard != nil; running && err == nil {
+	if err == nil {
 		text, err = awaitSettled(opened, text)
 	}
 	switch {
@@ -117,14 +131,14 @@ func (f *accessFile[T]) applyRevocations(text []byte) error {
 
 // awaitSettled returns errUnsettled unless a file keeps the given text for settleTime. It also
 // returns the longest text that it saw, which is the least likely to be cut short.
-func awaitSettled(opened io.ReadSeeker, text []byte) (longest []byte, unsettled error) {
+func awaitSettled(opened *os.File, text []byte) (longest []byte, unsettled error) {
 	longest = text
 	for range settleReads {
 		time.Sleep(settleTime / settleReads)
 		if _, err := opened.Seek(0, io.SeekStart); err != nil {
 			return nil, err
 		}
-		again, err := io.ReadAll(opened)
+		again, err := textfile.ReadOpen(opened)
 		if err != nil {
 			return nil, err
 		}

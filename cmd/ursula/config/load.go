@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/viper"
 
 	"ursula/core/base/textfile"
+	"ursula/core/base/tomlfile"
 )
 
 // fileFlag names the flag, and with URSULA_ the variable, that gives the TOML file.
@@ -110,18 +110,35 @@ func readFile(v *viper.Viper, path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read configuration %s: %w", path, cmp.Or(errors.Unwrap(err), err))
 	}
-	v.SetConfigType("toml")
-	if err := v.ReadConfig(bytes.NewReader(text)); err != nil {
+	var settings map[string]any
+	if err := tomlfile.Unmarshal(text, &settings, maxFileItems); err != nil {
 		place, hint := position(err, text)
 		return nil, fmt.Errorf("read configuration %s%s: %w%s", path, place, err, hint)
 	}
-	var problems []error
-	for _, name := range slices.Sorted(slices.Values(v.AllKeys())) {
-		if !known(name) {
-			problems = append(problems, fmt.Errorf("%s: unknown key %q; the nearest known key is %s", path, name, nearest(name, keyNames())))
-		}
+	if err := v.MergeConfigMap(settings); err != nil {
+		return nil, fmt.Errorf("read configuration %s: %w", path, err)
 	}
-	return text, errors.Join(problems...)
+	return text, refuseUnknown(path, v.AllKeys())
+}
+
+const (
+	maxFileItems   = 20_000 // keys, tables and array items of the file
+	maxUnknownKeys = 100    // that an error names
+)
+
+func refuseUnknown(path string, names []string) error {
+	var problems []error
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		if known(name) {
+			continue
+		}
+		if len(problems) == maxUnknownKeys {
+			problems = append(problems, fmt.Errorf("%s has further unknown keys", path))
+			break
+		}
+		problems = append(problems, fmt.Errorf("%s: unknown key %q; the nearest known key is %s", path, name, nearest(name, keyNames())))
+	}
+	return errors.Join(problems...)
 }
 
 // position says where in the file a syntax error is, when the parser knows, and what is hard to see

@@ -11,10 +11,9 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"github.com/spf13/viper"
-
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/base/quantity"
+	"ursula/core/base/tomlfile"
 )
 
 // A value is a field of a Config that can be read and written as text. It is the
@@ -220,12 +219,11 @@ func isArray(text string) bool {
 }
 
 func parseArray(text string) ([]any, error) {
-	v := viper.New()
-	v.SetConfigType("toml")
-	err := v.ReadConfig(strings.NewReader("items = " + text))
-	items, ok := v.Get("items").([]any)
+	var file map[string]any
+	err := tomlfile.Unmarshal([]byte("items = "+text), &file, maxFileItems)
+	items, ok := file["items"].([]any)
 	if err != nil || !ok {
-		return nil, fmt.Errorf(`%q is not an array such as ["a", "b"]`, text)
+		return nil, fmt.Errorf(`%.200q is not an array such as ["a", "b"]`, text)
 	}
 	return items, nil
 }

@@ -4,9 +4,9 @@ package filecheck
 
 import (
 	"errors"
-	"os"
 
 	"ursula/cmd/ursula/config"
+	"ursula/core/base/textfile"
 	"ursula/core/httpapi/access/policy"
 	"ursula/core/httpapi/access/signedurl"
 	"ursula/core/httpapi/access/tokenfile"
@@ -28,7 +28,7 @@ func Place(c *config.Config, copies *remotefile.Copies) {
 
 func parses[T any](parse func([]byte) (T, error)) func([]string) error {
 	return func(paths []string) error {
-		text, err := os.ReadFile(paths[0])
+		text, err := textfile.ReadRaw(paths[0])
 		if err == nil {
 			_, err = parse(text)
 		}

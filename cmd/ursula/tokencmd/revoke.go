@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -33,7 +32,7 @@ func readTokens(path string) ([]tokenfile.Entry, error) {
 	if path == "" {
 		return nil, usage.Errorf("--file is needed")
 	}
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.ReadRaw(path)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -141,7 +140,7 @@ func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
 	if f.key == "" || f.lifetime <= 0 {
 		return usage.Errorf("--url-key is needed, and --for is a positive time")
 	}
-	text, err := os.ReadFile(f.key)
+	text, err := textfile.ReadRaw(f.key)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"unicode"
 	"unicode/utf16"
@@ -28,19 +27,6 @@ import (
 )
 
 var errMixed = errors.New("the text mixes UTF-16 with another encoding, or is binary; save it as UTF-8")
-
-// Read returns the decoded text of a file. Its errors name the file.
-func Read(path string) ([]byte, error) {
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	text, err := Decode(raw)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return text, nil
-}
 
 // Decode returns the text of a whole file. It is stricter than NewReader: NUL bytes and mixed
 // encodings are errors. In a file without any LF, CR ends the lines.
@@ -101,11 +87,14 @@ func EncodeLike(existing, text []byte) []byte {
 // text, both counted from 1. It names what an editor does not show there, such as a no-break space
 // from a web page. It is usually empty.
 func Hint(text []byte, line, column int) string {
-	lines := bytes.Split(text, []byte("\n"))
-	if line < 1 || line > len(lines) || column < 1 || column > len(lines[line-1]) {
+	for range line - 1 {
+		_, text, _ = bytes.Cut(text, []byte("\n"))
+	}
+	text, _, _ = bytes.Cut(text, []byte("\n"))
+	if line < 1 || column < 1 || column > len(text) {
 		return ""
 	}
-	switch c, size := utf8.DecodeRune(lines[line-1][column-1:]); {
+	switch c, size := utf8.DecodeRune(text[column-1:]); {
 	case c == utf8.RuneError && size == 1:
 		return " (the text is not UTF-8 here; save the file as UTF-8)"
 	case c >= utf8.RuneSelf:

@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"ursula/core/base/textfile"
@@ -29,11 +30,27 @@ func Pair(cert, key string) (pair tls.Certificate, chain []*x509.Certificate, er
 	if err != nil {
 		return pair, nil, err
 	}
+	if err := checkKeySize(private); err != nil {
+		return pair, nil, fmt.Errorf("%s: %w", key, err)
+	}
 	if pair, err = tls.X509KeyPair(text, private); err != nil {
 		return pair, nil, fmt.Errorf("%s as the key of %s: %w", key, cert, err)
 	}
 	pair.Leaf = chain[0]
 	return pair, chain, nil
+}
+
+// maxKeyBytes limits a private key in DER, because the time to check an RSA key grows with the cube
+// of its length. A key of 16,384 bits takes 9.3 KiB.
+const maxKeyBytes = 16 << 10
+
+func checkKeySize(text []byte) error {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if strings.HasSuffix(block.Type, "PRIVATE KEY") && len(block.Bytes) > maxKeyBytes {
+			return fmt.Errorf("the private key is larger than the limit of %d KiB", maxKeyBytes>>10)
+		}
+	}
+	return nil
 }
 
 // List reads all certificates of a file. It rejects a truncated file, because a partial CA list

@@ -6,6 +6,7 @@ package reload
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"sync"
@@ -96,6 +97,9 @@ func (f *Files[T]) reload() error {
 	if err != nil || f.read != nil && same(found, f.read) {
 		return err
 	}
+	if err := f.refuseNewPipes(found); err != nil {
+		return err
+	}
 	fresh, err := f.options.Load()
 	if err != nil {
 		return err
@@ -110,6 +114,21 @@ func (f *Files[T]) reload() error {
 	f.current, f.read = fresh, found
 	return nil
 }
+
+// refuseNewPipes refuses a pipe that has replaced a file, because reading it could block the users
+// of the current content.
+func (f *Files[T]) refuseNewPipes(found []os.FileInfo) error {
+	for i, before := range f.read {
+		if isPipe(found[i]) && !samePipe(found[i], before) {
+			return fmt.Errorf("%s has become a pipe, which is read only at the start", f.options.Paths[i])
+		}
+	}
+	return nil
+}
+
+func isPipe(info os.FileInfo) bool { return info.Mode()&os.ModeNamedPipe != 0 }
+
+func samePipe(a, b os.FileInfo) bool { return isPipe(a) && isPipe(b) && os.SameFile(a, b) }
 
 // logProblem logs err or a failure of Check, without consecutive duplicates.
 func (f *Files[T]) logProblem(err error) {
@@ -140,6 +159,9 @@ func stat(paths []string) (found []os.FileInfo, err error) {
 // same compares more than modification times, which unpacked or deployed files may all share.
 func same(a, b []os.FileInfo) bool {
 	for i := range a {
+		if samePipe(a[i], b[i]) {
+			continue // its time changes while it is being read
+		}
 		if !os.SameFile(a[i], b[i]) || !a[i].ModTime().Equal(b[i].ModTime()) || a[i].Size() != b[i].Size() || a[i].Mode() != b[i].Mode() {
 			return false
 		}

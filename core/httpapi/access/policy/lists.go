@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"ursula/core/base/textfile"
+	"ursula/core/base/tomlfile"
 )
 
 // maxAlternatives limits how many rules one TOML table may expand to. A table with arrays of
@@ -41,60 +43,84 @@ func (n Numbers) Of(kind string, i int) int {
 }
 
 // DecodeLists decodes a file that consists of arrays of TOML tables, such as [[allow]]. Unlike
-// Decode, it lets the keys named in lists have either a string or an array as their value.
+// tomlfile.Decode, it lets the keys named in lists have either a string or an array as their value.
 //
 // The TOML library accepts only one type for each key. So DecodeLists converts the values to that
 // type, and decodes the converted text. The line numbers of that text do not match the user's file,
 // so errors then name the TOML table instead of the line.
 func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
-	plainErr := Decode(raw, &file)
-	if plainErr == nil {
-		return file, nil, nil
+	plainErr := tomlfile.Decode(raw, &file)
+	if plainErr == nil || errors.Is(plainErr, tomlfile.ErrUnknownKey) {
+		return file, nil, plainErr
 	}
 	var written map[string][]map[string]any
-	if err := Decode(raw, &written); err != nil {
+	if err := tomlfile.Decode(raw, &written); err != nil {
 		// Report a TOML syntax error if there is one.
-		return file, nil, cmp.Or(Decode(raw, new(map[string]any)), plainErr)
+		return file, nil, cmp.Or(tomlfile.Decode(raw, new(map[string]any)), plainErr)
 	}
 	var text []byte
 	numbers, rewritten := Numbers{}, false
-	var problems []error
+	var mistakes problems
 	for _, kind := range slices.Sorted(maps.Keys(written)) {
 		for i, table := range written[kind] {
+			if mistakes.full() {
+				break
+			}
 			tables, changed, err := lists.rewrite(table)
-			part, encodeErr := toml.Marshal(map[string]any{kind: tables})
+			part, encodeErr := encodeTables(kind, tables, textfile.MaxSize-len(text))
+			if errors.Is(encodeErr, textfile.ErrTooLarge) {
+				return file, nil, afterExpansion(encodeErr)
+			}
 			if err = errors.Join(err, encodeErr); err == nil {
-				err = withoutLine(Decode(part, new(T)))
+				err = withoutLine(tomlfile.Decode(part, new(T)))
 			}
 			if err != nil {
-				problems = append(problems, fmt.Errorf("[[%s]] %d: %w", kind, i+1, err))
+				mistakes.add(fmt.Errorf("[[%s]] %d: %w", kind, i+1, err))
 			}
 			text, rewritten = append(text, part...), rewritten || changed
 			numbers[kind] = append(numbers[kind], slices.Repeat([]int{i + 1}, len(tables))...)
 		}
 	}
-	if _, hasLine := errors.AsType[*toml.DecodeError](plainErr); !rewritten && (hasLine || len(problems) == 0) {
+	if _, hasLine := errors.AsType[*tomlfile.Error](plainErr); !rewritten && (hasLine || mistakes.err() == nil) {
 		return file, nil, plainErr
 	}
-	if len(problems) > 0 {
-		return file, nil, errors.Join(problems...)
+	if err := mistakes.err(); err != nil {
+		return file, nil, err
 	}
 	var all T
-	err = Decode(text, &all)
-	return all, numbers, err
+	if err := tomlfile.Decode(text, &all); err != nil {
+		return file, nil, afterExpansion(withoutLine(err))
+	}
+	return all, numbers, nil
 }
 
-// withoutLine removes the line number from an error of Decode. It is for errors in a TOML table
-// that Lists.rewrite produced, whose line numbers do not match the user's file.
-func withoutLine(err error) error {
-	at, ok := errors.AsType[*toml.DecodeError](err)
-	switch {
-	case !ok:
-		return err
-	case len(at.Key()) > 0:
-		return fmt.Errorf("%s: %w", strings.Join(at.Key(), "."), at)
+// encodeTables returns an array of TOML tables, or textfile.ErrTooLarge as soon as it exceeds room
+// bytes.
+func encodeTables(kind string, tables []map[string]any, room int) (text []byte, err error) {
+	for _, table := range tables {
+		one, err := toml.Marshal(map[string]any{kind: []map[string]any{table}})
+		if err != nil {
+			return nil, err
+		}
+		if len(text)+len(one) > room {
+			return nil, textfile.ErrTooLarge
+		}
+		text = append(text, one...)
 	}
-	return at
+	return text, nil
+}
+
+func afterExpansion(err error) error {
+	return fmt.Errorf("once arrays of alternatives are expanded to one rule for each combination, %w", err)
+}
+
+// withoutLine removes the line number from an error of tomlfile.Decode. It is for errors in a TOML
+// table that Lists.rewrite produced, whose line numbers do not match the user's file.
+func withoutLine(err error) error {
+	if at, ok := errors.AsType[*tomlfile.Error](err); ok {
+		return at.WithoutLine()
+	}
+	return err
 }
 
 // rewrite converts the values in a TOML table to the types that the decoder expects. It returns the

@@ -1,16 +1,13 @@
 package policy
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
-
-	"ursula/core/base/textfile"
+	"ursula/core/base/tomlfile"
 	"ursula/core/httpapi/access"
 )
 
@@ -20,8 +17,8 @@ type file struct {
 	Limit  []Limit  `toml:"limit"`
 }
 
-// Parse parses a policy file. If several rules are invalid, the returned error describes all of
-// them.
+// Parse parses a policy file. If several rules are invalid, the returned error describes up to
+// maxProblems of them.
 func Parse(text []byte) (*Rules, error) {
 	f, numbers, err := DecodeLists[file](text, Lists{
 		Items:        []string{"may", "streams", "subscriptions", "bucket-subscriptions"},
@@ -31,7 +28,7 @@ func Parse(text []byte) (*Rules, error) {
 		return nil, err
 	}
 	var written map[string]any
-	if err := Decode(text, &written); err != nil {
+	if err := tomlfile.Decode(text, &written); err != nil {
 		return nil, err
 	}
 	r := &Rules{limits: f.Limit, warnings: f.warnings(numbers)}
@@ -39,15 +36,12 @@ func Parse(text []byte) (*Rules, error) {
 	for _, empty := range emptyValues(written, "limit") {
 		r.warnings = append(r.warnings, empty.Error())
 	}
-	problems := slices.Concat(emptyValues(written, "public"), emptyValues(written, "allow"))
+	var mistakes problems
+	mistakes.add(emptyValues(written, "public")...)
+	mistakes.add(emptyValues(written, "allow")...)
 	note := func(kind string, i int, err error) {
-		if err == nil {
-			return
-		}
-		err = fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err)
-		// Rules from one TOML table repeat its error.
-		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) {
-			problems = append(problems, err)
+		if err != nil {
+			mistakes.add(fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err))
 		}
 	}
 	for i, rule := range f.Public {
@@ -68,32 +62,17 @@ func Parse(text []byte) (*Rules, error) {
 		note("limit", i, f.Limit[i].Who.check())
 		note("limit", i, f.Limit[i].check())
 	}
-	return r, errors.Join(problems...)
+	return r, mistakes.err()
 }
 
-// Decode reads TOML in any text encoding that package textfile supports, and refuses unknown keys.
-// Errors include the line number.
-func Decode(raw []byte, into any) error {
-	text, err := textfile.Decode(raw)
-	if err != nil {
-		return err
-	}
-	err = toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(into)
-	if strict, ok := errors.AsType[*toml.StrictMissingError](err); ok {
-		err = &strict.Errors[0]
-	}
-	at, ok := errors.AsType[*toml.DecodeError](err)
-	if !ok {
-		return err
-	}
-	row, column := at.Position()
-	if key := strings.Join(at.Key(), "."); key != "" {
-		return fmt.Errorf("line %d: %s: %w", row, key, at)
-	}
-	return fmt.Errorf("line %d: %w%s", row, at, textfile.Hint(text, row, column))
-}
+// maxBucketBytes limits the bucket of a rule, which is copied for each of the rule's streams. Names
+// are much shorter, but the bucket may be a variable.
+const maxBucketBytes = 256
 
 func grants(bucket string, streams []string, may operations) (all []grant, err error) {
+	if len(bucket) > maxBucketBytes {
+		return nil, fmt.Errorf("bucket is longer than %d bytes", maxBucketBytes)
+	}
 	if len(streams) == 0 {
 		return nil, errors.New(`streams is empty: "a/b" is one stream, "a/**" all below a, "**" all`)
 	}
@@ -164,14 +143,15 @@ func (l *Limit) check() error {
 func (r *Rules) Warnings() []string { return r.warnings }
 
 func (f *file) warnings(numbers Numbers) (all []string) {
+	seen := map[string]bool{}
 	note := func(wrong bool, kind string, i int, format string, args ...any) {
 		if !wrong {
 			return
 		}
 		text := fmt.Sprintf("[[%s]] %d: ", kind, numbers.Of(kind, i)) + fmt.Sprintf(format, args...)
 		// One TOML table may expand to many rules with the same warning.
-		if !slices.Contains(all, text) {
-			all = append(all, text)
+		if !seen[text] {
+			all, seen[text] = append(all, text), true
 		}
 	}
 	joinsVariables := func(text string) bool {

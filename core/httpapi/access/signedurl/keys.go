@@ -41,13 +41,15 @@ func ParseKeys(raw []byte) (Keys, error) {
 		return nil, err
 	}
 	var keys, marked Keys
-	for i, line := range bytes.Split(text, []byte("\n")) {
+	number := 0
+	for line := range bytes.SplitSeq(text, []byte("\n")) {
+		number++
 		secret := textfile.TrimLine(line)
 		if len(secret) == 0 || isComment(secret) {
 			continue
 		}
 		if len(secret) < minSecret {
-			return nil, fmt.Errorf("line %d: secret %d has %d characters, want at least %d", i+1, len(keys)+1, len(secret), minSecret)
+			return nil, fmt.Errorf("line %d: secret %d has %d characters, want at least %d", number, len(keys)+1, len(secret), minSecret)
 		}
 		keys = append(keys, bytes.Clone(secret))
 		if line = bytes.TrimSpace(line); len(line) > len(secret) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"ursula/core/base/tomlfile"
 	"ursula/core/httpapi/access/policy"
 )
 
@@ -75,7 +76,7 @@ func Parse(text []byte) (*Tokens, error) {
 	var written struct { // distinguishes an omitted key from a zero value
 		Token []struct{ Subject, SHA256, Groups, Expires any }
 	}
-	if err := policy.Decode(text, &written); err != nil {
+	if err := tomlfile.Decode(text, &written); err != nil {
 		return nil, err
 	}
 	if len(written.Token) != len(f.Token) {

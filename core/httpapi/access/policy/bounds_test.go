@@ -1,0 +1,24 @@
+package policy_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"ursula/core/httpapi/access/policy"
+)
+
+func TestCostlyFilesAreRefusedBriefly(t *testing.T) {
+	subjects := `subject = [` + strings.Repeat(`"a",`, 1000) + "]\n"
+	for want, text := range map[string]string{
+		"nested more than":   "a = " + strings.Repeat("[", 1_000_000),
+		"a: unknown key":     `"\u0061" = 1`,
+		"are expanded":       "[[allow]]\n" + subjects + `streams = ["` + strings.Repeat("x", 100_000) + `"]`,
+		"first 100 mistakes": strings.Repeat("[[allow]]\n", 1000),
+		"bucket is longer":   fmt.Sprintf("[[public]]\nbucket = %q\nstreams = ['a']", strings.Repeat("x", 300)),
+	} {
+		if _, err := policy.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 20_000 {
+			t.Errorf("%.200v, want %q", err, want)
+		}
+	}
+}
