@@ -11,6 +11,7 @@ import (
 func rawReaders() map[string]string {
 	return map[string]string{
 		"cmd/ursula/accesspolicy/files.go":   "it watches the open file, which it reads with textfile.ReadOpen",
+		"cmd/ursula/streamcmd/copy.go":       "a list of streams has a limit of its own",
 		"control/agent/host/files.go":        "programs",
 		"control/agent/host/objects.go":      "programs",
 		"infra/userfile/userfile.go":         "its callers decode, and may keep the encoding of the file",

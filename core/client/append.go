@@ -159,7 +159,7 @@ func (p *Producer) AppendJSON(ctx context.Context, values ...any) (tail Offset, 
 
 // send appends under the next sequence number, and records the outcome. The caller has the turn.
 func (p *Producer) send(ctx context.Context, body []byte) (Offset, error) {
-	r, full, err := p.stream.appendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
+	r, full, err := p.stream.appendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, opener(body))
 	refused, ok := errors.AsType[*Error](cmp.Or(full, err))
 	switch {
 	case err == nil && r.Duplicate && p.doubt.hasOther(body):
@@ -201,17 +201,26 @@ type Receipt struct {
 // temporary failures. Unlike a Producer, the caller keeps the numbers, so it can resume an earlier
 // run. If the first number is not the next one, the error matches ErrGap.
 func (s *Stream) AppendOnce(ctx context.Context, q Sequence, contentType string, body []byte) (r Receipt, err error) {
-	r, _, err = s.appendOnce(ctx, q, contentType, body)
+	return s.AppendOnceFrom(ctx, q, contentType, opener(body))
+}
+
+// AppendOnceFrom is AppendOnce with open in place of a body, as for CreateFrom.
+func (s *Stream) AppendOnceFrom(
+	ctx context.Context, q Sequence, contentType string, open func() io.Reader,
+) (r Receipt, err error) {
+	r, _, err = s.appendOnce(ctx, q, contentType, open)
 	return r, err
 }
 
 // appendOnce is AppendOnce. If a full bucket has refused the last attempt, it also returns that
 // refusal, which settles the outcome even if err is the context's.
-func (s *Stream) appendOnce(ctx context.Context, q Sequence, contentType string, body []byte) (r Receipt, full, err error) {
+func (s *Stream) appendOnce(
+	ctx context.Context, q Sequence, contentType string, open func() io.Reader,
+) (r Receipt, full, err error) {
 	unknown := false // an attempt may have been stored
 	err = s.withRetries(ctx, func() error {
 		h, status, err := s.roundTrip(ctx, request{
-			op: "append", method: http.MethodPost, header: q.header(contentType), body: bytes.NewReader(body), confirms: acknowledges,
+			op: "append", method: http.MethodPost, header: q.header(contentType), open: open, confirms: acknowledges,
 		})
 		highest, _ := strconv.ParseUint(h.Get(headerProducerSeq), 10, 64) // 0 if it is absent
 		r = Receipt{Next: nextOffset(h), Duplicate: status == http.StatusNoContent, Retried: unknown}

@@ -1,10 +1,10 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -47,11 +47,18 @@ func (s *Stream) Snapshot(ctx context.Context) (snapshot Snapshot, err error) {
 // current snapshot must have that digest. A newer snapshot, or another one at the same offset, is
 // ErrConflict.
 func (s *Stream) PublishSnapshot(ctx context.Context, snapshot Snapshot, replaces string) (digest string, err error) {
+	return s.PublishSnapshotFrom(ctx, snapshot, replaces, opener(snapshot.Data))
+}
+
+// PublishSnapshotFrom is PublishSnapshot with open in place of snapshot.Data, as for CreateFrom.
+func (s *Stream) PublishSnapshotFrom(
+	ctx context.Context, snapshot Snapshot, replaces string, open func() io.Reader,
+) (digest string, err error) {
 	header := AppendOptions{ContentType: snapshot.ContentType}.header()
 	if replaces != "" {
 		header.Set("Stream-Snapshot-Match", replaces)
 	}
-	h, err := s.extension("snapshot", snapshot.At).put(ctx, "publish", header, snapshot.Data)
+	h, err := s.extension("snapshot", snapshot.At).putFrom(ctx, "publish", header, open)
 	return h.Get(headerSnapshotDigest), err
 }
 
@@ -123,9 +130,17 @@ func (s *Stream) fetch(ctx context.Context, r request, use func(http.Header, []b
 }
 
 // put sends a PUT, and retries after temporary failures.
-func (s *Stream) put(ctx context.Context, op string, header http.Header, body []byte) (h http.Header, err error) {
+func (s *Stream) put(ctx context.Context, op string, header http.Header, body []byte) (http.Header, error) {
+	return s.putFrom(ctx, op, header, opener(body))
+}
+
+func (s *Stream) putFrom(
+	ctx context.Context, op string, header http.Header, open func() io.Reader,
+) (h http.Header, err error) {
 	err = s.withRetries(ctx, func() (err error) {
-		h, _, err = s.roundTrip(ctx, request{op: op, method: http.MethodPut, header: header, body: bytes.NewReader(body), confirms: noContent})
+		h, _, err = s.roundTrip(ctx, request{
+			op: op, method: http.MethodPut, header: header, open: open, confirms: noContent,
+		})
 		return err
 	})
 	return h, err

@@ -1,9 +1,9 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"strconv"
 	"time"
@@ -81,9 +81,17 @@ func (o CreateOptions) header() http.Header {
 // has the same settings, and ErrConflict otherwise. After a retry, created may be false although
 // this call created the stream.
 func (s *Stream) Create(ctx context.Context, o CreateOptions) (info Info, created bool, err error) {
+	return s.CreateFrom(ctx, o, opener(o.Body))
+}
+
+// CreateFrom is Create with initial data that need not fit in memory, in place of o.Body. Each
+// attempt calls open for a new reader of all the data. An error of a reader is not retried.
+func (s *Stream) CreateFrom(
+	ctx context.Context, o CreateOptions, open func() io.Reader,
+) (info Info, created bool, err error) {
 	err = s.withRetries(ctx, func() error {
 		h, status, err := s.roundTrip(ctx, request{
-			op: "create", method: http.MethodPut, header: o.header(), body: bytes.NewReader(o.Body),
+			op: "create", method: http.MethodPut, header: o.header(), open: open,
 		})
 		info, created = infoOf(h), status == http.StatusCreated
 		return err

@@ -116,7 +116,8 @@ func temporary(err error) bool {
 	if errors.Is(err, ErrUnconfirmed) {
 		return true
 	}
-	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge) && !errors.Is(err, errInvalidHeader)
+	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge) &&
+		!errors.Is(err, errInvalidHeader) && !errors.Is(err, errUnreadBody)
 }
 
 func isBucketFull(err error) bool {

@@ -22,6 +22,7 @@ type request struct {
 	query  url.Values
 	header http.Header
 	body   io.Reader
+	open   func() io.Reader // in place of body, if it can be read again
 
 	// confirms recognises the server's response among those of status 2xx. Nil means hasOffset.
 	confirms func(*http.Response) bool
@@ -35,7 +36,7 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 	if len(r.query) > 0 {
 		u.RawQuery = s.queryWith(r.query).Encode() // sorted by name, for a stable cache key
 	}
-	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), r.body)
+	req, err := r.build(ctx, u.String())
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", r.op, s.url.Redacted(), err)
 	}
@@ -61,6 +62,37 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, s.unconfirmed(r, resp)
 	}
 	return resp, nil
+}
+
+// build returns the request without its header.
+func (r request) build(ctx context.Context, url string) (*http.Request, error) {
+	if r.open == nil {
+		return http.NewRequestWithContext(ctx, r.method, url, r.body)
+	}
+	body := r.open()
+	req, err := http.NewRequestWithContext(ctx, r.method, url, body)
+	if err == nil && req.GetBody == nil { // net/http rewinds only readers of memory
+		req.Body = io.NopCloser(callersBody{body})
+		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(callersBody{r.open()}), nil }
+	}
+	return req, err
+}
+
+func opener(body []byte) func() io.Reader {
+	return func() io.Reader { return bytes.NewReader(body) }
+}
+
+var errUnreadBody = errors.New("read the body")
+
+// callersBody marks the errors of a reader, which would otherwise look like transport failures.
+type callersBody struct{ io.Reader }
+
+func (b callersBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("%w: %w", errUnreadBody, err)
+	}
+	return n, err
 }
 
 // errInvalidHeader is the error of a request that was not sent, and never can be.

@@ -15,14 +15,15 @@ import (
 	"ursula/core/stream"
 )
 
-// maxItem limits a JSON message, and the part of a line that is kept in one append. Changing it
-// would renumber the lines of interrupted runs.
+// maxItem limits a JSON message in memory, and the part of a line of text that is kept in one
+// append. Changing it would renumber the lines of interrupted runs.
 const maxItem = 32 << 20
 
 // item is a line with its end, or a JSON message.
 type item struct {
 	data []byte
-	line int // line number, from 1; 0 if the input is not read by line
+	line int    // line number, from 1; 0 if the input is not read by line
+	long *spool // in place of data, a JSON line of about maxItem or more
 }
 
 // items are the parts of an input. An error is the last element.
@@ -50,7 +51,7 @@ func lines(in io.Reader) items {
 		})
 		for line := 1; scanner.Scan(); {
 			data := bytes.Clone(scanner.Bytes())
-			if !yield(item{data, line}, nil) {
+			if !yield(item{data: data, line: line}, nil) {
 				return
 			}
 			if data[len(data)-1] == '\n' {
@@ -67,7 +68,7 @@ func lines(in io.Reader) items {
 func (it item) pieces(size int) (all []item) {
 	for len(it.data) > size {
 		cut := runeStart(it.data, size)
-		all, it.data = append(all, item{it.data[:cut], it.line}), it.data[cut:]
+		all, it.data = append(all, item{data: it.data[:cut], line: it.line}), it.data[cut:]
 	}
 	return append(all, it)
 }
@@ -91,9 +92,12 @@ func (u unfinishedLine) Unwrap() error { return u.error }
 func jsonLines(in io.Reader) items {
 	return func(yield func(item, error) bool) {
 		var scratch []byte
-		for it, err := range lines(in) {
-			if len(it.data) > maxItem-utf8.UTFMax {
-				err = fmt.Errorf("line %d is too long: a JSON message must be smaller than %d MiB", it.line, maxItem>>20)
+		for it, err := range joinLongLines(lines(in)) {
+			if it.long != nil {
+				if !yield(it, nil) {
+					return
+				}
+				continue
 			}
 			it.data = bytes.TrimSpace(it.data)
 			if err == nil && len(it.data) == 0 {
@@ -111,6 +115,34 @@ func jsonLines(in io.Reader) items {
 			if !yield(it, err) || err != nil {
 				return
 			}
+		}
+	}
+}
+
+// joinLongLines turns the pieces of each long JSON line into one item.
+func joinLongLines(pieces items) items {
+	return func(yield func(item, error) bool) {
+		var long *longLine
+		for it, err := range pieces {
+			if long == nil && len(it.data) > maxItem-utf8.UTFMax {
+				long = &longLine{number: it.line}
+			}
+			if long != nil && err == nil {
+				err = long.add(it.data)
+				if err == nil && !bytes.HasSuffix(it.data, []byte("\n")) {
+					continue
+				}
+			}
+			if long != nil && err == nil {
+				it, err = long.end()
+				long = nil
+			}
+			if !yield(it, err) || err != nil {
+				return
+			}
+		}
+		if long != nil {
+			yield(long.end())
 		}
 	}
 }
@@ -133,7 +165,8 @@ func jsonValues(in io.Reader) items {
 			message, err := r.next()
 			switch {
 			case limited.N == 0:
-				err = fmt.Errorf("a JSON message must be smaller than %d MiB", maxItem>>20)
+				err = fmt.Errorf("a JSON message must be smaller than %d MiB, "+
+					"unless it is the whole input or a line of JSON Lines", maxItem>>20)
 			case errors.Is(err, io.EOF):
 				return
 			case err != nil:
@@ -191,21 +224,17 @@ func JSONBody(text []byte) ([]byte, error) {
 	if json.Valid(text) {
 		return text, nil
 	}
-	body := []byte{'['}
-	for it, err := range jsonMessages(text, bytes.NewReader(text)) {
-		if err != nil && !isJSONLines(text) {
-			return text, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		body = append(append(body, it.data...), ',')
-	}
-	if len(body) == 1 {
+	var body bytes.Buffer
+	err := writeArray(&body, jsonMessages(text, bytes.NewReader(text)))
+	switch {
+	case err != nil && !isJSONLines(text):
+		return text, nil
+	case err != nil:
+		return nil, err
+	case body.Len() == len("[]"):
 		return nil, nil
 	}
-	body[len(body)-1] = ']'
-	return body, nil
+	return body.Bytes(), nil
 }
 
 // jsonMessages returns the messages of input that starts with head, in either form.
@@ -216,19 +245,20 @@ func jsonMessages(head []byte, in io.Reader) items {
 	return jsonValues(in)
 }
 
-// ReadAll is io.ReadAll for standard input, whose reads an interrupt does not end.
-func ReadAll(ctx context.Context, in io.Reader) ([]byte, error) {
+// ReadUpTo reads at most limit bytes. It returns when ctx ends, although a read of standard input
+// cannot be interrupted.
+func ReadUpTo(ctx context.Context, in io.Reader, limit int64) ([]byte, error) {
 	var data []byte
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		data, err = io.ReadAll(in)
+		data, err = io.ReadAll(io.LimitReader(in, limit))
 		done <- err
 	}()
 	select {
 	case err := <-done:
 		if err != nil {
-			return nil, fmt.Errorf("read standard input: %w", err)
+			return nil, fmt.Errorf("read the input: %w", err)
 		}
 		return data, nil
 	case <-ctx.Done():
@@ -296,6 +326,9 @@ func (q *queue) put(it item, err error) bool {
 		return false
 	}
 	q.items, q.size = append(q.items, it), q.size+len(it.data)+itemOverhead
+	if it.long != nil {
+		q.size += batchBytes
+	}
 	q.changed.Broadcast()
 	return true
 }

@@ -13,14 +13,15 @@ import (
 
 func TestARewoundRequestNeverEndsAndLosesNoInput(t *testing.T) {
 	in, pipe := io.Pipe()
-	body := &recorder{in: in}
+	input := newRecorder(in)
+	body := &attempt{in: input.open()}
 	request := make(chan error)
 	go func() {
 		_, err := io.ReadAll(body)
 		request <- err
 	}()
 	fmt.Fprint(pipe, "before ")
-	all, ended := body.rewind() // while the request may be waiting for input
+	ended, all := body.stop(), input.openLast() // while the request may be waiting for input
 	go func() {
 		fmt.Fprint(pipe, "after")
 		pipe.Close()
@@ -28,20 +29,18 @@ func TestARewoundRequestNeverEndsAndLosesNoInput(t *testing.T) {
 	if got, err := io.ReadAll(all); string(got) != "before after" || err != nil || ended {
 		t.Errorf("%q, %v, ended: %v", got, err, ended)
 	}
-	if err := <-request; !errors.Is(err, errRewound) {
+	if err := <-request; !errors.Is(err, errReplaced) {
 		t.Errorf("the request's body ended with %v", err)
 	}
 }
 
 func TestAMessageThatIsTooLongIsRefused(t *testing.T) {
 	testtier.Large(t)
-	for _, read := range []func(io.Reader) items{jsonLines, jsonValues} {
-		var last error
-		for _, last = range read(io.MultiReader(strings.NewReader(`["`), letters{})) {
-		}
-		if last == nil || !strings.Contains(last.Error(), "32 MiB") {
-			t.Errorf("got %v", last)
-		}
+	var last error
+	for _, last = range jsonValues(io.MultiReader(strings.NewReader(`["`), letters{})) {
+	}
+	if last == nil || !strings.Contains(last.Error(), "32 MiB") {
+		t.Errorf("got %v", last)
 	}
 }
 
@@ -49,4 +48,35 @@ type letters struct{}
 
 func (letters) Read(p []byte) (int, error) {
 	return copy(p, bytes.Repeat([]byte("a"), len(p))), nil
+}
+
+func TestALongLineIsOneValue(t *testing.T) {
+	for text, valid := range map[string]bool{
+		`{"a":[1,2],"b":"\",]"}`: true, `[1,2] `: true, `"\\"`: true,
+		`1,2`: false, `1],[2`: false, `[1],[2]`: false, `{"a":`: false, `"\\",1`: false, "\x00": false,
+	} {
+		var long longLine
+		err := long.add([]byte(text))
+		if err == nil {
+			_, err = long.end()
+		}
+		if (err == nil) != valid {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestARecorderKeepsInAFileWhatExceedsItsMemory(t *testing.T) {
+	text := strings.Repeat("0123456", chunkBytes/2)
+	for dir, replayable := range map[string]bool{t.TempDir(): true, "/dev/null": false} {
+		t.Setenv("TMPDIR", dir)
+		input := &recorder{in: strings.NewReader(text), kept: spool{memory: 2 * chunkBytes}}
+		if got, err := io.ReadAll(input.open()); string(got) != text || len(input.kept.chunks) > 2 {
+			t.Errorf("in %s, the first reader got %d bytes: %v", dir, len(got), err)
+		}
+		got, err := io.ReadAll(input.open())
+		if (string(got) == text) != replayable || (err == nil) != replayable || input.broken.Load() == replayable {
+			t.Errorf("in %s, the second reader got %d bytes: %v", dir, len(got), err)
+		}
+	}
 }

@@ -1,82 +1,107 @@
 package streamappend
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 )
 
-// maxRecorded limits the input that is kept in memory in case the server refuses it.
+// maxRecorded limits the recorded input that is kept in memory.
 const maxRecorded = 256 << 20
 
-var errRewound = errors.New("the request has been given up")
-
-// recorder is a request body that keeps what has been read of it, so that the input can be sent
-// again.
+// recorder keeps what has been read of an input, so that it can be sent again. It reads only as
+// much as its readers ask for. If it cannot keep more, the reader that is ahead still gets the
+// rest.
 type recorder struct {
-	in      io.Reader
-	reading sync.Mutex // held during Read, which the HTTP client may still call after the response
+	in io.Reader
+	// broken is set once the input cannot be read again in full.
+	broken atomic.Bool
 
-	mu      sync.Mutex
-	kept    bytes.Buffer
-	lost    bool  // more than maxRecorded bytes have been read
-	err     error // error from reading in
-	rewound bool
+	mu      sync.Mutex // held while reading in, which the HTTP client may do after the response
+	kept    spool
+	read    int64 // bytes read from in
+	readErr error // from in; io.EOF at its end
+	keepErr error // why kept was dropped
 }
 
-func (r *recorder) Read(p []byte) (int, error) {
-	r.reading.Lock()
-	defer r.reading.Unlock()
-	r.mu.Lock()
-	over := r.rewound || r.err != nil
-	r.mu.Unlock()
-	var n int
-	var err error
-	if !over {
-		n, err = r.in.Read(p)
-	}
+func newRecorder(in io.Reader) *recorder { return &recorder{in: in, kept: spool{memory: maxRecorded}} }
 
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err != nil {
-		r.err = err
-	}
-	r.lost = r.lost || !r.rewound && r.kept.Len()+n > maxRecorded
-	if r.lost {
-		r.kept = bytes.Buffer{}
-	} else {
-		r.kept.Write(p[:n])
-	}
-	if r.rewound {
-		return 0, errRewound
-	}
-	return n, r.err
+// open returns a reader of the whole input.
+func (r *recorder) open() io.Reader { return &replay{recorder: r} }
+
+// openLast is open for the last reader, for which nothing more is recorded.
+func (r *recorder) openLast() io.Reader { return &replay{recorder: r, last: true} }
+
+// replay is a position in the input of a recorder.
+type replay struct {
+	*recorder
+	offset int64
+	last   bool
 }
 
-// rewind returns the whole input, or nil if it was not kept or could not be read. Unless ended is
-// set, the request has not reached the end of its body and never will, so no server has stored it.
-func (r *recorder) rewind() (all io.Reader, ended bool) {
+func (r *replay) Read(p []byte) (n int, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.rewound, ended = true, errors.Is(r.err, io.EOF)
-	if r.lost || r.err != nil && !ended {
-		return nil, ended
-	}
-	return replay{r}, ended
-}
-
-// replay reads what a rewound recorder has kept, and then the rest of its input.
-type replay struct{ *recorder }
-
-func (r replay) Read(p []byte) (int, error) {
-	r.reading.Lock() // waits for a read that the request has left behind
-	defer r.reading.Unlock()
 	switch {
-	case r.kept.Len() > 0:
-		return r.kept.Read(p)
-	case r.err != nil:
-		return 0, r.err
+	case r.offset < r.kept.size:
+		n, err = r.kept.ReadAt(p[:min(int64(len(p)), r.kept.size-r.offset)], r.offset)
+	case r.offset < r.read:
+		err = fmt.Errorf("the input cannot be sent again: %w", r.keepErr)
+	case r.readErr != nil:
+		err = r.readErr
+	default:
+		n, err = r.readMore(p)
 	}
-	return r.in.Read(p)
+	r.offset += int64(n)
+	return n, err
+}
+
+var errReplaced = errors.New("the request has been given up")
+
+func (r *replay) readMore(p []byte) (n int, err error) {
+	n, r.readErr = r.in.Read(p)
+	r.read += int64(n)
+	if r.keepErr == nil && r.last {
+		r.keepErr = errReplaced
+	}
+	if r.keepErr == nil {
+		r.keepErr = r.kept.add(p[:n])
+	}
+	if r.keepErr != nil {
+		r.kept = spool{}
+	}
+	if r.keepErr != nil || r.readErr != nil && !errors.Is(r.readErr, io.EOF) {
+		r.broken.Store(true)
+	}
+	return n, r.readErr
+}
+
+// attempt is the body of a request that can be given up before its end.
+type attempt struct {
+	in io.Reader
+
+	mu             sync.Mutex
+	ended, stopped bool
+}
+
+func (a *attempt) Read(p []byte) (int, error) {
+	n, err := a.in.Read(p)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.stopped {
+		return 0, errReplaced
+	}
+	a.ended = errors.Is(err, io.EOF)
+	return n, err
+}
+
+// stop reports whether the request has reached the end of its body. If not, it never will, so no
+// server has stored it.
+func (a *attempt) stop() (ended bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.stopped = true
+	return a.ended
 }

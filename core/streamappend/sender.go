@@ -6,8 +6,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	"ursula/core/client"
 	"ursula/core/stream"
@@ -102,15 +105,15 @@ func (s *sender) step(ctx context.Context, batch []item) ([]item, error) {
 	if s.seq < s.stored {
 		s.singles = 1 // the answer to this duplicate tells where the stored item ends
 	}
-	body, n := s.encode(batch)
+	open, size, n := s.body(batch)
 	q := client.Sequence{Producer: s.producer, Epoch: s.epoch, First: s.seq, Last: s.seq}
 	if s.resumable {
 		q.Last += uint64(n - 1)
 	}
-	receipt, err := s.stream.AppendOnce(ctx, q, s.contentType, body)
+	receipt, err := s.stream.AppendOnceFrom(ctx, q, s.contentType, open)
 	if err != nil {
 		s.inDoubt = s.inDoubt || receipt.Retried
-		return s.adapt(batch, n, len(body), err)
+		return s.adapt(batch, n, size, err)
 	}
 	s.tail = receipt.Next
 	// A duplicate is taken for our own lost attempt only if no earlier run can explain it.
@@ -134,7 +137,20 @@ func (s *sender) step(ctx context.Context, batch []item) ([]item, error) {
 	return batch[n:], nil
 }
 
-// encode returns the body for the first n items of batch, at least one.
+// body returns the body for the first n items of batch, at least one. A long line goes alone.
+func (s *sender) body(batch []item) (open func() io.Reader, size, n int) {
+	if long := batch[0].long; long != nil {
+		open = func() io.Reader { return io.MultiReader(strings.NewReader("["), long.open(), strings.NewReader("]")) }
+		return open, int(long.size), 1
+	}
+	if i := slices.IndexFunc(batch, func(it item) bool { return it.long != nil }); i >= 0 {
+		batch = batch[:i]
+	}
+	encoded, n := s.encode(batch)
+	return func() io.Reader { return bytes.NewReader(encoded) }, len(encoded), n
+}
+
+// encode is body for items in memory.
 func (s *sender) encode(batch []item) (body []byte, n int) {
 	if s.json {
 		// The server removes one level, so a message that is an array stays whole.
@@ -244,6 +260,10 @@ const (
 // compare fails if matches shows that the stream does not have a skipped item, and warns if it
 // cannot tell.
 func (s *sender) compare(last item, mismatch string, matches func(data []byte) (same, known bool)) error {
+	if last.long != nil {
+		s.warn(notCompared)
+		return nil
+	}
 	same, known := matches(last.data)
 	if known && !same && s.json && last.data[0] == '[' {
 		// Release 0.2 appended the elements of such a line.

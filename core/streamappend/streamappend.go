@@ -1,5 +1,5 @@
 // Package streamappend appends input of any size to a stream on any Durable Streams server, for
-// `ursula stream append`.
+// `ursula stream append`. It also sends the input of the commands that need a single request.
 package streamappend
 
 import (
@@ -65,7 +65,7 @@ func (j *Job) run(ctx context.Context, s *client.Stream, in io.Reader) error {
 
 // appendWhole appends the input in one request if the server takes it, and otherwise in batches.
 func (j *Job) appendWhole(ctx context.Context, s *client.Stream, in io.Reader) error {
-	head, err := ReadAll(ctx, io.LimitReader(in, MaxBuffered+1))
+	head, err := readHead(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (j *Job) appendWhole(ctx context.Context, s *client.Stream, in io.Reader) e
 		}
 		in = bytes.NewReader(head)
 	case j.Options.Seq != "":
-		return j.appendBody(ctx, s, in)
+		return sendStreamed(head, in, isJSON, j.request(ctx, s))
 	case !isJSON || !isJSONLines(head):
 		if in, err = j.appendStreamed(ctx, s, in, isJSON); in == nil {
 			return err
@@ -95,27 +95,28 @@ func (j *Job) appendWhole(ctx context.Context, s *client.Stream, in io.Reader) e
 // appendStreamed sends the input in one request while reading it, because the server's body limit
 // may be above the default. If the input has to go in batches instead, it returns all of it.
 func (j *Job) appendStreamed(ctx context.Context, s *client.Stream, in io.Reader, isJSON bool) (again io.Reader, err error) {
-	body := &recorder{in: in}
+	input := newRecorder(in)
+	body := &attempt{in: input.open()}
 	tail, err := s.Append(ctx, body, j.Options)
 	if err == nil {
 		return nil, j.Appended(tail)
 	}
-	all, ended := body.rewind()
+	ended := body.stop()
 	_, refused := errors.AsType[*client.Error](err)
 	switch {
-	case all == nil || ctx.Err() != nil:
+	case input.broken.Load() || ctx.Err() != nil:
 	case hasStatus(err, http.StatusRequestEntityTooLarge), !refused && !ended:
 		// A refusal can break the connection before it is read.
-		return all, nil
+		return input.openLast(), nil
 	case hasStatus(err, http.StatusBadRequest) && isJSON && ended:
-		// The input may be several values, as read --raw prints them.
-		text, err := ReadAll(ctx, all)
-		if err != nil {
-			return nil, err
-		}
-		return nil, j.appendAtOnce(ctx, s, text, isJSON)
+		return nil, sendValues(input.openLast(), err, j.request(ctx, s))
 	}
 	return nil, err
+}
+
+// request returns a Request for a single append, which is not retried.
+func (j *Job) request(ctx context.Context, s *client.Stream) Request {
+	return func(open func() io.Reader) error { return j.appendBody(ctx, s, open()) }
 }
 
 func (j *Job) appendAtOnce(ctx context.Context, s *client.Stream, body []byte, isJSON bool) (err error) {

@@ -124,17 +124,36 @@ func (f *copyFlags) locations(cmd *cobra.Command, c *connection, args []string) 
 // withoutSecrets returns a URL without its query and password.
 func withoutSecrets(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
 
+// maxListBytes limits the file of --list. It is room for millions of names.
+const maxListBytes = 256 << 20
+
+// listText returns the decoded file of --list. A program may take any time to write it.
+func (f *copyFlags) listText(cmd *cobra.Command) ([]byte, error) {
+	in := cmd.InOrStdin()
+	if f.list != "-" {
+		file, err := os.Open(f.list)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		in = file
+	}
+	raw, err := streamappend.ReadUpTo(cmd.Context(), in, maxListBytes+1)
+	if err != nil {
+		return nil, err
+	}
+	if len(raw) > maxListBytes {
+		return nil, fmt.Errorf("it is larger than %d MiB: give each run a part of it", maxListBytes>>20)
+	}
+	return textfile.Decode(raw)
+}
+
 // readList returns the distinct names in the file of --list.
 func (f *copyFlags) readList(cmd *cobra.Command, from *streamcopy.Location) (names []string, err error) {
 	if !strings.HasSuffix(from.URL.Path, "/") {
 		return nil, usage.Errorf("with --list, SRC and DST end with a slash")
 	}
-	var text []byte
-	if f.list != "-" {
-		text, err = textfile.Read(f.list)
-	} else if text, err = streamappend.ReadAll(cmd.Context(), cmd.InOrStdin()); err == nil {
-		text, err = textfile.Decode(text)
-	}
+	text, err := f.listText(cmd)
 	if err != nil {
 		return nil, fmt.Errorf("--list: %w", err)
 	}

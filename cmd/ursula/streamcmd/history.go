@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"strconv"
 
@@ -106,18 +107,17 @@ func newSnapshot(c *connection) *cobra.Command {
 func newPutSnapshot(c *connection) *cobra.Command {
 	var snapshot client.Snapshot
 	var replaces string
-	cmd := c.command("put", "Publish standard input as the snapshot at an offset, and print its digest", func(cmd *cobra.Command, s *client.Stream) (err error) {
+	cmd := c.command("put", "Publish standard input as the snapshot at an offset, and print its digest", func(cmd *cobra.Command, s *client.Stream) error {
 		if snapshot.At == "" {
 			return usage.Errorf("--at is needed: the offset after the last message that the snapshot contains")
 		}
-		if snapshot.Data, err = streamappend.ReadAll(cmd.Context(), cmd.InOrStdin()); err != nil {
+		return streamappend.SendWhole(cmd.Context(), cmd.InOrStdin(), false, func(open func() io.Reader) error {
+			digest, err := s.PublishSnapshotFrom(cmd.Context(), snapshot, replaces, open)
+			if err == nil {
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), digest)
+			}
 			return err
-		}
-		digest, err := s.PublishSnapshot(cmd.Context(), snapshot, replaces)
-		if err == nil {
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), digest)
-		}
-		return err
+		})
 	})
 	flags := cmd.Flags()
 	flags.StringVar((*string)(&snapshot.At), "at", "", "`offset` after the last message that the snapshot contains")

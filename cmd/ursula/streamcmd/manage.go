@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +17,6 @@ import (
 	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
-	"ursula/core/base/textfile"
 	"ursula/core/client"
 	"ursula/core/streamappend"
 )
@@ -25,6 +25,7 @@ type createFlags struct {
 	options   client.CreateOptions
 	expiresAt string
 	data      string
+	hasData   bool // the request has initial data
 }
 
 func newCreate(c *connection) *cobra.Command {
@@ -46,10 +47,42 @@ command stores the loop's input.`
 }
 
 func (f *createFlags) run(cmd *cobra.Command, s *client.Stream) error {
-	if err := f.complete(cmd); err != nil {
+	if err := f.parseExpiry(cmd); err != nil {
 		return err
 	}
-	return f.create(cmd, s)
+	in := &countingReader{in: cmd.InOrStdin()}
+	shared := mayBeShared(in.in)
+	if cmd.Flags().Changed("data") || atTerminal(in.in) {
+		in.in, shared = strings.NewReader(f.data), false
+	}
+	var info client.Info
+	var created bool
+	isJSON := client.IsJSON(f.options.ContentType)
+	err := streamappend.SendWhole(cmd.Context(), in, isJSON, func(open func() io.Reader) (err error) {
+		n, _ := open().Read(make([]byte, 1)) // CreateFrom reports an error
+		f.hasData = n > 0
+		info, created, err = s.CreateFrom(cmd.Context(), f.options, open)
+		return err
+	})
+	if read := in.count.Load(); shared && read > 0 {
+		usage.Warn(cmd, "read %d bytes of initial data from standard input. If they were meant for a 'while read' loop, add </dev/null or --data ''", read)
+	}
+	if err != nil {
+		return err
+	}
+	return f.report(cmd, info, created)
+}
+
+// countingReader counts the bytes that are read through it.
+type countingReader struct {
+	in    io.Reader
+	count atomic.Int64
+}
+
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.in.Read(p)
+	c.count.Add(int64(n))
+	return n, err
 }
 
 func (f *createFlags) create(cmd *cobra.Command, s *client.Stream) error {
@@ -61,7 +94,7 @@ func (f *createFlags) create(cmd *cobra.Command, s *client.Stream) error {
 }
 
 func (f *createFlags) report(cmd *cobra.Command, info client.Info, created bool) error {
-	if !created && len(f.options.Body) > 0 {
+	if !created && f.hasData {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already, so the data was not appended")
 	} else if !created {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already")
@@ -85,34 +118,6 @@ func (f *createFlags) parseExpiry(cmd *cobra.Command) (err error) {
 		}
 	}
 	return nil
-}
-
-// complete sets the expiry and the initial data.
-func (f *createFlags) complete(cmd *cobra.Command) (err error) {
-	if err := f.parseExpiry(cmd); err != nil {
-		return err
-	}
-	if f.options.Body, err = f.body(cmd); err != nil || !client.IsJSON(f.options.ContentType) {
-		return err
-	}
-	text, err := textfile.Decode(f.options.Body)
-	if err != nil {
-		return err
-	}
-	f.options.Body, err = streamappend.JSONBody(text)
-	return err
-}
-
-func (f *createFlags) body(cmd *cobra.Command) ([]byte, error) {
-	if cmd.Flags().Changed("data") || atTerminal(cmd.InOrStdin()) {
-		return []byte(f.data), nil
-	}
-	shared := mayBeShared(cmd.InOrStdin())
-	data, err := streamappend.ReadAll(cmd.Context(), cmd.InOrStdin())
-	if shared && len(data) > 0 {
-		usage.Warn(cmd, "read %d bytes of initial data from standard input. If they were meant for a 'while read' loop, add </dev/null or --data ''", len(data))
-	}
-	return data, err
 }
 
 // mayBeShared reports whether another command may have read the start of in. A pipe does not show
