@@ -12,6 +12,10 @@ import (
 // removed sooner than other producers.
 const TemporaryPrefix = "__ds-tmp-"
 
+// CopyPrefix begins the producer ids of `ursula stream copy`. Stored streams have such ids, so it
+// must not change.
+const CopyPrefix = "ursula-stream-copy"
+
 const (
 	// producerRetention is a time in milliseconds, counted from a producer's last append. It has
 	// two uses:

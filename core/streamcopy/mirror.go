@@ -11,11 +11,12 @@ import (
 
 	"ursula/core/client"
 	"ursula/core/store/namespace"
+	"ursula/core/stream"
 )
 
 // producer is the id of appends to a server without checkpoints. The epoch of an append is its
 // position, so a server accepts one append there: from whichever run or attempt comes first.
-const producer = "ursula-stream-copy"
+const producer = stream.CopyPrefix
 
 // afterState is added to those epochs after a State message. Earlier releases counted the offsets
 // in such messages, so their epochs are larger than the positions.

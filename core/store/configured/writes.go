@@ -149,5 +149,5 @@ func mayBeUnframed(c *stream.Command, data []byte) bool {
 
 // IsFromCopy reports whether a write is from `ursula stream copy`.
 func IsFromCopy(c *stream.Command) bool {
-	return strings.HasPrefix(c.Producer.ID, "ursula-stream-copy")
+	return strings.HasPrefix(c.Producer.ID, stream.CopyPrefix)
 }
