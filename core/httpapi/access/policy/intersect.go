@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -9,22 +10,24 @@ import (
 // The result has the limits of r, and restricts the admin port if either does.
 func (r *Rules) Intersect(other *Rules) *Rules {
 	key := func(rule allowRule) string { return fmt.Sprintf("%#v", rule.who) }
-	granted := make(map[string]allowRule)
+	granted := make(map[string]*grantIndex)
 	for _, rule := range other.allow {
-		sum := granted[key(rule)]
-		sum.streams = append(sum.streams, rule.streams...)
-		sum.subscriptions = append(sum.subscriptions, rule.subscriptions...)
-		sum.administer = sum.administer || rule.administer
-		granted[key(rule)] = sum
+		who := key(rule)
+		if granted[who] == nil {
+			granted[who] = newGrantIndex()
+		}
+		granted[who].add(rule)
 	}
+	public := newGrantIndex()
+	public.add(allowRule{streams: other.public})
 	both := *r
 	both.versions = []*Rules{r, other}
-	both.public, both.allow, both.administered = intersectGrants(r.public, other.public), nil, r.administered || other.administered
+	both.public, both.allow, both.administered = public.restrict(r.public), nil, r.administered || other.administered
 	for _, rule := range r.allow {
-		still := granted[key(rule)]
-		rule.streams = intersectGrants(rule.streams, still.streams)
+		still := cmp.Or(granted[key(rule)], new(grantIndex))
+		rule.streams = still.restrict(rule.streams)
 		rule.subscriptions = slices.DeleteFunc(slices.Clone(rule.subscriptions), func(s subscriptionGrant) bool {
-			return !slices.Contains(still.subscriptions, s)
+			return !still.subscriptions[s]
 		})
 		rule.administer = rule.administer && still.administer
 		both.allow = append(both.allow, rule)
@@ -32,14 +35,32 @@ func (r *Rules) Intersect(other *Rules) *Rules {
 	return &both
 }
 
-func intersectGrants(a, b []grant) (both []grant) {
-	may := make(map[streamSet]operations)
-	for _, granted := range b {
-		may[granted.streamSet] |= granted.may
+// grantIndex is the sum of several rules.
+type grantIndex struct {
+	streams       map[streamSet]operations
+	subscriptions map[subscriptionGrant]bool
+	administer    bool
+}
+
+func newGrantIndex() *grantIndex {
+	return &grantIndex{streams: map[streamSet]operations{}, subscriptions: map[subscriptionGrant]bool{}}
+}
+
+func (x *grantIndex) add(rule allowRule) {
+	for _, granted := range rule.streams {
+		x.streams[granted.streamSet] |= granted.may
 	}
-	for _, granted := range a {
+	for _, granted := range rule.subscriptions {
+		x.subscriptions[granted] = true
+	}
+	x.administer = x.administer || rule.administer
+}
+
+// restrict returns the part of some grants that the index has too.
+func (x *grantIndex) restrict(grants []grant) (both []grant) {
+	for _, granted := range grants {
 		// Grants.MayPin checks noPin in each of Rules.versions.
-		granted.may &= may[granted.streamSet] &^ noPin
+		granted.may &= x.streams[granted.streamSet] &^ noPin
 		if granted.may != 0 {
 			both = append(both, granted)
 		}

@@ -16,7 +16,11 @@ func (t *Tokens) Intersect(other *Tokens) *Tokens {
 		if still.Subject != who.Subject {
 			continue
 		}
-		who.Groups = slices.DeleteFunc(slices.Clone(who.Groups), func(group string) bool { return !slices.Contains(still.Groups, group) })
+		stillIn := slices.Sorted(slices.Values(still.Groups))
+		who.Groups = slices.DeleteFunc(slices.Clone(who.Groups), func(group string) bool {
+			_, found := slices.BinarySearch(stillIn, group)
+			return !found
+		})
 		if who.Until.IsZero() || !still.Until.IsZero() && still.Until.Before(who.Until) {
 			who.Until = still.Until
 		}
