@@ -32,7 +32,7 @@ func (c *Console) appends(ctx context.Context, s placement.Status) g.Node {
 	}
 	histories := ask.All(ctx, historyTimeout, asked, c.History)
 	rates, latencies := scales(histories)
-	return h.Section(h.H2(g.Text("Appends in the last ten minutes")), h.Div(h.Class("histories"), g.Map(listed, func(id string) g.Node {
+	return h.Section(h.H2(plain("Appends in the last ten minutes")), h.Div(h.Class("histories"), g.Map(listed, func(id string) g.Node {
 		name := "Node " + id
 		if id == "" {
 			name = "This edge"
@@ -40,15 +40,15 @@ func (c *Console) appends(ctx context.Context, s placement.Status) g.Node {
 		var body g.Node
 		switch samples, answered := histories[id]; {
 		case !slices.Contains(asked, id):
-			body = h.P(h.Class("muted"), g.Text("No history: the node is unreachable."))
+			body = h.P(h.Class("muted"), plain("No history: the node is unreachable."))
 		case !answered:
-			body = h.P(h.Class("muted"), g.Text("No history: the request for it failed or timed out."))
+			body = h.P(h.Class("muted"), plain("No history: the request for it failed or timed out."))
 		case !slices.ContainsFunc(samples, func(s history.Sample) bool { return s.Appends > 0 }):
-			body = h.P(h.Class("muted"), g.Text("No appends from its own clients."))
+			body = h.P(h.Class("muted"), plain("No appends from its own clients."))
 		default:
 			body = g.Group{rateChart(rates, samples), latencyChart(latencies, samples)}
 		}
-		return h.Div(h.Role("group"), h.Aria("label", name), h.H3(g.Text(name)), body)
+		return h.Div(h.Role("group"), h.Aria("label", name), h.H3(plain(name)), body)
 	})))
 }
 
@@ -82,9 +82,9 @@ func latencyChart(y scale, samples []history.Sample) g.Node {
 		y.line("p99", samples, func(s history.Sample) (float64, bool) { return float64(s.P99), s.Appends > 0 }))
 }
 
-func legend(class, text string) g.Node { return h.Span(h.Class("legend "+class), g.Text(text)) }
+func legend(class, text string) g.Node { return h.Span(h.Class("legend "+class), plain(text)) }
 
 // highest gives the time of a peak, so that it can be found in logs.
 func highest(text string, peak history.Sample) g.Node {
-	return h.Span(h.Class("muted"), g.Text(text+" at "+time.Now().Add(-peak.Age).UTC().Format(time.TimeOnly)+" UTC"))
+	return h.Span(h.Class("muted"), plain(text+" at "+time.Now().Add(-peak.Age).UTC().Format(time.TimeOnly)+" UTC"))
 }

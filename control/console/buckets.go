@@ -44,11 +44,11 @@ func (c *Console) buckets(w http.ResponseWriter, r *http.Request) {
 	lookUp(r, len(found.Buckets), func(r *http.Request, i int) { c.fetch(r, "/"+found.Buckets[i].Name, nil, &found.Buckets[i].usage) })
 	list := g.Node(g.Group{bucketTable(found.Buckets, c.Now()), pages(s, found.Next)})
 	if len(found.Buckets) == 0 {
-		list = s.emptyNotice("bucket", h.P(g.Text("A bucket has streams of its own, for an application or a tenant. To make one:")),
+		list = s.emptyNotice("bucket", h.P(plain("A bucket has streams of its own, for an application or a tenant. To make one:")),
 			command("curl -X PUT "+shell.Word(c.URL(r)+"/docs")))
 	}
 	c.render(w, r, http.StatusOK, "Buckets",
-		h.Div(h.Class("heading"), h.H1(g.Text("Buckets")), searchBox(s, "bucket")),
+		h.Div(h.Class("heading"), h.H1(plain("Buckets")), searchBox(s, "bucket")),
 		h.Section(h.ID("results"), h.Aria("label", "Buckets"), list),
 	)
 }
@@ -65,27 +65,27 @@ func (c *Console) hasBuckets(r *http.Request) bool {
 // refuseBucket answers a request for a bucket whose name could lead to another resource of the
 // public protocol.
 func (c *Console) refuseBucket(w http.ResponseWriter, r *http.Request) {
-	c.renderNotice(w, r, http.StatusNotFound, "No bucket can have this name", h.P(h.A(h.Href(Root+"buckets"), g.Text("All buckets"))))
+	c.renderNotice(w, r, http.StatusNotFound, "No bucket can have this name", h.P(h.A(h.Href(Root+"buckets"), plain("All buckets"))))
 }
 
 // openBucket returns a form that opens a bucket by name, for users who may not list buckets.
 func openBucket() g.Node {
 	return h.Form(h.Class("bar"), h.Action(Root),
-		h.Label(h.For("bucket"), g.Text("Name of yours")), h.Input(h.ID("bucket"), h.Name("bucket"), h.Required()), h.Button(g.Text("Open")))
+		h.Label(h.For("bucket"), plain("Name of yours")), h.Input(h.ID("bucket"), h.Name("bucket"), h.Required()), h.Button(plain("Open")))
 }
 
 func bucketTable(buckets []listedBucket, now time.Time) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
-		h.THead(h.Tr(h.Th(h.Scope("col"), g.Text("Name")), h.Th(h.Scope("col"), h.Class("number"), g.Text("Streams")),
-			h.Th(h.Scope("col"), h.Class("number"), g.Text("Size")), h.Th(h.Scope("col"), h.Class("wide number"), g.Text("Age")))),
+		h.THead(h.Tr(h.Th(h.Scope("col"), plain("Name")), h.Th(h.Scope("col"), h.Class("number"), plain("Streams")),
+			h.Th(h.Scope("col"), h.Class("number"), plain("Size")), h.Th(h.Scope("col"), h.Class("wide number"), plain("Age")))),
 		h.TBody(g.Map(buckets, func(b listedBucket) g.Node {
 			streams, bytes := "unknown", "unknown"
 			if u := b.usage; u != nil {
 				streams, bytes = limited(u.Streams, u.MaxStreams, number), limited(u.Bytes, u.MaxBytes, size)
 			}
 			return h.Tr(
-				h.Th(h.Scope("row"), h.A(h.Href(search{bucket: b.Name}.link()), g.Text(b.Name))),
-				h.Td(h.Class("number"), g.Text(streams)), h.Td(h.Class("number"), g.Text(bytes)),
+				h.Th(h.Scope("row"), h.A(h.Href(search{bucket: b.Name}.link()), plain(b.Name))),
+				h.Td(h.Class("number"), plain(streams)), h.Td(h.Class("number"), plain(bytes)),
 				h.Td(h.Class("wide number muted"), ago(time.UnixMilli(b.CreatedMS), now)),
 			)
 		})),
@@ -108,9 +108,9 @@ type bucket struct {
 
 func bucketTitle(name string) g.Node {
 	if name == builtIn {
-		return h.H1(g.Text("Streams"))
+		return h.H1(plain("Streams"))
 	}
-	return h.Div(breadcrumb("Buckets", Root+"buckets"), h.H1(g.Text(name)))
+	return h.Div(breadcrumb("Buckets", Root+"buckets"), h.H1(plain(name)))
 }
 
 // bucketFacts shows a bucket's usage and settings, if the user may read them.
@@ -123,14 +123,14 @@ func (c *Console) bucketFacts(r *http.Request, name string) g.Node {
 		return nil
 	}
 	return h.Dl(h.Class("facts"),
-		fact("Streams", g.Text(limited(b.Streams, b.MaxStreams, number))),
-		fact("Size", g.Text(limited(b.Bytes, b.MaxBytes, size))),
-		g.If(b.Deleted > 0, fact("Deleted, but kept for forks", h.A(h.Href("#deleted"), g.Text(streamCount(b.Deleted))))),
-		fact("Ever written", g.Text(size(b.Written))),
-		g.If(b.KeepDays > 0, fact("Keeps", g.Text(number(b.KeepDays)+" days"))),
-		g.If(b.KeepBytes > 0, fact("Keeps of each stream", g.Text(size(b.KeepBytes)))),
-		g.If(b.TTL > 0, fact("New streams expire", g.Text(duration(b.TTL)+" after the last use"))),
-		g.If(b.PublicRead, fact("Readers", g.Text("everybody"))),
+		fact("Streams", plain(limited(b.Streams, b.MaxStreams, number))),
+		fact("Size", plain(limited(b.Bytes, b.MaxBytes, size))),
+		g.If(b.Deleted > 0, fact("Deleted, but kept for forks", h.A(h.Href("#deleted"), plain(streamCount(b.Deleted))))),
+		fact("Ever written", plain(size(b.Written))),
+		g.If(b.KeepDays > 0, fact("Keeps", plain(number(b.KeepDays)+" days"))),
+		g.If(b.KeepBytes > 0, fact("Keeps of each stream", plain(size(b.KeepBytes)))),
+		g.If(b.TTL > 0, fact("New streams expire", plain(duration(b.TTL)+" after the last use"))),
+		g.If(b.PublicRead, fact("Readers", plain("everybody"))),
 	)
 }
 

@@ -47,7 +47,7 @@ func chart(s scale, caption g.Node, lines ...g.Node) g.Node {
 		fmt.Fprintf(&grid, "M0 %dH%d", i*chartHeight/(len(s.labels)-1), chartWidth)
 	}
 	axis := func(class string, labels ...string) g.Node {
-		return h.Div(h.Class(class), h.Aria("hidden", "true"), g.Map(labels, func(label string) g.Node { return h.Span(g.Text(label)) }))
+		return h.Div(h.Class(class), h.Aria("hidden", "true"), g.Map(labels, func(label string) g.Node { return h.Span(plain(label)) }))
 	}
 	return h.Figure(h.Class("chart"), h.FigCaption(caption), axis("y", s.labels...),
 		h.SVG(h.Aria("hidden", "true"), g.Attr("viewBox", fmt.Sprint("0 0 ", chartWidth, chartHeight)), g.Attr("preserveAspectRatio", "none"),

@@ -1,8 +1,9 @@
 // Package console serves the web console, with pages about streams and servers.
 //
 // The server renders the pages, and small scripts update them. There is no build step, and nothing
-// is loaded from other sites. Stream content is untrusted: it appears in pages only as text, and
-// the browser cannot open it as a document or script of this origin.
+// is loaded from other sites. Stream content is untrusted: it appears in pages only as text, with
+// control characters as escapes, and the browser cannot open it as a document or script of this
+// origin.
 //
 // The console is a client of the public protocol and has no rights of its own. It sends each
 // request with the user's credential, and the access policy decides. It does not know how streams

@@ -69,12 +69,12 @@ func (c *Console) deletedStreams(r *http.Request, s search) g.Node {
 	page := func(after string) g.Node {
 		return h.Href(Root + "?" + url.Values{"bucket": {s.bucket}, "prefix": {s.prefix}, "deleted_after": {after}}.Encode() + "#deleted")
 	}
-	return h.Section(h.ID("deleted"), h.H2(g.Text("Deleted streams that forks keep")),
-		h.P(h.Class("muted"), g.Text("Each keeps its name and its bytes until its last fork is deleted.")),
+	return h.Section(h.ID("deleted"), h.H2(plain("Deleted streams that forks keep")),
+		h.P(h.Class("muted"), plain("Each keeps its name and its bytes until its last fork is deleted.")),
 		deletedTable(s.bucket, found.Streams),
 		g.If(s.after != "" || found.More, h.Nav(h.Class("pages"), h.Aria("label", "Pages of deleted streams"),
-			g.If(s.after != "", h.A(page(""), g.Text("First deleted streams"))),
-			g.If(found.More, h.A(page(found.Next), g.Text("More deleted streams"))),
+			g.If(s.after != "", h.A(page(""), plain("First deleted streams"))),
+			g.If(found.More, h.A(page(found.Next), plain("More deleted streams"))),
 		)))
 }
 
@@ -82,7 +82,7 @@ func deletedTable(bucket string, streams []chargedStream) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
 		h.THead(h.Tr(column("", "Name"), column("number", "Size"), column("", "Forks"))),
 		h.TBody(g.Map(streams, func(s chargedStream) g.Node {
-			return h.Tr(h.Th(h.Scope("row"), g.Text(s.Name)), h.Td(h.Class("number"), g.Text(size(s.Size))), h.Td(h.Class("forks"), s.forkLinks(bucket)))
+			return h.Tr(h.Th(h.Scope("row"), plain(s.Name)), h.Td(h.Class("number"), plain(size(s.Size))), h.Td(h.Class("forks"), s.forkLinks(bucket)))
 		})),
 	))
 }
@@ -91,10 +91,10 @@ func deletedTable(bucket string, streams []chargedStream) g.Node {
 func (s *chargedStream) forkLinks(bucket string) g.Node {
 	var links g.Group
 	for _, name := range s.Forks {
-		links = append(links, h.A(h.Href(streamLink(bucket, name)), g.El("bdi", g.Text(name))), g.Text(" "))
+		links = append(links, h.A(h.Href(streamLink(bucket, name)), g.El("bdi", plain(name))), plain(" "))
 	}
 	if others := s.ForkCount - len(s.Forks); others > 0 {
-		links = append(links, h.Span(h.Class("muted"), g.Text(number(int64(others))+" not shown")))
+		links = append(links, h.Span(h.Class("muted"), plain(number(int64(others))+" not shown")))
 	}
 	return links
 }
@@ -106,6 +106,6 @@ func (c *Console) renderDeleted(w http.ResponseWriter, r *http.Request, bucket, 
 		details = deletedTable(bucket, found)
 	}
 	c.renderNotice(w, r, http.StatusGone, "The stream “"+name+"” is deleted or has expired",
-		h.P(g.Text("It keeps its name and its bytes until its last fork is deleted.")), details,
-		h.P(h.A(h.Href(search{bucket: bucket}.link()), g.Text("All streams"))))
+		h.P(plain("It keeps its name and its bytes until its last fork is deleted.")), details,
+		h.P(h.A(h.Href(search{bucket: bucket}.link()), plain("All streams"))))
 }

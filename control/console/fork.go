@@ -35,9 +35,9 @@ func (c *Console) forkFacts(r *http.Request, d *streamInfo, head http.Header) g.
 		})
 	}
 	return g.Group{
-		fact("Fork of", h.A(h.ID("source"), h.Href(streamLink(bucket, name)), g.El("bdi", g.Text(name))),
-			g.If(bucket != d.bucket, g.Text(" in bucket "+bucket))),
-		fact("Forked", g.Text(point+" "), h.Span(h.Class("muted"), g.Text("at offset "+at))),
+		fact("Fork of", h.A(h.ID("source"), h.Href(streamLink(bucket, name)), g.El("bdi", plain(name))),
+			g.If(bucket != d.bucket, plain(" in bucket "+bucket))),
+		fact("Forked", plain(point+" "), h.Span(h.Class("muted"), plain("at offset "+at))),
 	}
 }
 

@@ -21,15 +21,15 @@ const maxForm = 16 << 10
 // createBox is the form for a new stream.
 func createBox(s search) g.Node {
 	field := func(name, label string, more ...g.Node) g.Node {
-		return h.Div(h.Label(h.For("new-"+name), g.Text(label)), h.Input(h.ID("new-"+name), h.Name(name), h.AutoComplete("off"), g.Group(more)))
+		return h.Div(h.Label(h.For("new-"+name), plain(label)), h.Input(h.ID("new-"+name), h.Name(name), h.AutoComplete("off"), g.Group(more)))
 	}
-	return h.Details(h.Class("create"), h.Summary(h.Class("button"), g.Text("New stream")),
+	return h.Details(h.Class("create"), h.Summary(h.Class("button"), plain("New stream")),
 		h.Form(h.Method("post"), h.Action(Root+"create?"+url.Values{"bucket": {s.bucket}}.Encode()),
 			field("name", "Name of the stream", h.Required(), h.SpellCheck("false")),
 			field("type", "Content type", h.Value("application/json"), h.Required(), h.SpellCheck("false")),
 			field("title", "Title (optional)"),
 			field("ttl", "Expires when unused for (optional)", h.Placeholder("30m, 12h, 7d")),
-			h.Button(h.Class("primary"), g.Text("Create")),
+			h.Button(h.Class("primary"), plain("Create")),
 		))
 }
 
@@ -37,10 +37,10 @@ func createBox(s search) g.Node {
 // names the consequence.
 func (d *streamInfo) actions() g.Node {
 	action := func(verb, path, consequence string) g.Node {
-		return h.Details(h.ID(path), h.Summary(h.Class("button"), g.Text(verb+"…")),
+		return h.Details(h.ID(path), h.Summary(h.Class("button"), plain(verb+"…")),
 			h.Form(h.Class("bar"), h.Method("post"), h.Action(Root+path+"?"+url.Values{"bucket": {d.bucket}}.Encode()),
 				h.Input(h.Type("hidden"), h.Name("name"), h.Value(d.name)),
-				h.Span(g.Text(consequence)), h.Button(h.Class("danger"), g.Text(verb+" the stream"))))
+				h.Span(plain(consequence)), h.Button(h.Class("danger"), plain(verb+" the stream"))))
 	}
 	return h.Div(h.Class("actions"),
 		g.If(!d.closed, action("Close", "close", "Nothing can be appended afterwards. This cannot be undone.")),
@@ -50,7 +50,7 @@ func (d *streamInfo) actions() g.Node {
 func (c *Console) create(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	if err := r.ParseForm(); err != nil {
-		c.renderNotice(w, r, http.StatusBadRequest, "No stream was created", h.P(g.Text("The form is invalid, or larger than 16 KiB.")))
+		c.renderNotice(w, r, http.StatusBadRequest, "No stream was created", h.P(plain("The form is invalid, or larger than 16 KiB.")))
 		return
 	}
 	// Trim the value as an HTTP parser does; the protocol's handler validates it.
@@ -62,7 +62,7 @@ func (c *Console) create(w http.ResponseWriter, r *http.Request) {
 	if text := strings.TrimSpace(r.PostFormValue("ttl")); text != "" {
 		ttl, err := quantity.ParseDuration(text)
 		if err != nil || ttl < time.Second || ttl%time.Second != 0 {
-			c.renderNotice(w, r, http.StatusBadRequest, "No stream was created", h.P(g.Text(fmt.Sprintf("“%s” is not a duration of whole seconds, such as 30m or 7d.", text))))
+			c.renderNotice(w, r, http.StatusBadRequest, "No stream was created", h.P(plain(fmt.Sprintf("“%s” is not a duration of whole seconds, such as 30m or 7d.", text))))
 			return
 		}
 		header.Set("Stream-Ttl", strconv.FormatInt(int64(ttl/time.Second), 10))
@@ -89,7 +89,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, method string, 
 	}
 	switch a := c.send(r, method, path, nil, header); {
 	case a.status == http.StatusPreconditionFailed:
-		c.renderNotice(w, r, http.StatusConflict, "“"+name+"” exists already", h.P(h.A(h.Href(next), g.Text("Open it"))))
+		c.renderNotice(w, r, http.StatusConflict, "“"+name+"” exists already", h.P(h.A(h.Href(next), plain("Open it"))))
 	case a.status >= http.StatusMultipleChoices:
 		c.renderError(w, r, a)
 	case method == http.MethodDelete:
@@ -112,7 +112,7 @@ func (c *Console) checkName(w http.ResponseWriter, r *http.Request, path string)
 	if err != nil {
 		reason = err.Error()
 	}
-	c.renderNotice(w, r, http.StatusBadRequest, "No stream can have this name", h.P(g.Text(reason)), h.P(g.Text(
+	c.renderNotice(w, r, http.StatusBadRequest, "No stream can have this name", h.P(plain(reason)), h.P(plain(
 		"A name has no empty segment, does not begin with __ds, and has at most 1024 bytes with the bucket's name.")))
 	return false
 }

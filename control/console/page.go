@@ -10,7 +10,13 @@ import (
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
+
+	"ursula/core/base/controls"
 )
+
+// plain returns a text node that shows control characters as escapes. Pages have no other text
+// nodes. Links and form fields keep the exact characters, because the browser sends those back.
+func plain(text string) g.Node { return g.Text(controls.Escape(text)) }
 
 // render responds with a page.
 func (c *Console) render(w http.ResponseWriter, r *http.Request, status int, title string, body ...g.Node) {
@@ -21,13 +27,13 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, status int, tit
 			h.Meta(h.Charset("utf-8")),
 			h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
 			h.Meta(h.Name("color-scheme"), h.Content("light dark")),
-			h.TitleEl(g.Text(title+" · Ursula")),
+			h.TitleEl(plain(title+" · Ursula")),
 			h.Link(h.Rel("icon"), h.Href(assetsRoot+"icon.svg")),
 			h.Link(h.Rel("stylesheet"), h.Href(assetsRoot+"console.css")),
 			h.Script(h.Type("module"), h.Src(assetsRoot+"console.js")),
 		),
 		h.Body(
-			h.A(h.Class("skip"), h.Href("#main"), g.Text("Skip to content")),
+			h.A(h.Class("skip"), h.Href("#main"), plain("Skip to content")),
 			c.header(r),
 			h.Main(h.ID("main"), h.TabIndex("-1"), g.Group(body)),
 		),
@@ -40,22 +46,22 @@ func (c *Console) header(r *http.Request) g.Node {
 		if of := searchOf(r).bucket; of != builtIn && r.URL.Path != Root+"servers" {
 			here = path == Root+"buckets"
 		}
-		return h.A(h.Href(path), g.If(here, h.Aria("current", "page")), g.Text(text))
+		return h.A(h.Href(path), g.If(here, h.Aria("current", "page")), plain(text))
 	}
 	return h.Header(h.Class("top"),
-		h.A(h.Class("brand"), h.Href(Root), h.Img(h.Src(assetsRoot+"icon.svg"), h.Alt(""), h.Width("20"), h.Height("20")), g.Text("Ursula")),
+		h.A(h.Class("brand"), h.Href(Root), h.Img(h.Src(assetsRoot+"icon.svg"), h.Alt(""), h.Width("20"), h.Height("20")), plain("Ursula")),
 		h.Nav(h.Aria("label", "Console"), link(Root, "Streams"), link(Root+"buckets", "Buckets"), link(Root+"servers", "Servers")),
-		g.If(signedIn(r), h.Form(h.Method("post"), h.Action(Root+"sign-out"), h.Button(h.Class("quiet"), g.Text("Sign out")))),
+		g.If(signedIn(r), h.Form(h.Method("post"), h.Action(Root+"sign-out"), h.Button(h.Class("quiet"), plain("Sign out")))),
 	)
 }
 
 func (c *Console) notFound(w http.ResponseWriter, r *http.Request) {
-	c.renderNotice(w, r, http.StatusNotFound, "There is no such page", h.P(h.A(h.Href(Root), g.Text("All streams"))))
+	c.renderNotice(w, r, http.StatusNotFound, "There is no such page", h.P(h.A(h.Href(Root), plain("All streams"))))
 }
 
 // breadcrumb links to the parent page.
 func breadcrumb(name, link string) g.Node {
-	return h.Nav(h.Class("path"), h.Aria("label", "Breadcrumb"), h.A(h.Href(link), g.Text(name)), h.Span(h.Aria("hidden", "true"), g.Text("/")))
+	return h.Nav(h.Class("path"), h.Aria("label", "Breadcrumb"), h.A(h.Href(link), plain(name)), h.Span(h.Aria("hidden", "true"), plain("/")))
 }
 
 func bucketBreadcrumb(bucket string) g.Node {
@@ -67,25 +73,25 @@ func bucketBreadcrumb(bucket string) g.Node {
 
 // choice is one of the links of a nav of class choice.
 func choice(text, link string, chosen bool) g.Node {
-	return h.A(h.Href(link), g.If(chosen, h.Aria("current", "true")), g.Text(text))
+	return h.A(h.Href(link), g.If(chosen, h.Aria("current", "true")), plain(text))
 }
 
 // fact is a name and its value in a list of class facts.
-func fact(name string, value ...g.Node) g.Node { return h.Div(h.Dt(g.Text(name)), h.Dd(value...)) }
+func fact(name string, value ...g.Node) g.Node { return h.Div(h.Dt(plain(name)), h.Dd(value...)) }
 
 // notice is a message that a section shows in place of data.
 func notice(title string, more ...g.Node) g.Node {
-	return h.Div(h.Class("notice"), h.H2(g.Text(title)), g.Group(more))
+	return h.Div(h.Class("notice"), h.H2(plain(title)), g.Group(more))
 }
 
 // renderNotice responds with a page that has nothing but a notice.
 func (c *Console) renderNotice(w http.ResponseWriter, r *http.Request, status int, title string, more ...g.Node) {
-	c.render(w, r, status, title, h.Div(h.Class("notice"), h.H1(g.Text(title)), g.Group(more)))
+	c.render(w, r, status, title, h.Div(h.Class("notice"), h.H1(plain(title)), g.Group(more)))
 }
 
 // command is a line for a shell, with a button that copies it.
 func command(line string) g.Node {
-	return g.El("copy-line", h.Pre(h.TabIndex("0"), h.Code(g.Text(line))))
+	return g.El("copy-line", h.Pre(h.TabIndex("0"), h.Code(plain(line))))
 }
 
 // size formats a number of bytes with three digits or so.
@@ -125,7 +131,7 @@ func counted(n int64, one, many string) string {
 // ago shows a relative time, with the timestamp as a tooltip.
 func ago(at, now time.Time) g.Node {
 	moment := at.UTC().Format(time.RFC3339)
-	return h.Time(h.DateTime(moment), h.Title(moment), g.Text(since(now.Sub(at))))
+	return h.Time(h.DateTime(moment), h.Title(moment), plain(since(now.Sub(at))))
 }
 
 func since(d time.Duration) string {
@@ -201,5 +207,5 @@ func (c *Console) renderError(w http.ResponseWriter, r *http.Request, refused *a
 		c.refuseToken(w, r, http.StatusUnauthorized, why)
 		return
 	}
-	c.renderNotice(w, r, refused.status, cmp.Or(problem.Title, http.StatusText(refused.status), "The server refuses"), h.P(g.Text(problem.Detail)))
+	c.renderNotice(w, r, refused.status, cmp.Or(problem.Title, http.StatusText(refused.status), "The server refuses"), h.P(plain(problem.Detail)))
 }

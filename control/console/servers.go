@@ -24,10 +24,10 @@ func (c *Console) servers(w http.ResponseWriter, r *http.Request) {
 	}
 	s, known := c.Status()
 	if !known {
-		c.renderNotice(w, r, http.StatusOK, "Nothing is known yet", h.P(g.Text("The server is starting, or it is an edge to which no node answers.")))
+		c.renderNotice(w, r, http.StatusOK, "Nothing is known yet", h.P(plain("The server is starting, or it is an edge to which no node answers.")))
 		return
 	}
-	c.render(w, r, http.StatusOK, "Servers", h.Div(h.Class("heading"), h.H1(g.Text("Servers"))),
+	c.render(w, r, http.StatusOK, "Servers", h.Div(h.Class("heading"), h.H1(plain("Servers"))),
 		g.El("live-region", h.ID("live"), c.health(s), warnings(s), totals(s), nodes(s), c.appends(r.Context(), s), groups(s),
 			remarks("Not split", s.Dominated()), remarks("In progress", s.Moves)))
 }
@@ -53,10 +53,10 @@ func (c *Console) refuseServers(w http.ResponseWriter, r *http.Request, status i
 		c.refuseToken(w, r, status, "")
 	case status == http.StatusForbidden:
 		c.renderNotice(w, r, status, "You may not see the servers",
-			h.P(g.Text("A rule of the policy file with may = [\"administer\"] permits it. The console at the admin port may show them, too.")),
-			h.P(g.Text("The first such rule closes the admin port: ursula ctl then needs the admin secret, and a collector of metrics must be in --trusted-scrapers.")))
+			h.P(plain("A rule of the policy file with may = [\"administer\"] permits it. The console at the admin port may show them, too.")),
+			h.P(plain("The first such rule closes the admin port: ursula ctl then needs the admin secret, and a collector of metrics must be in --trusted-scrapers.")))
 	default:
-		c.renderNotice(w, r, status, http.StatusText(status), h.P(g.Text(cause.Error())))
+		c.renderNotice(w, r, status, http.StatusText(status), h.P(plain(cause.Error())))
 	}
 }
 
@@ -68,13 +68,13 @@ func (c *Console) health(s placement.Status) g.Node {
 		}
 	}
 	if len(problems) == 0 {
-		return h.P(h.Class("health good"), g.Text("Healthy"))
+		return h.P(h.Class("health good"), plain("Healthy"))
 	}
-	return g.Map(problems, func(why string) g.Node { return h.P(h.Class("health bad"), g.Text("Not healthy: "+why)) })
+	return g.Map(problems, func(why string) g.Node { return h.P(h.Class("health bad"), plain("Not healthy: "+why)) })
 }
 
 func warnings(s placement.Status) g.Node {
-	return g.Map(admin.Warnings(admin.Status{Status: s}), func(why string) g.Node { return h.P(h.Class("health bad"), g.Text("Warning: "+why)) })
+	return g.Map(admin.Warnings(admin.Status{Status: s}), func(why string) g.Node { return h.P(h.Class("health bad"), plain("Warning: "+why)) })
 }
 
 // totals shows statistics of the whole cluster.
@@ -87,7 +87,7 @@ func totals(s placement.Status) g.Node {
 	for _, m := range s.Members {
 		dollars += m.Bill.Dollars
 	}
-	figure := func(name, value string) g.Node { return h.Div(h.Dt(g.Text(name)), h.Dd(g.Text(value))) }
+	figure := func(name, value string) g.Node { return h.Div(h.Dt(plain(name)), h.Dd(plain(value))) }
 	lag, checkpointed := s.StoreLag()
 	certified, certificate := s.FirstCertificate()
 	return h.Dl(h.Class("figures"),
@@ -108,16 +108,16 @@ func nodes(s placement.Status) g.Node {
 		columns = append(columns, "S3")
 	}
 	return section("Nodes", columns, g.Map(s.Members, func(m placement.MemberStatus) g.Node {
-		state, lag, cost := g.Text(string(m.State)), number(int64(m.Lag)), dollarsOf(m.Bill.Dollars)
+		state, lag, cost := plain(string(m.State)), number(int64(m.Lag)), dollarsOf(m.Bill.Dollars)
 		if !m.Reachable { // it has sent no report, so its figures are unknown
-			state = g.Group{h.Strong(h.Class("bad"), g.Text("unreachable")), g.If(m.State != membership.Active, badge(string(m.State)))}
+			state = g.Group{h.Strong(h.Class("bad"), plain("unreachable")), g.If(m.State != membership.Active, badge(string(m.State)))}
 			lag, cost = "–", "–"
 		}
 		return h.Tr(
-			h.Th(h.Scope("row"), g.Text(m.ID), h.Span(h.Class("muted address"), g.Text(strings.TrimSpace(m.Address+" "+m.Zone)))),
+			h.Th(h.Scope("row"), plain(m.ID), h.Span(h.Class("muted address"), plain(strings.TrimSpace(m.Address+" "+m.Zone)))),
 			h.Td(state, g.Map(m.Health.Notes(), badge)),
-			h.Td(g.Text(number(int64(m.Leads)))), h.Td(g.Text(lag)),
-			h.Td(disk(m.Volume)), g.If(billed, h.Td(g.Text(cost))),
+			h.Td(plain(number(int64(m.Leads)))), h.Td(plain(lag)),
+			h.Td(disk(m.Volume)), g.If(billed, h.Td(plain(cost))),
 		)
 	}))
 }
@@ -125,9 +125,9 @@ func nodes(s placement.Status) g.Node {
 // disk shows a node's free space.
 func disk(v placement.Volume) g.Node {
 	if v.Size == 0 {
-		return g.Text("–")
+		return plain("–")
 	}
-	return h.Span(h.Title("of "+size(v.Size)), g.Text(size(v.Free)+" free"))
+	return h.Span(h.Title("of "+size(v.Size)), plain(size(v.Free)+" free"))
 }
 
 // maxGroups is how many groups are listed: leaderless ones first, then the largest.
@@ -149,13 +149,13 @@ func groups(s placement.Status) g.Node {
 		title, sorted = "Groups: the 50 largest of "+number(int64(len(sorted))), sorted[:maxGroups]
 	}
 	return section(title, []string{"Group", "Leader", "Voters", "Lag", "Streams", "Size", "Appends"}, g.Map(sorted, func(p placement.GroupStatus) g.Node {
-		leader := g.Text(p.Leader)
+		leader := plain(p.Leader)
 		if p.Leader == "" {
 			leader = badge("none")
 		}
 		return h.Tr(
-			h.Th(h.Scope("row"), g.Text(number(int64(p.ID)))), h.Td(leader), h.Td(g.Text(strings.Join(p.Voters, ", "))),
-			h.Td(g.Text(number(int64(p.Lag)))), h.Td(g.Text(number(p.Streams))), h.Td(g.Text(size(p.Bytes))), h.Td(g.Text(rate(p.Appends))),
+			h.Th(h.Scope("row"), plain(number(int64(p.ID)))), h.Td(leader), h.Td(plain(strings.Join(p.Voters, ", "))),
+			h.Td(plain(number(int64(p.Lag)))), h.Td(plain(number(p.Streams))), h.Td(plain(size(p.Bytes))), h.Td(plain(rate(p.Appends))),
 		)
 	}))
 }
@@ -165,13 +165,13 @@ func remarks(title string, lines []string) g.Node {
 	if len(lines) == 0 {
 		return nil
 	}
-	return h.Section(h.H2(g.Text(title)), h.Ul(g.Map(lines, func(line string) g.Node { return h.Li(g.Text(line)) })))
+	return h.Section(h.H2(plain(title)), h.Ul(g.Map(lines, func(line string) g.Node { return h.Li(plain(line)) })))
 }
 
 // section is a table with a heading.
 func section(title string, columns []string, rows g.Node) g.Node {
-	return h.Section(h.H2(g.Text(title)), h.Div(h.Class("scroll"), h.TabIndex("0"), h.Role("region"), h.Aria("label", title), h.Table(
-		h.THead(h.Tr(g.Map(columns, func(name string) g.Node { return h.Th(h.Scope("col"), g.Text(name)) }))),
+	return h.Section(h.H2(plain(title)), h.Div(h.Class("scroll"), h.TabIndex("0"), h.Role("region"), h.Aria("label", title), h.Table(
+		h.THead(h.Tr(g.Map(columns, func(name string) g.Node { return h.Th(h.Scope("col"), plain(name)) }))),
 		h.TBody(rows),
 	)))
 }

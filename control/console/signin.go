@@ -81,13 +81,13 @@ func (c *Console) askForToken(w http.ResponseWriter, r *http.Request) {
 // refuseToken shows the sign-in form, with the reason if a token was rejected.
 func (c *Console) refuseToken(w http.ResponseWriter, r *http.Request, status int, why string) {
 	c.render(w, r, status, "Sign in", h.Form(h.Class("card sign-in"), h.Method("post"), h.Action(Root+"sign-in"),
-		h.H1(g.Text("Sign in")),
-		h.P(h.Class("muted"), g.Text("This server asks who you are. Paste a token that it accepts; it stays in this browser until you close it.")),
-		g.If(why != "", h.P(h.Class("error"), h.Role("alert"), h.ID("why"), g.Text(why))),
+		h.H1(plain("Sign in")),
+		h.P(h.Class("muted"), plain("This server asks who you are. Paste a token that it accepts; it stays in this browser until you close it.")),
+		g.If(why != "", h.P(h.Class("error"), h.Role("alert"), h.ID("why"), plain(why))),
 		h.Input(h.Type("hidden"), h.Name("page"), h.Value(returnPage(r))),
-		h.Label(h.For("token"), g.Text("Token")),
+		h.Label(h.For("token"), plain("Token")),
 		h.Input(h.ID("token"), h.Name("token"), h.Type("password"), h.AutoComplete("off"), h.Required(), h.AutoFocus(),
 			g.If(why != "", g.Group{h.Aria("describedby", "why"), h.Aria("invalid", "true")})),
-		h.Button(h.Class("primary"), g.Text("Sign in")),
+		h.Button(h.Class("primary"), plain("Sign in")),
 	))
 }

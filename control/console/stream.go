@@ -97,26 +97,26 @@ func (c *Console) renderStreamError(w http.ResponseWriter, r *http.Request, name
 		c.renderError(w, r, a)
 		return
 	}
-	c.renderNotice(w, r, a.status, "There is no stream “"+name+"”", h.P(g.Text("It may have been deleted, or have expired. To make it:")),
+	c.renderNotice(w, r, a.status, "There is no stream “"+name+"”", h.P(plain("It may have been deleted, or have expired. To make it:")),
 		command("curl -X PUT "+shell.Quote(c.URL(r)+path)+" -H 'Content-Type: application/json'"),
-		h.P(h.A(h.Href(Root), g.Text("All streams"))))
+		h.P(h.A(h.Href(Root), plain("All streams"))))
 }
 
 func (d *streamInfo) heading() g.Node {
 	return h.Div(h.Class("about"),
 		bucketBreadcrumb(d.bucket),
-		h.H1(g.Text(d.name)),
-		g.If(d.title != "", h.P(h.ID("title"), g.El("bdi", g.Text(d.title)))),
+		h.H1(plain(d.name)),
+		g.If(d.title != "", h.P(h.ID("title"), g.El("bdi", plain(d.title)))),
 		h.Dl(h.Class("facts"),
-			fact("Type", g.Text(d.contentType)),
-			g.If(d.numbered, fact("Messages", h.Span(h.ID("count"), g.Text(number(d.messages))))),
-			fact("Size", h.Span(h.ID("size"), g.Text(size(d.size())))),
-			g.If(d.covered > 0, fact("Snapshot", g.Text("of the first "+size(d.covered)))),
-			fact("State", h.Span(h.ID("state"), g.Text(state(d.closed)))),
-			g.If(d.expires != "", fact("Expires", g.Text(d.expires))),
+			fact("Type", plain(d.contentType)),
+			g.If(d.numbered, fact("Messages", h.Span(h.ID("count"), plain(number(d.messages))))),
+			fact("Size", h.Span(h.ID("size"), plain(size(d.size())))),
+			g.If(d.covered > 0, fact("Snapshot", plain("of the first "+size(d.covered)))),
+			fact("State", h.Span(h.ID("state"), plain(state(d.closed)))),
+			g.If(d.expires != "", fact("Expires", plain(d.expires))),
 			d.fork,
 		),
-		h.Details(h.Summary(g.Text("Read it from a shell")), command("curl -N "+shell.Word(d.url+"?offset=-1&live=sse"))),
+		h.Details(h.Summary(plain("Read it from a shell")), command("curl -N "+shell.Word(d.url+"?offset=-1&live=sse"))),
 		d.actions(),
 	)
 }
@@ -134,13 +134,13 @@ func (d *streamInfo) log(fromStart bool) g.Node {
 	return g.El("stream-messages", h.Data("url", dataRoot+d.path), h.Data("first", d.first(fromStart)), h.Data("kind", d.kind()),
 		g.If(fromStart, h.Data("stay", "")),
 		h.Div(h.Class("bar"),
-			h.H2(g.Text("Messages")),
+			h.H2(plain("Messages")),
 			h.Nav(h.Class("choice"), h.Aria("label", "Where to begin"), choice("Newest", here, !fromStart), choice("From the start", here+"&from=start", fromStart)),
 			h.Span(h.Class("status"), h.Role("status")),
-			h.Button(h.Type("button"), h.Class("pause"), h.Aria("pressed", "false"), g.Text("Pause")),
+			h.Button(h.Type("button"), h.Class("pause"), h.Aria("pressed", "false"), plain("Pause")),
 		),
 		h.Div(h.Class("log"), h.Role("log"), h.Aria("label", "Messages"), h.TabIndex("0")),
-		h.NoScript(h.P(g.Text("Messages need JavaScript. The command above reads them, too."))),
+		h.NoScript(h.P(plain("Messages need JavaScript. The command above reads them, too."))),
 	)
 }
 
@@ -194,9 +194,9 @@ func (d *streamInfo) appendBox() g.Node {
 		label = "Append a JSON message"
 	}
 	return g.El("append-box", h.Data("url", dataRoot+d.path), h.Data("type", d.contentType), h.Form(
-		h.Label(h.For("message"), g.Text(label)),
+		h.Label(h.For("message"), plain(label)),
 		h.Textarea(h.ID("message"), h.Rows("2"), h.SpellCheck("false"), h.Required(), h.Aria("describedby", "appended"), h.Aria("keyshortcuts", "Control+Enter")),
-		h.Div(h.Class("bar"), h.Span(h.ID("appended"), h.Class("status"), h.Role("status"), g.Text("Ctrl+Enter sends")), h.Button(h.Class("primary"), g.Text("Append"))),
+		h.Div(h.Class("bar"), h.Span(h.ID("appended"), h.Class("status"), h.Role("status"), plain("Ctrl+Enter sends")), h.Button(h.Class("primary"), plain("Append"))),
 	))
 }
 

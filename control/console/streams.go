@@ -61,13 +61,13 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 	list, status := g.Node(nil), http.StatusOK
 	switch {
 	case refused == nil && len(found.Streams) == 0 && s == (search{bucket: builtIn}) && c.hasBuckets(r):
-		list = notice("No streams outside buckets", h.P(g.Text("Each bucket lists its own. "), h.A(h.Href(Root+"buckets"), g.Text("Show the buckets"))))
+		list = notice("No streams outside buckets", h.P(plain("Each bucket lists its own. "), h.A(h.Href(Root+"buckets"), plain("Show the buckets"))))
 	case refused == nil:
 		c.addTitles(r, s.bucket, found.Streams)
 		c.addStored(r, s, found.Streams)
 		list = results(s, found, c.Now(), c.URL(r))
 	case refused.status == http.StatusForbidden:
-		list, status = notice("You may not see all of these streams", h.P(g.Text("Search for the beginning of names that you may see."))), refused.status
+		list, status = notice("You may not see all of these streams", h.P(plain("Search for the beginning of names that you may see."))), refused.status
 	default:
 		c.renderError(w, r, refused)
 		return
@@ -76,7 +76,7 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 	c.render(w, r, status, "Streams",
 		h.Div(h.Class("heading"), bucketTitle(s.bucket), searchBox(s, "stream")),
 		c.bucketFacts(r, s.bucket),
-		h.Div(h.Class("tools"), createBox(s), g.If(subscriptions != nil, h.A(h.Href("#subscriptions"), g.Text("Subscriptions ↓")))),
+		h.Div(h.Class("tools"), createBox(s), g.If(subscriptions != nil, h.A(h.Href("#subscriptions"), plain("Subscriptions ↓")))),
 		h.Section(h.ID("results"), h.Aria("label", "Streams"), list),
 		c.deletedStreams(r, s),
 		subscriptions,
@@ -89,7 +89,7 @@ func searchBox(s search, things string) g.Node {
 		g.If(s.bucket != "" && s.bucket != builtIn, h.Input(h.Type("hidden"), h.Name("bucket"), h.Value(s.bucket))),
 		h.Div(h.Input(h.Type("search"), h.Name("prefix"), h.Value(s.prefix), h.Placeholder("Name begins with…"), h.Aria("label", "Name begins with"),
 			h.AutoComplete("off"), h.SpellCheck("false"), h.Aria("keyshortcuts", "/")),
-			h.Span(h.Class("key"), h.Aria("hidden", "true"), g.Text("/"))),
+			h.Span(h.Class("key"), h.Aria("hidden", "true"), plain("/"))),
 	)), h.P(h.Class("hidden"), h.Role("status")))
 }
 
@@ -99,7 +99,7 @@ func results(s search, found listing, now time.Time, base string) g.Node {
 		return g.Group{table(s.bucket, found.Streams, now), pages(s, found.Next)}
 	}
 	hello := shell.Word(base + streamPath(s.bucket, "hello"))
-	return s.emptyNotice("stream", h.P(g.Text("Create the first one, and it shows up here:")),
+	return s.emptyNotice("stream", h.P(plain("Create the first one, and it shows up here:")),
 		command("curl -X PUT "+hello+" -H 'Content-Type: application/json' -d '{\"text\":\"Hello, stream!\"}'"))
 }
 
@@ -108,9 +108,9 @@ func results(s search, found listing, now time.Time, base string) g.Node {
 func (s search) emptyNotice(thing string, first ...g.Node) g.Node {
 	switch {
 	case s.after != "":
-		return notice("That was the last "+thing, h.P(h.A(h.Href(search{s.bucket, s.prefix, ""}.link()), g.Text("Back to the first"))))
+		return notice("That was the last "+thing, h.P(h.A(h.Href(search{s.bucket, s.prefix, ""}.link()), plain("Back to the first"))))
 	case s.prefix != "":
-		return notice("No "+thing+" begins with “"+s.prefix+"”", h.P(h.A(h.Href(search{bucket: s.bucket}.link()), g.Text("Show all "+thing+"s"))))
+		return notice("No "+thing+" begins with “"+s.prefix+"”", h.P(h.A(h.Href(search{bucket: s.bucket}.link()), plain("Show all "+thing+"s"))))
 	}
 	return notice("No "+thing+"s yet", first...)
 }
@@ -121,13 +121,13 @@ const minExtra = 10_000
 
 func table(bucket string, streams []listedStream, now time.Time) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
-		h.THead(h.Tr(h.Th(h.Scope("col"), g.Text("Name")), h.Th(h.Scope("col"), h.Class("wide"), g.Text("Type")),
-			h.Th(h.Scope("col"), h.Class("number"), g.Text("Size")), h.Th(h.Scope("col"), h.Class("wide number"), g.Text("Age")))),
+		h.THead(h.Tr(h.Th(h.Scope("col"), plain("Name")), h.Th(h.Scope("col"), h.Class("wide"), plain("Type")),
+			h.Th(h.Scope("col"), h.Class("number"), plain("Size")), h.Th(h.Scope("col"), h.Class("wide number"), plain("Age")))),
 		h.TBody(g.Map(streams, func(s listedStream) g.Node {
 			return h.Tr(
-				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, s.Name)), g.Text(s.Name)), g.If(s.Status == "Closed", badge("closed")),
-					g.If(s.title != "", g.El("bdi", h.Class("muted title"), g.Text(s.title)))),
-				h.Td(h.Class("wide muted"), g.Text(s.ContentType)),
+				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, s.Name)), plain(s.Name)), g.If(s.Status == "Closed", badge("closed")),
+					g.If(s.title != "", g.El("bdi", h.Class("muted title"), plain(s.title)))),
+				h.Td(h.Class("wide muted"), plain(s.ContentType)),
 				h.Td(h.Class("number"), s.sizes()),
 				h.Td(h.Class("wide number muted"), ago(s.created(), now)),
 			)
@@ -139,11 +139,11 @@ func table(bucket string, streams []listedStream, now time.Time) g.Node {
 // or a trimmed stream stores less, and one with a snapshot may store more.
 func (l *listedStream) sizes() g.Node {
 	length, stored := max(l.Tail, l.Size), max(l.stored, l.Size)
-	return g.Group{g.Text(size(length)),
-		g.If(stored < length || stored >= length+minExtra, h.Span(h.Class("muted stored"), g.Text(size(stored)+" stored")))}
+	return g.Group{plain(size(length)),
+		g.If(stored < length || stored >= length+minExtra, h.Span(h.Class("muted stored"), plain(size(stored)+" stored")))}
 }
 
-func badge(text string) g.Node { return h.Span(h.Class("badge"), g.Text(text)) }
+func badge(text string) g.Node { return h.Span(h.Class("badge"), plain(text)) }
 
 // pages links to the first page, and to the one after the cursor next.
 func pages(s search, next string) g.Node {
@@ -151,8 +151,8 @@ func pages(s search, next string) g.Node {
 		return nil
 	}
 	return h.Nav(h.Class("pages"), h.Aria("label", "Pages"),
-		g.If(s.after != "", h.A(h.Href(search{s.bucket, s.prefix, ""}.link()), g.Text("First page"))),
-		g.If(next != "", h.A(h.Rel("next"), h.Href(search{s.bucket, s.prefix, next}.link()), g.Text("Next page"))),
+		g.If(s.after != "", h.A(h.Href(search{s.bucket, s.prefix, ""}.link()), plain("First page"))),
+		g.If(next != "", h.A(h.Rel("next"), h.Href(search{s.bucket, s.prefix, next}.link()), plain("Next page"))),
 	)
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -73,13 +74,13 @@ func (c *Console) subscription(w http.ResponseWriter, r *http.Request) {
 	}
 	c.render(w, r, http.StatusOK, s.id,
 		bucketBreadcrumb(s.bucket),
-		h.H1(g.Text(s.id)),
+		h.H1(plain(s.id)),
 		h.Dl(h.Class("facts"),
-			fact("Type", g.Text(d.Type)),
-			g.If(d.Pattern != "", fact("Pattern", g.El("bdi", g.Text(d.Pattern)))),
-			fact("Lease", g.Text(duration(d.Lease/1000))),
-			fact("Holder", g.El("bdi", g.Text(cmp.Or(d.Holder, "none")))),
-			fact("Backlog", g.Text(d.backlog())),
+			fact("Type", plain(d.Type)),
+			g.If(d.Pattern != "", fact("Pattern", g.El("bdi", plain(d.Pattern)))),
+			fact("Lease", plain(duration(d.Lease/1000))),
+			fact("Holder", g.El("bdi", plain(cmp.Or(d.Holder, "none")))),
+			fact("Backlog", plain(d.backlog())),
 			fact("Status", d.status()),
 		),
 		h.Section(h.ID("pending"), d.pending(s, c.Now())),
@@ -93,12 +94,12 @@ func (d *subscriptionDetails) pending(s selection, now time.Time) g.Node {
 	case len(all) == 0 && d.Backlog != nil && d.Backlog.Streams == 0:
 		return notice("No stream is pending")
 	case len(all) == 0:
-		return notice("The pending streams are not known", h.P(g.Text("The server could not read their tails, or runs a release before 0.6.")))
+		return notice("The pending streams are not known", h.P(plain("The server could not read their tails, or runs a release before 0.6.")))
 	}
 	slices.SortFunc(all, func(a, b linkedStream) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Path, b.Path)) })
 	held := d.Holder != ""
 	failing := slices.DeleteFunc(slices.Clone(all), func(l linkedStream) bool { return !l.Attempt.failing(held) })
-	bar := h.Div(h.Class("bar"), h.H2(g.Text("Pending streams")), h.Nav(h.Class("choice"), h.Aria("label", "Which streams"),
+	bar := h.Div(h.Class("bar"), h.H2(plain("Pending streams")), h.Nav(h.Class("choice"), h.Aria("label", "Which streams"),
 		choice("All "+number(int64(len(all))), selection{s.bucket, s.id, false, 0}.link(), !s.failing),
 		choice("Failing "+number(int64(len(failing))), selection{s.bucket, s.id, true, 0}.link(), s.failing)))
 	if s.failing {
@@ -114,10 +115,10 @@ func (d *subscriptionDetails) pending(s selection, now time.Time) g.Node {
 
 func (s selection) pages(last int) g.Node {
 	to := func(page int, text string) g.Node {
-		return h.A(h.Href(selection{s.bucket, s.id, s.failing, page}.link()), g.Text(text))
+		return h.A(h.Href(selection{s.bucket, s.id, s.failing, page}.link()), plain(text))
 	}
 	return g.If(last > 0, h.Nav(h.Class("pages"), h.Aria("label", "Pages"),
-		h.Span(h.Class("muted"), g.Textf("Page %d of %d", s.page+1, last+1)),
+		h.Span(h.Class("muted"), plain(fmt.Sprintf("Page %d of %d", s.page+1, last+1))),
 		g.If(s.page > 0, g.Group{to(0, "Oldest"), to(s.page-1, "Older")}),
 		g.If(s.page < last, g.Group{to(s.page+1, "Newer"), to(last, "Newest")}),
 	))
@@ -129,10 +130,10 @@ func pendingTable(bucket string, streams []linkedStream, held bool, now time.Tim
 		h.TBody(g.Map(streams, func(l linkedStream) g.Node {
 			since := l.Since.UTC().Format(time.RFC3339)
 			return h.Tr(
-				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, l.Path)), g.Text(l.Path))),
-				h.Td(h.Class("number"), h.Time(h.DateTime(since), h.Title(since), g.Text(duration(max(int64(now.Sub(l.Since).Seconds()), 0))))),
-				h.Td(h.Class("number wide"), g.Text(size(l.Bytes))),
-				h.Td(g.Text(l.Attempt.summary(held)), g.If(l.Attempt.Error != "", g.El("bdi", h.Class("bad cause"), g.Text(l.Attempt.Error)))),
+				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, l.Path)), plain(l.Path))),
+				h.Td(h.Class("number"), h.Time(h.DateTime(since), h.Title(since), plain(duration(max(int64(now.Sub(l.Since).Seconds()), 0))))),
+				h.Td(h.Class("number wide"), plain(size(l.Bytes))),
+				h.Td(plain(l.Attempt.summary(held)), g.If(l.Attempt.Error != "", g.El("bdi", h.Class("bad cause"), plain(l.Attempt.Error)))),
 			)
 		})),
 	))

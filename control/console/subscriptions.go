@@ -61,14 +61,14 @@ func (c *Console) subscriptions(r *http.Request, s search) g.Node {
 	page := func(after string) g.Node {
 		return h.Href(Root + "?" + url.Values{"bucket": {s.bucket}, "subscriptions_after": {after}}.Encode() + "#subscriptions")
 	}
-	return h.Section(h.ID("subscriptions"), h.H2(g.Text("Subscriptions")), subscriptionTable(s.bucket, all, c.Now()),
+	return h.Section(h.ID("subscriptions"), h.H2(plain("Subscriptions")), subscriptionTable(s.bucket, all, c.Now()),
 		g.If(after != "" || found.More, h.Nav(h.Class("pages"), h.Aria("label", "Pages of subscriptions"),
-			g.If(after != "", h.A(page(""), g.Text("First subscriptions"))),
-			g.If(found.More, h.A(page(found.Next), g.Text("More subscriptions"))),
+			g.If(after != "", h.A(page(""), plain("First subscriptions"))),
+			g.If(found.More, h.A(page(found.Next), plain("More subscriptions"))),
 		)))
 }
 
-func column(class, name string) g.Node { return h.Th(h.Scope("col"), h.Class(class), g.Text(name)) }
+func column(class, name string) g.Node { return h.Th(h.Scope("col"), h.Class(class), plain(name)) }
 
 func subscriptionTable(bucket string, all []subscription, now time.Time) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
@@ -79,10 +79,10 @@ func subscriptionTable(bucket string, all []subscription, now time.Time) g.Node 
 				oldest = ago(s.Backlog.Since, now)
 			}
 			return h.Tr(
-				h.Th(h.Scope("row"), h.A(h.Href(selection{bucket: bucket, id: s.ID}.link()), g.Text(s.ID)), badge(s.Type)),
+				h.Th(h.Scope("row"), h.A(h.Href(selection{bucket: bucket, id: s.ID}.link()), plain(s.ID)), badge(s.Type)),
 				h.Td(s.status()),
-				h.Td(h.Class("wide"), g.El("bdi", g.Text(s.Holder))),
-				h.Td(h.Class("number"), g.Text(s.backlog())),
+				h.Td(h.Class("wide"), g.El("bdi", plain(s.Holder))),
+				h.Td(h.Class("number"), plain(s.backlog())),
 				h.Td(h.Class("number muted"), oldest),
 			)
 		})),
@@ -90,9 +90,9 @@ func subscriptionTable(bucket string, all []subscription, now time.Time) g.Node 
 }
 
 func (s *subscription) status() g.Node {
-	status := g.Text(s.Status)
+	status := plain(s.Status)
 	if s.Failure.Message != "" {
-		status = h.Span(h.Class("bad cause"), g.Text(s.Status+": "+s.Failure.Message))
+		status = h.Span(h.Class("bad cause"), plain(s.Status+": "+s.Failure.Message))
 	}
 	return g.Group{status, g.If(s.Skipped > 0, badge(size(s.Skipped)+" skipped"))}
 }

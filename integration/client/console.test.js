@@ -142,6 +142,33 @@ test("a person sees the newest messages of a stream, however large they are, and
   expect(problems).toEqual([]);
 });
 
+test("a person sees control characters as escapes, and Hebrew and Arabic in their direction", async () => {
+  const log = page.getByRole("log");
+  const open = async (name, contentType, body) => {
+    await create(name, { contentType, headers, body });
+    await page.goto(`${serverUrl}/console/stream?name=client/${name}`);
+    await page.getByText("Live", { exact: true }).waitFor();
+  };
+  const controls = "\x1b[2J\x07\b\f\r\x7f\u0085\u061c\u200f\u2028\u202e\u2067";
+  const escapes = "\\x1b[2J\\a\\b\\f\\r\\x7f\\u0085\\u061c\\u200f\\u2028\\u202e\\u2067";
+  const readable = "שלום مرحبا می\u200cروم\t\r\n";
+  for (const contentType of ["text/plain", "application/octet-stream"]) {
+    await open(`controls/${contentType}`, contentType, readable + controls);
+    expect(await log.locator("pre").textContent()).toBe(readable + escapes);
+  }
+
+  const long = "a".repeat(20_000);
+  await fetch(direct("controls/application/octet-stream"), { method: "POST", headers: { ...headers, "Content-Type": "application/octet-stream" }, body: long + controls });
+  await log.getByRole("button", { name: /^Show all/ }).click();
+  expect(await log.locator("pre").last().textContent()).toBe(long + escapes);
+
+  await open("controls/json", json, JSON.stringify({ "שם": "שלום", "a\u202e": "b\u2067" }));
+  expect(await log.locator("pre").textContent()).toBe('{"שם": "שלום", "a\\u202e": "b\\u2067"}');
+  const [key, value] = [await log.locator(".k").first().boundingBox(), await log.locator(".s").first().boundingBox()];
+  expect(key.x + key.width).toBeLessThan(value.x);
+  expect(problems).toEqual([]);
+});
+
 test("what the servers do is kept up to date, and says so if it is not", async () => {
   await page.goto(`${admin}/console/servers`);
   const table = page.getByRole("region", { name: "Groups" });

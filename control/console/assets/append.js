@@ -1,3 +1,5 @@
+import { escapeControls } from "./controls.js";
+
 // A box that appends what is written in it to a stream.
 customElements.define("append-box", class extends HTMLElement {
   connectedCallback() {
@@ -38,7 +40,7 @@ customElements.define("append-box", class extends HTMLElement {
   }
 
   say(text, failed) {
-    this.status.textContent = text;
+    this.status.textContent = escapeControls(text);
     this.status.classList.toggle("error", Boolean(failed));
   }
 });

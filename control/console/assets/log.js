@@ -1,3 +1,4 @@
+import { escapeControls } from "./controls.js";
 import { colour } from "./json.js";
 
 const most = 1000; // messages on the page; older ones make room
@@ -42,11 +43,12 @@ export class Log {
   }
 
   fill(content, text) {
-    content.replaceChildren(...(this.kind === "json" ? colour(text) : [text]));
+    const shown = escapeControls(text);
+    content.replaceChildren(...(this.kind === "json" ? colour(shown) : [shown]));
   }
 
   rest(content, text) {
-    return this.button(`Show all ${text.length.toLocaleString()} characters`, () => content.replaceChildren(text));
+    return this.button(`Show all ${text.length.toLocaleString()} characters`, () => content.replaceChildren(escapeControls(text)));
   }
 
   offerMore(load) {

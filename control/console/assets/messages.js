@@ -1,3 +1,4 @@
+import { escapeControls } from "./controls.js";
 import { Log } from "./log.js";
 import { tell } from "./facts.js";
 import * as json from "./json.js";
@@ -117,7 +118,8 @@ customElements.define("stream-messages", class extends HTMLElement {
   }
 
   say(text) {
-    if (this.status.textContent !== text) this.status.textContent = text;
+    const shown = escapeControls(text);
+    if (this.status.textContent !== shown) this.status.textContent = shown;
     if (text === "Live") this.log.empty("No messages yet. The next one appears here.");
   }
 });
