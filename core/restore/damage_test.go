@@ -187,13 +187,14 @@ func (w *wreck) recoverStreams(t *testing.T, disk *faultfs.FS, damage string, ot
 // listed reports whether a loss covers a stream: by its name, by a range of names, or by its group.
 func (w *wreck) listed(n *node.Node, losses []error, name stream.Name) bool {
 	group := fmt.Sprintf("group %d: ", n.ReplicaSet().GroupOf(name))
-	gap := regexp.MustCompile(`^streams(?: after "([^"]*)")?(?: before "([^"]*)")? may`)
+	gap := regexp.MustCompile(`^streams(?: after "([^"]*)")?(?: (before|up to and including) "([^"]*)")? may`)
 	return slices.ContainsFunc(losses, func(loss error) bool {
 		text, inGroup := strings.CutPrefix(loss.Error(), group)
 		bounds := gap.FindStringSubmatch(text)
 		return strings.HasPrefix(text, fmt.Sprintf("stream %q", name)) || strings.HasPrefix(text, "any changes that need") ||
 			inGroup && strings.HasPrefix(text, "the changes") ||
-			inGroup && bounds != nil && string(name) > bounds[1] && (bounds[2] == "" || string(name) < bounds[2])
+			inGroup && bounds != nil && string(name) > bounds[1] &&
+				(bounds[3] == "" || string(name) < bounds[3] || string(name) == bounds[3] && bounds[2] != "before")
 	})
 }
 

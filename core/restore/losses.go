@@ -166,6 +166,8 @@ func readableParts(ctx context.Context, b objstore.Store, root *manifest.Root) (
 			switch err := manifest.Each(ctx, b, one, func(string, []byte) error { return nil }); {
 			case err == nil:
 				rest.Tables[i].Blocks = append(rest.Tables[i].Blocks, block)
+			case isDamage(err) && hasOnlyRefRows(table.Blocks[j:]):
+				losses = append(losses, errRefRowsLost)
 			case isDamage(err):
 				losses = append(losses, fmt.Errorf("group %d: %s may be missing, outdated, or back after a deletion: %w",
 					root.Group, namesIn(table.Blocks[j:]), err))
@@ -177,14 +179,32 @@ func readableParts(ctx context.Context, b objstore.Store, root *manifest.Root) (
 	return &rest, losses, nil
 }
 
+// errRefRowsLost stands for a block that had only reference rows. The root is incomplete without
+// it, but a restore loses nothing.
+var errRefRowsLost = errors.New("reference rows are lost")
+
+// hasOnlyRefRows reports whether the first of some blocks has nothing but reference rows.
+func hasOnlyRefRows(blocks []manifest.Block) bool {
+	return len(blocks) > 1 && stream.OnlyRefRowsBetween(stream.Name(blocks[0].First), stream.Name(blocks[1].First))
+}
+
+// noteLosses adds the losses of a group's root to the report.
+func (p *Plan) noteLosses(group uint32, losses []error) {
+	ofStreams := slices.DeleteFunc(slices.Clone(losses), func(loss error) bool { return errors.Is(loss, errRefRowsLost) })
+	if len(losses) > 0 && len(ofStreams) == 0 {
+		p.Repaired = append(p.Repaired, fmt.Sprintf("the manifest's table of group %d", group))
+	}
+	p.damage = append(p.damage, ofStreams...)
+}
+
 // namesIn describes the streams of the first of some blocks.
 func namesIn(blocks []manifest.Block) string {
 	names := "streams"
 	if blocks[0].First != "" {
-		names += fmt.Sprintf(" from %q on", blocks[0].First)
+		names += fmt.Sprintf(" from %q on", stream.Name(blocks[0].First).Stem())
 	}
 	if len(blocks) > 1 {
-		names += fmt.Sprintf(" before %q", blocks[1].First)
+		names += stream.DescribeEnd(stream.Name(blocks[1].First))
 	}
 	return names
 }

@@ -232,7 +232,8 @@ func (p *Plan) loadGroup(ctx context.Context, g uint32, o origin) (m *stream.Mac
 		if err != nil {
 			return nil, err
 		}
-		o.root, p.damage = root, append(p.damage, losses...)
+		o.root = root
+		p.noteLosses(g, losses)
 		return p.loadRoot(ctx, g, o)
 	}
 	m.Settle(share, p.store.movedSlots(g))

@@ -21,7 +21,7 @@ func (o overlay) Salvage(id uint64, correct bool) (*stream.Remains, error) {
 }
 
 // whole reports whether the replica has lost nothing to damaged tables.
-func (r *replica) whole() bool { return len(r.Salvaged.Losses) == 0 }
+func (r *replica) whole() bool { return len(r.Salvaged.Losses) == 0 && !r.Salvaged.LacksEntries }
 
 // salvage replays the chosen replicas again that have lost entries, if the store or another
 // directory has an earlier state of their group. It then lists what they still lack.

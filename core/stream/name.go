@@ -103,6 +103,13 @@ func (n Name) cutRefRow() (source Name, ref string, ok bool) {
 
 func (n Name) isRefRow() bool { return strings.Contains(string(n), refRowInfix) }
 
+// OnlyRefRowsBetween reports whether all names from a to b are those of reference rows. The loss of
+// such entries costs a restore nothing, because Reconcile rebuilds all references from the forks.
+func OnlyRefRowsBetween(a, b Name) bool {
+	source, _, isRow := a.cutRefRow()
+	return isRow && strings.HasPrefix(string(b), string(source.refRow("")))
+}
+
 // pastRefRows returns the first name from n on that is not that of a reference row.
 func (n Name) pastRefRows() Name {
 	if source, _, ok := n.cutRefRow(); ok {
@@ -124,6 +131,13 @@ func (n Name) owner() Name {
 	n, _, _ = n.cutRefRow()
 	name := strings.TrimSuffix(strings.TrimSuffix(string(n), snapshotSuffix), foldSuffix)
 	return Name(strings.TrimSuffix(name, forkCopySuffix))
+}
+
+// Stem returns the part of an internal stream's name before the control character. For any other
+// stream it returns n. Only internal streams sort between two names of the same stem.
+func (n Name) Stem() Name {
+	stem, _, _ := strings.Cut(string(n), "\x00")
+	return Name(stem)
 }
 
 // IsDeep reports whether n is outside the built-in bucket and has a path of more than two segments.

@@ -377,6 +377,9 @@ func (v *Salvage) mayBeOtherContent(r FlushedRange) bool {
 type Salvaged struct {
 	Repaired []string // damaged files whose entries are all recovered
 	Losses   []error
+	// LacksEntries means that entries of the index are lost without a substitute. If they are only
+	// reference rows, Losses is empty, but the machine still cannot serve as a Fallback.
+	LacksEntries bool
 	// Unconfirmed lists the streams whose incarnation may differ from the original; pass them to
 	// Renew with AllOffsets.
 	Unconfirmed []Name
@@ -393,6 +396,7 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 	}
 	lose := func(format string, args ...any) { out.Losses = append(out.Losses, fmt.Errorf(format, args...)) }
 	if v.to == 0 {
+		out.LacksEntries = true
 		v.listGaps(lose)
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.frozen)) {
@@ -427,29 +431,56 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 
 // listGaps reports each range of stream names in which the damaged index may have lost the newest
 // entry of a stream. It calls lose with one message per range, or with one general message if no
-// range is known.
+// gap explains why the entries do not match their checksum.
 func (v *Salvage) listGaps(lose func(format string, args ...any)) {
-	listed := false
+	explained := false
 	for _, r := range v.index.remains {
 		for i := 0; r != nil && i < len(r.Gaps); i++ {
 			after, before, ok := r.Gaps[i].names()
-			if !ok {
+			switch {
+			case !ok:
 				continue
+			case after == "" || after.Stem() != before.Stem():
+				names := "streams"
+				if after != "" {
+					names += fmt.Sprintf(" after %q", after.Stem())
+				}
+				lose("%s may be missing, outdated, or back after a deletion: %s is damaged", names+DescribeEnd(before), r.File)
+			case v.mayLackContent(after, before):
+				lose("stream %q: its snapshot, fold or inherited bytes may be missing or outdated: %s is damaged", before.owner(), r.File)
 			}
-			names := "streams"
-			if after != "" {
-				names += fmt.Sprintf(" after %q", after)
-			}
-			if before != "" {
-				names += fmt.Sprintf(" before %q", before)
-			}
-			lose("%s may be missing, outdated, or back after a deletion: %s is damaged", names, r.File)
-			listed = true
+			explained = true
 		}
 	}
-	if !listed {
+	if !explained {
 		lose("streams may be missing, outdated, or back after a deletion: the index does not match its checksum")
 	}
+}
+
+// mayLackContent reports whether an internal stream with bytes may be lost between two names of the
+// same stem. All other entries between them are reference rows, which Reconcile rebuilds.
+func (v *Salvage) mayLackContent(after, before Name) bool {
+	stem := after.Stem()
+	for _, name := range []Name{stem.Fold(), stem.Snapshot(), stem[:len(stem)-1].forkCopy()} {
+		if after < name && name < before && v.index.mayLack(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// DescribeEnd describes the end of a range of entries that sort before a name, for a report to
+// users. It never shows the name of an internal stream. The result begins with a space, or is empty
+// if the name is.
+func DescribeEnd(before Name) string {
+	switch {
+	case before == "":
+		return ""
+	case before == before.Stem():
+		return fmt.Sprintf(" before %q", before)
+	}
+	// A stream's entry precedes those of its internal streams.
+	return fmt.Sprintf(" up to and including %q", before.Stem())
 }
 
 // PairContents is for a settled machine that has lost some entries, or has outdated ones. It

@@ -169,11 +169,12 @@ func (h *history) read(m *Machine, name Name) (v visible, found bool) {
 
 // isListed reports whether a loss names a stream, or a range with it.
 func isListed(losses []error, name Name) bool {
-	gap := regexp.MustCompile(`^streams(?: after "([^"\\]*)[^"]*")?(?: before "([^"]*)")? may`)
+	gap := regexp.MustCompile(`^streams(?: after "([^"]*)")?(?: (before|up to and including) "([^"]*)")? may`)
 	return slices.ContainsFunc(losses, func(loss error) bool {
 		bounds := gap.FindStringSubmatch(loss.Error())
 		return strings.HasPrefix(loss.Error(), fmt.Sprintf("stream %q", name)) ||
-			bounds != nil && string(name) > bounds[1] && (bounds[2] == "" || string(name) < bounds[2])
+			bounds != nil && string(name) > bounds[1] &&
+				(bounds[3] == "" || string(name) < bounds[3] || string(name) == bounds[3] && bounds[2] != "before")
 	})
 }
 
