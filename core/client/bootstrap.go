@@ -23,23 +23,72 @@ type Document struct {
 
 // Bootstrap reads the stream's snapshot and all messages after it in one request, up to
 // Options.MaxBatch bytes. If the response breaks off, further requests continue it.
+//
+// The document of a trimmed stream without a snapshot lacks the first messages. BootstrapChecked
+// reports that.
 func (s *Stream) Bootstrap(ctx context.Context) (d Document, err error) {
-	return s.bootstrap(ctx, nil)
+	d, _, err = s.bootstrap(ctx, nil)
+	return d, err
+}
+
+// BootstrapChecked is Bootstrap, and also reports whether the document is truncated: retention has
+// deleted the first messages and no snapshot replaces them, as in a trimmed State stream. To get
+// all rows of a compacted State stream, read it from Start.
+//
+// For a stream that is empty or was migrated from release 0.1, the check may take another request.
+func (s *Stream) BootstrapChecked(ctx context.Context) (d Document, truncated bool, err error) {
+	d, retained, err := s.bootstrap(ctx, nil)
+	if err != nil || d.Snapshot != nil {
+		return d, false, err
+	}
+	if truncated, err = s.isTrimmed(ctx, retained, d.Next); err != nil {
+		return Document{}, false, err
+	}
+	return d, truncated, nil
+}
+
+// zeroOffset is the first offset of a stream that was migrated from release 0.1.
+const zeroOffset Offset = "0000000000000000_0000000000000000"
+
+// isTrimmed reports whether the stream had data before its earliest retained offset.
+func (s *Stream) isTrimmed(ctx context.Context, retained, tail Offset) (bool, error) {
+	if retained == "" || retained == zeroOffset {
+		return false, nil
+	}
+	if tail.position() > 0 {
+		return retained.position() > 0, nil
+	}
+	// A migrated stream has the position in the second half of its offsets. Only the server can
+	// tell it from an empty one.
+	_, err := s.Page(ctx, zeroOffset, 1)
+	refused, ok := errors.AsType[*Error](err)
+	if ok && (refused.Status == http.StatusGone || refused.Status == http.StatusBadRequest) {
+		return refused.Code == "offset-not-retained", nil
+	}
+	return false, err
+}
+
+// position returns the number with which one of Ursula's offsets begins, or 0 if there is none.
+func (o Offset) position() (position int64) {
+	_, _ = fmt.Sscanf(string(o), "%d", &position)
+	return position
 }
 
 // BootstrapAfter is Bootstrap for a reader that has everything before an offset: the document has
 // no snapshot, and only the updates after the offset.
 func (s *Stream) BootstrapAfter(ctx context.Context, after Offset) (d Document, err error) {
-	return s.bootstrap(ctx, url.Values{"after": {string(after)}})
+	d, _, err = s.bootstrap(ctx, url.Values{"after": {string(after)}})
+	return d, err
 }
 
-func (s *Stream) bootstrap(ctx context.Context, query url.Values) (Document, error) {
+// bootstrap also returns the earliest retained offset at the time at which the document was begun.
+func (s *Stream) bootstrap(ctx context.Context, query url.Values) (_ Document, retained Offset, _ error) {
 	b := &bootstrapper{stream: s, attempts: s.retries(), query: query}
 	for restarts := 0; ; {
 		b.resumable = restarts < maxRestarts
 		err := b.try(ctx)
 		if err == nil {
-			return b.document, nil
+			return b.document, b.retained, nil
 		}
 		refused, ok := errors.AsType[*Error](err)
 		outdated := ok && (refused.Status == http.StatusGone || refused.Status == http.StatusBadRequest) || errors.Is(err, errMoved)
@@ -47,7 +96,7 @@ func (s *Stream) bootstrap(ctx context.Context, query url.Values) (Document, err
 			b.document, b.at, b.size = Document{}, "", 0
 			restarts++
 		} else if err := b.attempts.failed(ctx, err); err != nil {
-			return Document{}, err
+			return Document{}, "", err
 		}
 	}
 }
@@ -67,7 +116,8 @@ type bootstrapper struct {
 
 	document Document
 	at       Offset
-	size     int64 // bytes in document
+	size     int64  // bytes in document
+	retained Offset // earliest retained offset in the response that began document
 }
 
 // try sends one request for what the document lacks. It returns nil if the document is complete.
@@ -79,6 +129,9 @@ func (b *bootstrapper) try(ctx context.Context) error {
 	resp, err := b.stream.extension("bootstrap", "").send(ctx, request{op: "bootstrap", method: http.MethodGet, query: query})
 	if err != nil {
 		return err
+	}
+	if b.at == "" {
+		b.retained = Offset(resp.Header.Get(headerRetained))
 	}
 	body, err := b.stream.body(resp)
 	resp.Body.Close()
@@ -203,7 +256,7 @@ type parsed struct {
 func (p parsed) beginsAt(at Offset) bool {
 	var from, to int64
 	if _, err := fmt.Sscanf(string(at), "%d", &from); err == nil {
-		_, _ = fmt.Sscanf(string(p.Next), "%d", &to) // 0 if it has no position
+		to = p.Next.position()
 	}
 	for _, update := range p.Updates {
 		from += int64(len(update))
