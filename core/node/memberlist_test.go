@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/base/feature"
+	"ursula/core/cold/manifest"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -115,4 +116,36 @@ func TestALeaderWithoutAMemberListAppliesNoOldRules(t *testing.T) {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	})
+}
+
+// With version 0, subscriptions would drop fields of their links, and readers of the heartbeat
+// would ignore the settings of buckets.
+func TestWithoutAMemberListOnlyAGroupProvesTheFeatureVersion(t *testing.T) {
+	for _, reached := range []uint64{feature.Workers, feature.Newest} {
+		t.Run(fmt.Sprint("version ", reached), func(t *testing.T) {
+			var version atomic.Uint64
+			version.Store(reached)
+			var s shared
+			onTrio(t, func(c *trio) {
+				s, _ = c.inOneBucket()
+				tune := c.tune
+				c.tune = func(o *Options) { tune(o); knowVersion(o, version.Load) }
+			}, func(t *testing.T, c *trio) {
+				n := c.peers[0].Node
+				for group := range uint32(4) { // upgrades each group
+					mustCreate(t, n, creation(inGroup(n, group, "s"), octets))
+				}
+				time.Sleep(2 * manifest.HeartbeatEvery)
+				version.Store(0)
+				time.Sleep(2 * manifest.HeartbeatEvery)
+				if h, _ := heartbeatIn(t, s); h.FeatureVersion != reached {
+					t.Errorf("the heartbeat has version %d", h.FeatureVersion)
+				}
+				got, err := n.Metadata().KnownFeatureVersion("sub/s")
+				if got != reached || errors.Is(err, store.ErrUnavailable) != (reached < feature.Newest) {
+					t.Errorf("subscriptions get version %d: %v", got, err)
+				}
+			})
+		})
+	}
 }

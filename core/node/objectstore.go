@@ -85,7 +85,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	s.Identity = &fence.IdentityLoader{Record: identity, Groups: s.groups.Map().Initial()}
 	s.Heartbeat = &heartbeat.Reporter{
 		Led: s.leaders, Term: func() uint64 { return s.groups.Term(replica.MetadataGroup) }, Every: o.HeartbeatEvery, Log: o.Logger,
-		FeatureVersion: s.groups.FeatureVersion,
+		FeatureVersion: func() (uint64, error) { return s.groups.KnownFeatureVersion(replica.MetadataGroup) },
 	}
 	flushing := cold.Options{
 		Store:          objects,

@@ -59,8 +59,13 @@ func (u indexUse) capacity() int64 {
 
 // current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams
 // would multiply the groups, and members of earlier releases would refuse them.
+//
+// A node without a member list assumes the higher limit. Above the lower one, it would remove
+// expired streams without their grace period. It creates no stream in a group of an earlier
+// version.
 func (l *streamLimit) current() int64 {
-	if l.fixed == 0 || l.space == nil || l.groups.FeatureVersion() < feature.LargeGroups {
+	outdated := l.groups.CheckMemberList() == nil && l.groups.FeatureVersion() < feature.LargeGroups
+	if l.fixed == 0 || l.space == nil || outdated {
 		return l.fixed
 	}
 	last := l.computed.Load()

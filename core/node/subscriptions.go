@@ -78,6 +78,11 @@ func commonPrefix(keys []string) string {
 // FeatureVersion implements subscription.Metadata.
 func (r subscriptionMetadata) FeatureVersion() uint64 { return r.groups.FeatureVersion() }
 
+// KnownFeatureVersion implements subscription.Metadata.
+func (r subscriptionMetadata) KnownFeatureVersion(home string) (uint64, error) {
+	return r.groups.KnownFeatureVersion(r.groups.CurrentHome(home))
+}
+
 // List implements subscription.Metadata.
 func (r subscriptionMetadata) List(ctx context.Context, home, prefix string, visit subscription.Visit) error {
 	_, err := r.list(ctx, r.groups.Map().Home(home), home, prefix, visit)

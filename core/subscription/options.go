@@ -145,6 +145,10 @@ type Metadata interface {
 	// FeatureVersion is the feature version that all members support. It does not wait.
 	FeatureVersion() uint64
 
+	// KnownFeatureVersion is FeatureVersion for a change of home's entries. A retryable error means
+	// that this node does not know the version yet, and that the result may be too low.
+	KnownFeatureVersion(home string) (uint64, error)
+
 	// ListAll is List for every group that this node leads.
 	ListAll(ctx context.Context, prefix string, visit Visit) error
 

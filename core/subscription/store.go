@@ -71,8 +71,10 @@ func (st *store) readRecord(ctx context.Context, id string, a *allowance) (*draf
 }
 
 func (st *store) newDraft(head wake.Subscription, version uint64, a *allowance) *draft {
-	d := &draft{store: st, allowance: a}
-	d.Machine = state.New(head, version, state.Node{FeatureVersion: st.metadata.FeatureVersion(), MaxLinks: st.options.Limits.Links, Memory: d, Streams: st.streams})
+	featureVersion, err := st.metadata.KnownFeatureVersion(Home(head.ID))
+	d := &draft{store: st, allowance: a, unknownVersion: err}
+	node := state.Node{FeatureVersion: featureVersion, MaxLinks: st.options.Limits.Links, Memory: d, Streams: st.streams}
+	d.Machine = state.New(head, version, node)
 	return d
 }
 
@@ -133,6 +135,9 @@ func (st *store) update(ctx context.Context, id string, stage func(*draft) error
 }
 
 func (st *store) commit(ctx context.Context, d *draft) error {
+	if d.unknownVersion != nil {
+		return wrap("commit", d.unknownVersion)
+	}
 	batch, err := d.Batch()
 	if err != nil {
 		return wrap("encode", err)

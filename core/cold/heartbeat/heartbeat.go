@@ -69,9 +69,12 @@ type Fence interface {
 // Reporter reports the status of this node's groups. It also writes the heartbeat while this node
 // leads group 0. The Statuses method needs only the Led field; the other fields are for Run.
 type Reporter struct {
-	Led            func() []Group // the groups that this node leads
-	Term           func() uint64  // the term in which this node leads group 0, or 0
-	FeatureVersion func() uint64  // the cluster's feature version
+	Led  func() []Group // the groups that this node leads
+	Term func() uint64  // the term in which this node leads group 0, or 0
+
+	// FeatureVersion returns the cluster's feature version, or an error while it is not known. No
+	// heartbeat is written then: with too low a version, readers would ignore buckets' settings.
+	FeatureVersion func() (uint64, error)
 
 	// Buckets returns the value for manifest.Heartbeat.Buckets, or nil if it is not known.
 	Buckets func() map[string]uint8
@@ -145,11 +148,15 @@ func (r *Reporter) Run(ctx context.Context, id manifest.StoreIdentity) {
 }
 
 func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term uint64) error {
+	version, err := r.FeatureVersion()
+	if err != nil {
+		return err
+	}
 	asked := time.Now()
 	groups := r.collect(ctx)
 	ctx, cancel := context.WithTimeout(ctx, manifest.HeartbeatTimeout)
 	defer cancel()
-	w.FeatureVersion = r.FeatureVersion()
+	w.FeatureVersion = version
 	if w.FeatureVersion >= feature.Applications {
 		w.Buckets = r.Buckets()
 	}

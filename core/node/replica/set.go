@@ -166,6 +166,18 @@ func (s *Set) CheckMemberList() error {
 	return nil
 }
 
+// KnownFeatureVersion is FeatureVersion for a decision that lasts. A member list may be missing or
+// old, but the version of a group proves that all members support it. KnownFeatureVersion fails as
+// CheckMemberList does, unless the group has the newest version.
+func (s *Set) KnownFeatureVersion(group uint32) (uint64, error) {
+	missing := s.CheckMemberList() // first, because the list may arrive at any moment
+	version := max(s.FeatureVersion(), s.At(group).FeatureVersion())
+	if version >= feature.Newest {
+		return version, nil
+	}
+	return version, missing
+}
+
 // Map returns the slot map by which requests are routed.
 func (s *Set) Map() *routing.Map { return s.o.Slots.Map() }
 

@@ -80,6 +80,14 @@ func (r *Metadata) FeatureVersion() uint64 {
 	return r.featureVersion
 }
 
+// KnownFeatureVersion implements subscription.Metadata.
+func (r *Metadata) KnownFeatureVersion(home string) (uint64, error) {
+	if err := r.fail("version", home); err != nil {
+		return 0, err
+	}
+	return r.FeatureVersion(), nil
+}
+
 // SetFeatureVersion sets the feature version.
 func (r *Metadata) SetFeatureVersion(featureVersion uint64) {
 	r.mu.Lock()
