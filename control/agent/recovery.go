@@ -13,7 +13,7 @@ import (
 
 	"ursula/control/agent/datadir"
 	"ursula/core/base/backoff"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/storage/vfs"
 )
 
@@ -216,7 +216,7 @@ func (r *Recovery) observe(ctx context.Context, request Request) (v View, err er
 		return v, err
 	}
 	if v.Directory, err = r.Disk.Describe(); err != nil && !slices.Contains(request.Without, r.Node) {
-		return v, fmt.Errorf("%w; to recover without this directory, add --without %s", err, shell.Word(r.Node))
+		return v, fmt.Errorf("%w; to recover without this directory, add --without %s", err, shellquote.Word(r.Node))
 	}
 	v.Process, v.Status = r.probe(ctx)
 	v.Machines, err = r.machines(ctx, v.Wanted)
@@ -304,7 +304,7 @@ func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attem
 	awaited, all := request.awaited(v), v.survivors()
 	if !r.poll(ctx, r.Interval+agentTimeout, func() bool { awaited = running(awaited); return len(awaited) == 0 }) {
 		return errors.Join(ctx.Err(), failed, fmt.Errorf("%s did not stop: see the agents' logs, or add --without %s if that machine is lost",
-			nodes(awaited), shell.Word(awaited[0])))
+			nodes(awaited), shellquote.Word(awaited[0])))
 	}
 	r.poll(ctx, gracePolls*r.Busy, func() bool { all = running(all); return len(all) == 0 })
 	return ctx.Err()

@@ -9,7 +9,7 @@ import (
 	"path"
 
 	"ursula/control/agent/datadir"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // An operator starts a recovery on one machine (see the type Recovery). The code below is what the
@@ -238,5 +238,5 @@ func (r *Recovery) reversible(ctx context.Context, j datadir.Journal) error {
 // cluster's objects to a.Retired. The message tells the operator how to proceed.
 func (a Attempt) retiredError() error {
 	return fmt.Errorf("the objects of the old cluster were moved to %s: repeat the recovery with its --empty or --from, "+
-		"or bring the old data back with: ursula agent recover --from %s --force", a.Retired, shell.Word(a.Retired))
+		"or bring the old data back with: ursula agent recover --from %s --force", a.Retired, shellquote.Word(a.Retired))
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ursula/control/placement"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // Request describes what an operator wants to recover. The zero value asks for the cluster's latest
@@ -123,7 +123,7 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 		return nil
 	}
 	return fmt.Errorf("node %s is recovering the cluster: continue there, or add --without %s if that machine is lost",
-		pending.Node, shell.Word(pending.Node))
+		pending.Node, shellquote.Word(pending.Node))
 }
 
 // checkSurvivors keeps a recovery from silently losing data. It returns an error if another node's
@@ -132,7 +132,7 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 // (Request.Without).
 func (r Request) checkSurvivors(v View) error {
 	others := r.awaited(v)
-	without := shell.Word(strings.Join(others, ","))
+	without := shellquote.Word(strings.Join(others, ","))
 	switch {
 	case len(others) == 0:
 		return nil

@@ -10,7 +10,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // listedBucket is a bucket as the public protocol lists it.
@@ -45,7 +45,7 @@ func (c *Console) buckets(w http.ResponseWriter, r *http.Request) {
 	list := g.Node(g.Group{bucketTable(found.Buckets, c.Now()), pages(s, found.Next)})
 	if len(found.Buckets) == 0 {
 		list = s.emptyNotice("bucket", h.P(plain("A bucket has streams of its own, for an application or a tenant. To make one:")),
-			command("curl -X PUT "+shell.Word(c.URL(r)+"/docs")))
+			command("curl -X PUT "+shellquote.Word(c.URL(r)+"/docs")))
 	}
 	c.render(w, r, http.StatusOK, "Buckets",
 		h.Div(h.Class("heading"), h.H1(plain("Buckets")), searchBox(s, "bucket")),

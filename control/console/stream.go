@@ -12,7 +12,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // streamInfo describes a stream, mostly from the response to HEAD.
@@ -98,7 +98,7 @@ func (c *Console) renderStreamError(w http.ResponseWriter, r *http.Request, name
 		return
 	}
 	c.renderNotice(w, r, a.status, "There is no stream “"+name+"”", h.P(plain("It may have been deleted, or have expired. To make it:")),
-		command("curl -X PUT "+shell.Quote(c.URL(r)+path)+" -H 'Content-Type: application/json'"),
+		command("curl -X PUT "+shellquote.Quote(c.URL(r)+path)+" -H 'Content-Type: application/json'"),
 		h.P(h.A(h.Href(Root), plain("All streams"))))
 }
 
@@ -116,7 +116,7 @@ func (d *streamInfo) heading() g.Node {
 			g.If(d.expires != "", fact("Expires", plain(d.expires))),
 			d.fork,
 		),
-		h.Details(h.Summary(plain("Read it from a shell")), command("curl -N "+shell.Word(d.url+"?offset=-1&live=sse"))),
+		h.Details(h.Summary(plain("Read it from a shell")), command("curl -N "+shellquote.Word(d.url+"?offset=-1&live=sse"))),
 		d.actions(),
 	)
 }

@@ -10,7 +10,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // perPage is how many streams a page lists.
@@ -98,7 +98,7 @@ func results(s search, found listing, now time.Time, base string) g.Node {
 	if len(found.Streams) > 0 {
 		return g.Group{table(s.bucket, found.Streams, now), pages(s, found.Next)}
 	}
-	hello := shell.Word(base + streamPath(s.bucket, "hello"))
+	hello := shellquote.Word(base + streamPath(s.bucket, "hello"))
 	return s.emptyNotice("stream", h.P(plain("Create the first one, and it shows up here:")),
 		command("curl -X PUT "+hello+" -H 'Content-Type: application/json' -d '{\"text\":\"Hello, stream!\"}'"))
 }

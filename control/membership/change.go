@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // First returns a new cluster's member list, in which all initial members are active.
@@ -290,7 +290,7 @@ func (c cluster) decide(self Hello) Decision {
 		return refused("node %s was removed from cluster %s", self.Node, c.id)
 	case !member:
 		return waiting("there is a cluster, %s; to make this node a member: ursula ctl cluster add %s",
-			c.id, shell.Word(self.Node+"="+self.Address))
+			c.id, shellquote.Word(self.Node+"="+self.Address))
 	case m.Disk == self.Disk:
 		return c.resume(self)
 	case m.State == Joining && m.Disk == "" && m.Address != self.Address:
@@ -335,5 +335,5 @@ func otherDisk(m Member, disk string) string {
 	return fmt.Sprintf("node %s of this cluster has another disk (%.8s, here %.8s): this directory is empty or from elsewhere; "+
 		"if most nodes have lost their disks, see docs/operate/recovery.md; otherwise, "+
 		"to put an empty disk in its place: ursula ctl cluster replace %s",
-		m.ID, m.Disk, disk, shell.Word(m.ID+"="+m.Address))
+		m.ID, m.Disk, disk, shellquote.Word(m.ID+"="+m.Address))
 }

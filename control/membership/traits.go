@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"ursula/core/base/feature"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // Traits are the properties that a node publishes in the member list. They determine which groups
@@ -121,7 +121,7 @@ func (r List) checkCompatible(id string, t Traits) error {
 		return nil
 	}
 	return refuse(ErrStore, "node %s must put cold objects where the other members do, because not every member of this cluster has every group: "+
-		"start it with the same version and --cold %s", id, shell.Word(settled[0].Store))
+		"start it with the same version and --cold %s", id, shellquote.Word(settled[0].Store))
 }
 
 // checkCapacity returns an error if one more member would need a shared object store that the

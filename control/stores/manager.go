@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"ursula/control/stores/moving"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/heal"
@@ -322,7 +322,7 @@ func checkChange(last objstore.Location, o *Options) error {
 	case last.URL != "" && next.URL == "" && !o.Local:
 		return fmt.Errorf("%w: this data directory keeps its cold objects in %s: start with --cold %s, or with --cold %s "+
 			"to copy them into the data directory and stop using that store",
-			ErrColdMissing, last, shell.Word(last.URL), objstore.Local)
+			ErrColdMissing, last, shellquote.Word(last.URL), objstore.Local)
 	case last.Shared() && !next.Shared():
 		o.Log.Warn("--cold has changed: new data is not written to S3, and cannot be restored from there", "from", last.Name(), "to", next.Name())
 	case last.URL != "" && last.URL != next.URL:

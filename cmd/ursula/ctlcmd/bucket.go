@@ -18,7 +18,7 @@ import (
 	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/base/textfile"
 	"ursula/core/client"
 )
@@ -164,7 +164,7 @@ func (b *buckets) usage() *cobra.Command {
 		printProperties(cmd.OutOrStdout(), p)
 		if deleted, _ := strconv.Atoi(string(p["deleted_streams"])); deleted > 0 {
 			usage.Warn(cmd, "deleted streams count until their last fork is deleted; list them with: %s",
-				shell.Join("ursula", "stream", "ls", "--deleted", "--bucket", args[0], "--server", redacted(b.server)))
+				shellquote.Join("ursula", "stream", "ls", "--deleted", "--bucket", args[0], "--server", redacted(b.server)))
 		}
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 	"ursula/control/stores"
 	"ursula/core/base/dirty"
 	"ursula/core/base/pacer"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/httpapi/control"
@@ -328,7 +328,7 @@ Try it:
 
 `, url, server, s.config.AdminListen, s.consoleLine(), s.config.Data, s.config.Engine,
 		count(s.node.Groups(), "group"), count(s.node.Shards(), "shard"), durability,
-		shell.Word(url+"hello"), credential, shell.Word(url+"hello?offset=-1&live=sse"), credential)
+		shellquote.Word(url+"hello"), credential, shellquote.Word(url+"hello?offset=-1&live=sse"), credential)
 }
 
 func count(n int, what string) string {

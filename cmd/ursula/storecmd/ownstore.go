@@ -13,7 +13,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/stores"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/storage/vfs"
@@ -71,7 +71,7 @@ func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Descriptio
 		// If the directory has a store identity, the node was given its data directory in --cold,
 		// and this case does not apply.
 		return source, false, usage.Errorf("the node of %s keeps its cold objects elsewhere: give --from %s",
-			dir, shell.Word(used))
+			dir, shellquote.Word(used))
 	}
 	source, err = storeOf(cmd, "from", from)
 	return source, local, err

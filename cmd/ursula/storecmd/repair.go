@@ -13,7 +13,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/repair"
 	"ursula/core/restore"
@@ -118,15 +118,15 @@ func acceptCommand(cmd *cobra.Command, keys, copies []string) string {
 		}
 		for _, value := range values {
 			if f.Name != "dry-run" {
-				words = append(words, "--"+f.Name+"="+shell.Word(value))
+				words = append(words, "--"+f.Name+"="+shellquote.Word(value))
 			}
 		}
 	})
 	for _, name := range slices.Sorted(slices.Values(copies)) {
-		words = append(words, "--accept-copy="+shell.Word(name))
+		words = append(words, "--accept-copy="+shellquote.Word(name))
 	}
 	for _, key := range keys {
-		words = append(words, shell.Word(key))
+		words = append(words, shellquote.Word(key))
 	}
 	return strings.Join(words, " ")
 }
@@ -163,7 +163,7 @@ func adviseRepair(w io.Writer, all []error) {
 	for first := true; first || len(keys) > 0; first = false {
 		n := min(len(keys), repair.MaxSuspects)
 		command := append([]string{"ursula", "ctl", "cold", "repair"}, keys[:n]...)
-		fmt.Fprintf(w, "  %s\n", shell.Join(command...))
+		fmt.Fprintf(w, "  %s\n", shellquote.Join(command...))
 		keys = keys[n:]
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/node"
 	"ursula/core/restore"
 	"ursula/core/stream"
@@ -117,7 +117,7 @@ const earlierObjects = "any objects that the store already had"
 // printUnchecked says that a command has relied on the objects that it found in a store.
 func printUnchecked(w io.Writer, objects string, store coldstore.Description) {
 	command := append([]string{"ursula", "ctl", "cold", "verify"}, storeFlags("--from", store)...)
-	fmt.Fprintln(w, "note: the contents of", objects, "were not checked. To check them:", shell.Join(command...))
+	fmt.Fprintln(w, "note: the contents of", objects, "were not checked. To check them:", shellquote.Join(command...))
 }
 
 func printNextStep(w io.Writer, o node.Options, store coldstore.Description) error {
@@ -128,7 +128,7 @@ func printNextStep(w io.Writer, o node.Options, store coldstore.Description) err
 	if o.NodeID != node.DefaultNodeID {
 		command = append(command, "--node-id", o.NodeID)
 	}
-	_, err := fmt.Fprintf(w, " To go on:\n\n  %s\n", shell.Join(command...))
+	_, err := fmt.Fprintf(w, " To go on:\n\n  %s\n", shellquote.Join(command...))
 	return err
 }
 

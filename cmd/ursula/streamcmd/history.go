@@ -14,7 +14,7 @@ import (
 	"ursula/cmd/ursula/contexts"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/client"
 	"ursula/core/stream"
 	"ursula/core/streamappend"
@@ -132,7 +132,7 @@ func newGetSnapshot(c *connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "read on with --from %s\n", shell.Word(string(snapshot.At)))
+		fmt.Fprintf(cmd.ErrOrStderr(), "read on with --from %s\n", shellquote.Word(string(snapshot.At)))
 		return writeRaw(cmd.OutOrStdout(), snapshot.Data)
 	})
 }

@@ -13,7 +13,7 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/client"
 )
 
@@ -86,7 +86,7 @@ func (f *readFlags) tail(cmd *cobra.Command, s *client.Stream) error {
 		return err
 	}
 	if at != "" { // something was read
-		fmt.Fprintf(cmd.ErrOrStderr(), "resume with --from %s\n", shell.Word(string(at)))
+		fmt.Fprintf(cmd.ErrOrStderr(), "resume with --from %s\n", shellquote.Word(string(at)))
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/client"
 	"ursula/core/stream"
 )
@@ -60,7 +60,7 @@ func suggestSnapshot(ctx context.Context, s *client.Stream, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; a snapshot replaces that data: print it with 'ursula stream snapshot get', and read on with --from %s",
-		err, shell.Word(at))
+		err, shellquote.Word(at))
 }
 
 // hasCode reports whether err is a refusal by Ursula with this code.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // Error is an invalid command line.
@@ -84,7 +84,7 @@ func BaseURL(flag, rawURL string) error {
 		if u, err := url.Parse(base); err == nil {
 			base = u.Redacted()
 		}
-		return Errorf("--%s names a server and takes no query or fragment: use %s", flag, shell.Word(base))
+		return Errorf("--%s names a server and takes no query or fragment: use %s", flag, shellquote.Word(base))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 )
 
 // ErrRolledBack means that a data directory lacks log entries or terms that it has acknowledged.
@@ -143,5 +143,5 @@ func (c *Check) ask(ctx context.Context, peers []string, ends func() []LogEnd) (
 func (c *Check) refusal(peer string, lost error) error {
 	return fmt.Errorf("cluster: node %s knows a later state of this data directory: %w; an older copy must not take part: "+
 		"start with an empty --data, and replace this node: ursula ctl cluster replace %s=HOST:PORT",
-		peer, lost, shell.Word(c.Node))
+		peer, lost, shellquote.Word(c.Node))
 }

@@ -13,7 +13,7 @@ import (
 
 	"ursula/core/base/feature"
 	"ursula/core/base/formats"
-	"ursula/core/base/shell"
+	"ursula/core/base/shellquote"
 	"ursula/core/node/setup"
 	"ursula/core/storage/vfs"
 	"ursula/core/stream"
@@ -108,7 +108,7 @@ func (id *NodeIdentity) checkOptions(o *Options) error {
 		return fmt.Errorf("%w: its engine is %s, not %s: choose another --data", ErrMismatch, id.Engine, o.Engine)
 	case o.NodeID != id.NodeID:
 		return fmt.Errorf("%w: it belongs to node %q, not to node %q: choose another --data, or give --node-id %s",
-			ErrMismatch, id.NodeID, o.NodeID, shell.Word(id.NodeID))
+			ErrMismatch, id.NodeID, o.NodeID, shellquote.Word(id.NodeID))
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
-// Package shell quotes values for sh, bash and zsh. Every value in a command or flag that a message
-// suggests goes through it, so that the suggestion can be pasted.
-package shell
+// Package shellquote quotes values for sh, bash and zsh. Every value in a command or flag that a
+// message suggests goes through it, so that the suggestion can be pasted.
+package shellquote
 
 import (
 	"fmt"
