@@ -171,7 +171,7 @@ func (r *liveReader) askToReconnect() bool {
 }
 
 // sendEntries sends the given stream changes, which must begin at r.enc.pos. It returns false if
-// the connection must end.
+// the connection must end. It may clear entries, so that a blocked write does not hold them.
 func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) bool {
 	if shared := r.enc.shared(entries); shared != nil {
 		err := r.sendShared(ctx, shared, r.wire, shared.wire)

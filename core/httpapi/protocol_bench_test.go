@@ -157,9 +157,10 @@ func benchmarkFanOut(b *testing.B, own bool) {
 	st.Hub.Publish([]stream.Event{{Name: "v1/s", ID: 1, To: 256, Data: data}})
 	f.watch = w
 	entries, _ := w.Next(nil, 1, 0)
+	entry := entries[0]
 	b.ReportAllocs()
 	for b.Loop() {
-		f.enc.pos = 0
+		f.enc.pos, entries[0] = 0, entry
 		f.sendEntries(b.Context(), entries)
 	}
 }
