@@ -97,6 +97,9 @@ func (e *earlyAppend) retry() {
 	switch {
 	case isDeleted(err):
 		e.endAsDeleted(err)
+	case isFromOtherStream && errors.Is(err, store.ErrUnavailable):
+		// The node has resent the command after an unknown outcome, so it may be stored.
+		e.latest, e.final = appendOutcome{err: err, streamGone: true}, true
 	case errors.Is(err, stream.ErrIdentity), isFromOtherStream && !isStored:
 		e.endAsReplaced()
 	default:

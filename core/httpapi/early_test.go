@@ -112,6 +112,20 @@ func TestAnAttemptThatIsOvertakenByTheNextStreamIsRefused(t *testing.T) {
 	}
 }
 
+func TestAnUnknownOutcomeIsNoRefusalInTheNextStream(t *testing.T) {
+	testHolding(t, nil, func(h *holding) {
+		h.expect(h.produce(0, 0), http.StatusOK, 0)
+		early := h.produce(0, 2)
+		h.beforeAttempt = func() {
+			h.appendElsewhere(2) // the attempt is stored, and its result is lost
+			h.replace(h.identity())
+			h.resent = true
+		}
+		h.appendElsewhere(1)
+		h.expect(early, http.StatusServiceUnavailable, 0)
+	})
+}
+
 // appendElsewhere is an append of the producer "p" through another server.
 func (h *holding) appendElsewhere(seq uint64) {
 	c := stream.Command{Op: stream.OpAppend, Name: nameOf("s"), Data: []byte("x"), ContentType: "text/plain"}

@@ -30,6 +30,8 @@ type holding struct {
 	// oldLeader leaves the stream's description out of refusals, as release 0.9 does.
 	oldLeader     bool
 	beforeAttempt func()
+	// resent turns a refusal into an unknown outcome, as a node does that has resent the command.
+	resent bool
 	store.Writer
 }
 
@@ -46,6 +48,9 @@ func (h *holding) Append(ctx context.Context, c *stream.Command) (stream.Result,
 	result, err := h.store.Append(ctx, c)
 	if err != nil && h.oldLeader {
 		result.Info = nil
+	}
+	if err != nil && h.resent {
+		err = store.Unavailable("the outcome is unknown")
 	}
 	return result, err
 }
