@@ -126,6 +126,35 @@ func TestAnUnknownOutcomeIsNoRefusalInTheNextStream(t *testing.T) {
 	})
 }
 
+func TestATurnFromBeforeTheNextStreamDoesNotLeadIntoIt(t *testing.T) {
+	for name, written := range map[string]int{"the attempt in flight is refused": 3, "it is stored": 2} {
+		t.Run(name, func(t *testing.T) {
+			testHolding(t, withoutWatches, func(h *holding) {
+				h.expect(h.produce(0, 0), http.StatusOK, 0)
+				second, third := h.produce(0, 2), h.produce(0, 3)
+				slowAttempt, release := h.attempts.Load()+2, make(chan struct{})
+				h.beforeAttempt = func() {
+					if h.attempts.Load() == slowAttempt {
+						<-release
+					}
+				}
+				h.expect(h.produce(0, 1), http.StatusOK, 0)
+				// The client repeats the second append, so the third has its turn while it still
+				// waits for the slow attempt of the second.
+				h.expect(h.produce(0, 2), http.StatusOK, 0)
+				h.replace(h.identity())
+				for seq := range written {
+					h.expect(h.produce(0, seq), http.StatusOK, 0)
+				}
+				close(release)
+				<-second
+				h.expectOriginalRefusal(third)
+				h.expect(h.produce(0, 3), http.StatusOK, 0) // 204 if it is displaced
+			})
+		})
+	}
+}
+
 // appendElsewhere is an append of the producer "p" through another server.
 func (h *holding) appendElsewhere(seq uint64) {
 	c := stream.Command{Op: stream.OpAppend, Name: nameOf("s"), Data: []byte("x"), ContentType: "text/plain"}

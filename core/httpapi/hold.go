@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"ursula/core/base/dirty"
 	"ursula/core/base/invariants"
 	"ursula/core/feed"
 )
@@ -31,10 +32,10 @@ type heldAppend struct {
 	conn     connectionKey
 	charge   int64 // what it takes from the limit of holds
 	deadline time.Time
-	before   <-chan struct{} // done of the nearest earlier append that was held first, or nil
-	turn     chan struct{}   // signalled when this server has seen the predecessor succeed
-	done     chan struct{}   // closed when the hold has ended
-	watch    *feed.Watch     // nil until it is needed
+	before   *heldAppend   // the nearest earlier append that was held first, or nil
+	turn     chan struct{} // signalled when this server has seen the predecessor succeed
+	done     chan struct{} // closed when the hold has ended
+	watch    *feed.Watch   // nil until it is needed
 }
 
 // run makes attempts until the outcome is final or the deadline has passed, and then ends the hold.
@@ -45,7 +46,7 @@ func (h *heldAppend) run(ctx context.Context) {
 	waiting, cancel := context.WithDeadline(ctx, h.deadline)
 	defer cancel()
 	var pause time.Duration
-	for attempts := 1; h.await(waiting, pause); attempts++ {
+	for attempts := 1; !h.final && h.await(waiting, pause); attempts++ {
 		missed := h.missing()
 		h.retry()
 		if h.final || waiting.Err() != nil {
@@ -87,14 +88,33 @@ func (h *heldAppend) giveUp(ctx context.Context) {
 // awaitEarlier waits for the earlier append that is held here, so that each change of the stream
 // does not prompt attempts of both. That one has an earlier deadline, but may be in an attempt.
 func (h *heldAppend) awaitEarlier(ctx context.Context) {
-	if h.before == nil {
+	before := h.before
+	if before == nil {
 		return
 	}
-	ctx, cancel := context.WithDeadline(ctx, h.deadline.Add(holdTime))
+	h.before = nil // or the last append of a long pipeline would keep all others in memory
+	waiting, cancel := context.WithDeadline(ctx, h.deadline.Add(holdTime))
 	defer cancel()
 	select {
-	case <-h.before:
-	case <-ctx.Done():
+	case <-before.done:
+		if before.latest.err == nil && incarnationOf(&before.latest.result) == h.incarnation {
+			return
+		}
+	case <-waiting.Done():
+	}
+	h.confirmTurn(ctx)
+}
+
+// confirmTurn keeps a turn only if the stream is still the same. A turn that was signalled during
+// awaitEarlier may be from before the stream was replaced.
+func (h *heldAppend) confirmTurn(ctx context.Context) {
+	if !h.takeTurn() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, holdTime)
+	defer cancel()
+	if h.lookUp(ctx) != nil {
+		dirty.Wake(h.turn)
 	}
 }
 

@@ -172,7 +172,7 @@ func (s *holds) add(r *http.Request, h *heldAppend, missing uint64) bool {
 	for _, other := range held {
 		// The numbers of held appends are not missing, or a long pipeline would be cut off.
 		if p := other.command.Producer; p.Epoch == c.Producer.Epoch && missing <= p.Seq && p.Seq < firstSeq(c) {
-			missing, h.before = p.Seq+1, other.done
+			missing, h.before = p.Seq+1, other
 		}
 	}
 	if firstSeq(c)-missing > maxEarly*(c.SeqSpan+1) {
