@@ -14,11 +14,15 @@ export const withBackoff = (shared: Connection, own: BackoffOptions | undefined)
 export function withRetries(connection: Connection, send: (to: RequestInfo | URL, init?: HandleCall) => Promise<Response>): typeof fetch {
   return async (to, given) => {
     const url = to instanceof Request ? to.url : String(to);
-    const overdue = new Overdue();
+    const isWrite = !["GET", "HEAD"].includes(given?.method ?? "GET");
+    const overdue = new Overdue(isWrite);
     const init = { ...given, headers: checkedHeaders(given?.headers), overdue };
     let last: { error: UrsulaError; response: Response } | undefined;
     const attempt = async (): Promise<Response> => {
-      const response = await send(to, init);
+      const response = await send(to, init).catch((error: unknown) => {
+        if (!overdue.succeeded) throw error;
+        return send(to, init); // takes the late response, so the attempt does not count as failed
+      });
       if (response.ok) return response;
       last = { response, error: UrsulaError.from({ status: response.status, headers: response.headers, text: await response.clone().text().catch(() => ""), url }) };
       throw last.error;

@@ -16,10 +16,11 @@ class Sent {
   readonly controller = new AbortController();
   readonly response: Promise<Response>;
   state: "pending" | "answered" | "failed" = "pending";
+  succeeded = false;
 
   constructor(send: Send) {
     this.response = send(this.controller.signal);
-    this.response.then(() => { this.state = "answered"; }, () => { this.state = "failed"; });
+    this.response.then(({ ok }) => { [this.state, this.succeeded] = ["answered", ok]; }, () => { this.state = "failed"; });
   }
 
   async whenAnswered(): Promise<this> {
@@ -28,13 +29,34 @@ class Sent {
   }
 }
 
+/** Takes the response that begins first. Only the failure of the attempt's own request fails the attempt. */
+function answerToRead(oldest: Sent, newest: Sent): Promise<Sent> {
+  return Promise.race([oldest.whenAnswered().catch(() => newest.whenAnswered()), newest.whenAnswered()]);
+}
+
 /**
- * Keeps the oldest unanswered request of one retry loop open beside the later attempts, and takes the response that begins first.
+ * Waits for the attempt's own request. An abort does not recall a write, which could then undo what the caller does next: a repeated
+ * delete would remove a new stream of the same name.
+ */
+async function answerToWrite(oldest: Sent, newest: Sent): Promise<Sent> {
+  await newest.response;
+  return oldest.succeeded ? oldest : newest;
+}
+
+/**
+ * Keeps the oldest unanswered request of one retry loop open beside the later attempts, so that its late response still counts.
  * Attempts time out and are counted as they would be without it, so a silent server fails the call no later.
  */
 export class Overdue {
   #oldest: Sent | undefined;
   #maxAgeMs = firstMaxAgeMs;
+
+  constructor(private readonly isWrite: boolean) {}
+
+  /** Reports whether the overdue request has succeeded. The next attempt then returns its response, and sends nothing. */
+  get succeeded(): boolean {
+    return this.#oldest?.succeeded ?? false;
+  }
 
   /** Makes one attempt. The signal ends the wait for a response, and later aborts that response's body. */
   async attempt(send: Send, signal: AbortSignal): Promise<Response> {
@@ -43,15 +65,14 @@ export class Overdue {
     const newest = this.#oldest?.state === "answered" ? this.#oldest : new Sent(send);
     this.#oldest ??= newest;
     const oldest = this.#oldest;
-    // Only the failure of this attempt's own request fails the attempt.
-    const answers = [oldest.whenAnswered().catch(() => newest.whenAnswered()), newest.whenAnswered()];
+    const answer = this.isWrite ? answerToWrite(oldest, newest) : answerToRead(oldest, newest);
     let first: Sent;
     try {
-      first = await abortable(Promise.race(answers), signal);
+      first = await abortable(answer, signal);
       signal.throwIfAborted();
     } catch (error) {
       if (newest !== oldest) newest.controller.abort(error);
-      if (now() - oldest.sentAt >= this.#maxAgeMs) this.#expire(error);
+      if (oldest.state !== "answered" && now() - oldest.sentAt >= this.#maxAgeMs) this.#expire(error);
       throw error;
     }
     this.#oldest = undefined;

@@ -491,6 +491,22 @@ for (const [name, [call, respond, result]] of Object.entries(handleCalls)) {
   });
 }
 
+for (const name of ["create", "delete"]) {
+  const [call, respond, result] = handleCalls[name];
+
+  test(`a handle's ${name} does not return while its retry can still arrive in time`, async () => {
+    const { handle } = handleOf((url, { signal }, number) => respondAfter(number === 1 ? 1200 : 900, signal, respond()), { timeoutMs: 1000 });
+    assert.deepEqual([await run(call(handle)), elapsed()], [result, 1900]);
+  });
+
+  test(`a handle's ${name} succeeds if either of its requests has succeeded`, async () => {
+    for (const [first, retry] of [[respond(), problem(404, "not-found")], [problem(503, "unavailable"), respond()]]) {
+      const answer = (url, { signal }, number) => (number === 1 ? respondAfter(1200, signal, first) : respondAfter(900, signal, retry));
+      assert.deepEqual(await run(call(handleOf(answer, { timeoutMs: 1000, maxRetries: 1 }).handle)), result);
+    }
+  });
+}
+
 test("a handle's dead request neither delays a retry nor keeps a slow one from succeeding", async () => {
   const [call, respond] = handleCalls.read;
   const afterDead = (latency) => handleOf((url, { signal }, number) => respondAfter(number === 1 ? Infinity : latency, signal, respond()), { timeoutMs: 1000 });
