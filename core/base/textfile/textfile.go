@@ -16,6 +16,7 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -34,7 +35,9 @@ func Decode(raw []byte) ([]byte, error) {
 	if detect(raw) != nil && hasASCIILine(raw) {
 		return nil, errMixed
 	}
-	text, err := io.ReadAll(NewReader(bytes.NewReader(raw)))
+	// A policy is decoded table by table, so a short text must not cost a whole buffer.
+	in := bufio.NewReaderSize(bytes.NewReader(raw), min(len(raw)+1, bufferSize))
+	text, err := io.ReadAll(&reader{in: in})
 	if err != nil {
 		return nil, err
 	}
