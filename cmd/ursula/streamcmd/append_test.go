@@ -129,10 +129,10 @@ func TestLargeInputIsOneAppendIfTheServerTakesIt(t *testing.T) {
 	s := newServer(t, 2*streamappend.MaxBuffered)
 	url, content := s.create(typeBinary), strings.Repeat("x", streamappend.MaxBuffered+1000)
 	broken := io.MultiReader(strings.NewReader(content), iotest.ErrReader(io.ErrClosedPipe))
-	if _, err := shell(t.Context(), broken, io.Discard, "append", url); !errors.Is(err, io.ErrClosedPipe) {
+	if _, err := runCommand(t.Context(), broken, io.Discard, "append", url); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("broken input: %v", err)
 	}
-	stderr, err := shell(t.Context(), strings.NewReader(content), io.Discard, "append", url)
+	stderr, err := runCommand(t.Context(), strings.NewReader(content), io.Discard, "append", url)
 	if err != nil || stderr != "" || s.posts.Load() > 2 {
 		t.Errorf("%v after %d requests, said %q", err, s.posts.Load(), stderr)
 	}
@@ -150,7 +150,7 @@ func TestWholeJSONInput(t *testing.T) {
 	}
 	url := s.create(typeJSON)
 	for _, in := range []string{"2030-01-31", "1\n2,3\n", "[1,2", "[1,]", "{}]", "[1}", "[1]2"} {
-		if _, err := shell(t.Context(), strings.NewReader(in), io.Discard, "append", url); err == nil {
+		if _, err := runCommand(t.Context(), strings.NewReader(in), io.Discard, "append", url); err == nil {
 			t.Errorf("%q was accepted", in)
 		}
 	}
@@ -175,7 +175,7 @@ func TestLinesBeforeABadOneAreAppended(t *testing.T) {
 	for _, bad := range []string{"3,4", strings.Repeat("[", 600) + strings.Repeat("]", 600), `"` + strings.Repeat("x", 5000) + `"`} {
 		for _, producer := range []string{"", "p"} {
 			url := s.create(typeJSON)
-			_, err := shell(t.Context(), strings.NewReader("1\n\n2\n"+bad+"\n5\n"), io.Discard, "append", url, "--lines", "--close", "--producer", producer)
+			_, err := runCommand(t.Context(), strings.NewReader("1\n\n2\n"+bad+"\n5\n"), io.Discard, "append", url, "--lines", "--close", "--producer", producer)
 			if err == nil || !strings.Contains(err.Error(), "line 4") {
 				t.Errorf("%.20s: %v", bad, err)
 			}
@@ -204,7 +204,7 @@ func TestFastInputIsBatchedAndSlowInputIsNotHeldBack(t *testing.T) {
 			fmt.Fprint(pipe, "\n") // read only after the lines before it
 			close(proceed)
 		}()
-		if _, err := shell(t.Context(), in, io.Discard, "append", url, "--lines", "--producer", producer); err != nil || s.posts.Load() != 2 {
+		if _, err := runCommand(t.Context(), in, io.Discard, "append", url, "--lines", "--producer", producer); err != nil || s.posts.Load() != 2 {
 			t.Fatalf("%v after %d requests", err, s.posts.Load())
 		}
 		expectContent(t, url, numbered(0, 10_000))
@@ -229,7 +229,7 @@ func TestRerunsAppendEachLineOnce(t *testing.T) {
 		for range 4 { // concurrent runs, whose input breaks off anywhere
 			in := io.MultiReader(strings.NewReader(content[:random.IntN(len(content))]), iotest.ErrReader(io.ErrClosedPipe))
 			runs.Go(func() {
-				if _, err := shell(t.Context(), in, io.Discard, "append", url, "--lines", "--producer", "p"); !errors.Is(err, io.ErrClosedPipe) {
+				if _, err := runCommand(t.Context(), in, io.Discard, "append", url, "--lines", "--producer", "p"); !errors.Is(err, io.ErrClosedPipe) {
 					t.Errorf("seed %d: %v", seed, err)
 				}
 			})
@@ -295,12 +295,12 @@ func TestARunOfRelease070537eIsResumedAndReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		response.Body.Close()
-		stderr, err := shell(t.Context(), strings.NewReader("[1, 2]\n\n3\n"[:7+3*seq]), io.Discard, "append", url, "--lines", "--producer", "p", "--epoch", "5")
+		stderr, err := runCommand(t.Context(), strings.NewReader("[1, 2]\n\n3\n"[:7+3*seq]), io.Discard, "append", url, "--lines", "--producer", "p", "--epoch", "5")
 		if err != nil || !strings.Contains(stderr, fmt.Sprintf("skipped %d line", seq+1)) {
 			t.Fatalf("%v, said %q", err, stderr)
 		}
 	}
-	stderr, err := shell(t.Context(), strings.NewReader("[1, 2]\n\n3\n4\n"), io.Discard, "append", url, "--lines", "--producer", "p", "--epoch", "5")
+	stderr, err := runCommand(t.Context(), strings.NewReader("[1, 2]\n\n3\n4\n"), io.Discard, "append", url, "--lines", "--producer", "p", "--epoch", "5")
 	if err != nil || !strings.Contains(stderr, "skipped 2 lines, appended 1") {
 		t.Fatalf("%v, said %q", err, stderr)
 	}
@@ -319,7 +319,7 @@ func TestAProducerIsNotReusedForOtherInput(t *testing.T) {
 		url := s.create(c.contentType)
 		do(t, c.first, "append", url, "--lines", "--producer", "p")
 		do(t, "0\n", "append", url) // another writer
-		_, err := shell(t.Context(), strings.NewReader(c.second), io.Discard, "append", url, "--lines", "--producer", "p")
+		_, err := runCommand(t.Context(), strings.NewReader(c.second), io.Discard, "append", url, "--lines", "--producer", "p")
 		if err == nil || !strings.Contains(err.Error(), "--epoch 1") {
 			t.Errorf("%q after %q: %v", c.second, c.first, err)
 		}
@@ -334,7 +334,7 @@ func TestShorterInputSucceedsOnlyIfItIsInTheStream(t *testing.T) {
 		url := s.create(contentType)
 		do(t, "1\n[2]\n3\n4\n", "append", url, "--lines", "--producer", "p")
 		for in, stored := range map[string]bool{"1\n": true, "1\n[2]\n": true, "5\n": false, "1\n[5]\n": false} {
-			stderr, err := shell(t.Context(), strings.NewReader(in), io.Discard, "append", url, "--lines", "--producer", "p")
+			stderr, err := runCommand(t.Context(), strings.NewReader(in), io.Discard, "append", url, "--lines", "--producer", "p")
 			if (err == nil) != stored || !strings.Contains(stderr, "shorter") || !strings.Contains(stderr, "appended 0") {
 				t.Errorf("%s, %q: %v, said %q", contentType, in, err, stderr)
 			}

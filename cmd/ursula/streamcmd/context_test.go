@@ -48,7 +48,7 @@ func TestContextsAreOverriddenPartByPart(t *testing.T) {
 			t.Errorf("delete %s sent %q, want %q", args, got, want)
 		}
 	}
-	_, err := shell(t.Context(), nil, io.Discard, "delete", "--context", "c", "found")
+	_, err := runCommand(t.Context(), nil, io.Discard, "delete", "--context", "c", "found")
 	if refused, ok := errors.AsType[*client.Error](err); !ok || refused.Status != http.StatusFound {
 		t.Errorf("a delete that a redirect turns into a read: %v", err)
 	}

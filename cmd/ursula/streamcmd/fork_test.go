@@ -21,7 +21,7 @@ func (s *trimming) print(args ...string) string {
 // refuses checks that a command fails with a text in its error.
 func (s *trimming) refuses(args, want string) {
 	s.t.Helper()
-	_, err := shell(s.t.Context(), nil, io.Discard, append(strings.Fields(args), "--server", s.url)...)
+	_, err := runCommand(s.t.Context(), nil, io.Discard, append(strings.Fields(args), "--server", s.url)...)
 	if err == nil || !strings.Contains(err.Error(), want) {
 		s.t.Errorf("%s: %v, want %q", args, err, want)
 	}
@@ -95,12 +95,12 @@ func TestAForkAtARecordRefusesAReplacedSource(t *testing.T) {
 		s := newChat(t)
 		proxy := s.before(func() {
 			for _, args := range [][]string{{"delete", "chat"}, {"create", "chat", "--content-type", contentType, "--data", "[7,8,9]"}} {
-				if _, err := shell(t.Context(), nil, io.Discard, append(args, "--server", s.url)...); err != nil {
+				if _, err := runCommand(t.Context(), nil, io.Discard, append(args, "--server", s.url)...); err != nil {
 					t.Error(err)
 				}
 			}
 		})
-		if _, err := shell(t.Context(), nil, io.Discard, "fork", "chat", "new", "--at-record", record, "--server", proxy); err == nil {
+		if _, err := runCommand(t.Context(), nil, io.Discard, "fork", "chat", "new", "--at-record", record, "--server", proxy); err == nil {
 			t.Errorf("forked another stream at %s", record)
 		}
 		s.refuses("head new", "404")
@@ -140,7 +140,7 @@ func TestAnEarlierServersStreamsAreNotListedAsDeleted(t *testing.T) {
 		}))
 		defer earlier.Close()
 		var out strings.Builder
-		if _, err := shell(t.Context(), nil, &out, "ls", "--deleted", "chat", "--server", earlier.URL); !errors.Is(err, errors.ErrUnsupported) || out.Len() > 0 {
+		if _, err := runCommand(t.Context(), nil, &out, "ls", "--deleted", "chat", "--server", earlier.URL); !errors.Is(err, errors.ErrUnsupported) || out.Len() > 0 {
 			t.Errorf("[%s]: %v, printed %q", streams, err, &out)
 		}
 	}

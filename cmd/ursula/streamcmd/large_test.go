@@ -28,7 +28,7 @@ func TestInputIsReadOnlyUntilTheServerRefusesIt(t *testing.T) {
 	tail := strings.TrimSpace(do(t, "x", "append", url))
 	for _, args := range [][]string{{"create", s.root + "new"}, {"snapshot", "put", url, "--at", tail}} {
 		in := &countingReader{in: io.LimitReader(zeros{}, 8*streamappend.MaxBuffered)}
-		_, err := shell(t.Context(), in, io.Discard, args...)
+		_, err := runCommand(t.Context(), in, io.Discard, args...)
 		if err == nil || !strings.Contains(err.Error(), "--max-body") || in.count.Load() > 2*streamappend.MaxBuffered {
 			t.Errorf("%s has read %d bytes: %v", args[0], in.count.Load(), err)
 		}
@@ -53,7 +53,7 @@ func TestALargeCreationIsRetriedWithAllOfItsInput(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 	}))
 	defer server.Close()
-	_, err := shell(t.Context(), strings.NewReader(values), io.Discard, "create", server.URL+"/v1/stream/s", "--content-type", typeJSON)
+	_, err := runCommand(t.Context(), strings.NewReader(values), io.Discard, "create", server.URL+"/v1/stream/s", "--content-type", typeJSON)
 	if err != nil || requests.Load() != 2 {
 		t.Errorf("%v after %d requests", err, requests.Load())
 	}
@@ -64,7 +64,7 @@ func TestALongJSONLineIsAppendedIfTheServerTakesIt(t *testing.T) {
 	url := newServer(t, 2*streamappend.MaxBuffered).create(typeJSON)
 	content := "1\n[\"" + strings.Repeat("x", streamappend.MaxBuffered+1000) + "\",2]\n3\n"
 	for range 2 { // the second run skips all lines
-		if _, err := shell(t.Context(), strings.NewReader(content), io.Discard, "append", url, "--lines", "--producer", "p"); err != nil {
+		if _, err := runCommand(t.Context(), strings.NewReader(content), io.Discard, "append", url, "--lines", "--producer", "p"); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -47,7 +47,7 @@ func TestCreateWarnsOfInputThatALoopMayShare(t *testing.T) {
 		"pipe":       {pipe("2\n"), "2\n", true},
 		"empty-pipe": {pipe(""), "", false},
 	} {
-		stderr, err := shell(t.Context(), c.in, io.Discard, "create", root+"/"+stream)
+		stderr, err := runCommand(t.Context(), c.in, io.Discard, "create", root+"/"+stream)
 		c.in.Close()
 		if got := do(t, "", "read", root+"/"+stream); err != nil || got != c.stored || strings.Contains(stderr, "</dev/null") != c.warns {
 			t.Errorf("%s: %v, stored %q, printed %q", stream, err, got, stderr)
@@ -58,7 +58,7 @@ func TestCreateWarnsOfInputThatALoopMayShare(t *testing.T) {
 func TestARootAsTheServerGetsOneWarning(t *testing.T) {
 	server := clienttest.New(t) + "/v1/stream"
 	do(t, "a", "create", "a", "--server", server)
-	stderr, err := shell(t.Context(), nil, io.Discard, "copy", "a", "b", "--server", server)
+	stderr, err := runCommand(t.Context(), nil, io.Discard, "copy", "a", "b", "--server", server)
 	if strings.Count(stderr, "remove /v1/stream from") != 1 {
 		t.Errorf("%v, printed %q", err, stderr)
 	}
@@ -68,7 +68,7 @@ func TestOnlyAnUnfinishedLineSuggestsOmittingLines(t *testing.T) {
 	url := clienttest.New(t) + "/events"
 	do(t, "", "create", url, "--content-type", "application/json")
 	for in, want := range map[string]bool{"{\n  \"a\": 1\n}\n": true, "[\n1]": true, "{a}\n": false} {
-		_, err := shell(t.Context(), strings.NewReader(in), io.Discard, "append", url, "--lines")
+		_, err := runCommand(t.Context(), strings.NewReader(in), io.Discard, "append", url, "--lines")
 		if err == nil || strings.Contains(err.Error(), "omit --lines") != want {
 			t.Errorf("%q: %v", in, err)
 		}
@@ -85,7 +85,7 @@ func TestAnInterruptedAppendSaysThatInputIsDropped(t *testing.T) {
 			_, _ = io.WriteString(w, "half a line")
 			interrupt()
 		}()
-		_, err := shell(ctx, in, io.Discard, "append", url, lines)
+		_, err := runCommand(ctx, in, io.Discard, "append", url, lines)
 		w.Close()
 		if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "input is dropped") {
 			t.Errorf("%s: %v", lines, err)

@@ -14,7 +14,7 @@ import (
 
 func importing(t *testing.T, input string, args ...string) (stderr string, err error) {
 	args = append([]string{"append", "--lines", "--producer", "p"}, args...)
-	return shell(t.Context(), strings.NewReader(input), io.Discard, args...)
+	return runCommand(t.Context(), strings.NewReader(input), io.Discard, args...)
 }
 
 func mustImport(t *testing.T, input string, args ...string) {

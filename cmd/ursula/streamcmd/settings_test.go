@@ -44,7 +44,7 @@ func newConfigured(t *testing.T, settings sameSettings) *trimming {
 
 func (s *trimming) expectWarning(want string, args ...string) {
 	s.t.Helper()
-	if stderr, err := shell(s.t.Context(), nil, io.Discard, append(args, "--server", s.url)...); err != nil || !strings.Contains(stderr, want) {
+	if stderr, err := runCommand(s.t.Context(), nil, io.Discard, append(args, "--server", s.url)...); err != nil || !strings.Contains(stderr, want) {
 		s.t.Errorf("%q: %v, said %q", args, err, stderr)
 	}
 }
@@ -63,7 +63,7 @@ func TestAProducerResumesInABucketWithMessageOffsets(t *testing.T) {
 		input string
 		fits  bool
 	}{{rows(1, 2), true}, {rows(1, 2, 3, 4), true}, {rows(1, 2, 3), true}, {rows(1, 2, 3, 5, 6), false}, {rows(1, 7), false}} {
-		stderr, err := shell(t.Context(), strings.NewReader(c.input), io.Discard, "append", "a", "--lines", "--producer", "p", "--server", s.url)
+		stderr, err := runCommand(t.Context(), strings.NewReader(c.input), io.Discard, "append", "a", "--lines", "--producer", "p", "--server", s.url)
 		if (err == nil) != c.fits || strings.Contains(stderr, "could not be compared") {
 			t.Errorf("%s: %v, said %q", c.input, err, stderr)
 		}

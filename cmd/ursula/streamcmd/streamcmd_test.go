@@ -18,8 +18,8 @@ import (
 
 const _ = testtier.SlowPackage
 
-// shell runs `stream ARGS` as a shell would.
-func shell(ctx context.Context, in io.Reader, out io.Writer, args ...string) (stderr string, err error) {
+// runCommand runs `stream ARGS` as a shell would.
+func runCommand(ctx context.Context, in io.Reader, out io.Writer, args ...string) (stderr string, err error) {
 	var messages bytes.Buffer
 	cmd := New()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
@@ -35,7 +35,7 @@ func shell(ctx context.Context, in io.Reader, out io.Writer, args ...string) (st
 func do(t *testing.T, in string, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer
-	if _, err := shell(t.Context(), strings.NewReader(in), &out, args...); err != nil {
+	if _, err := runCommand(t.Context(), strings.NewReader(in), &out, args...); err != nil {
 		t.Fatalf("stream %q: %v", args, err)
 	}
 	return out.String()
@@ -63,7 +63,7 @@ func TestALifeOfAStream(t *testing.T) {
 		t.Errorf("head printed\n%s", head)
 	}
 	do(t, "", "delete", url)
-	if _, err := shell(t.Context(), nil, io.Discard, "head", url); !errors.Is(err, client.ErrNotFound) {
+	if _, err := runCommand(t.Context(), nil, io.Discard, "head", url); !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("after delete: %v", err)
 	}
 }
@@ -88,7 +88,7 @@ func TestInterruptedTailSaysWhereToResume(t *testing.T) {
 	url := clienttest.New(t) + "/log"
 	at := strings.TrimSpace(do(t, "abc", "create", url))
 	ctx, cancel := context.WithCancel(t.Context())
-	stderr, err := shell(ctx, nil, writerFunc(func(p []byte) (int, error) {
+	stderr, err := runCommand(ctx, nil, writerFunc(func(p []byte) (int, error) {
 		cancel()
 		return len(p), nil
 	}), "tail", url)
@@ -118,7 +118,7 @@ func TestMistakesAreToldFromFailures(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			_, err := shell(t.Context(), strings.NewReader(""), io.Discard, c.args...)
+			_, err := runCommand(t.Context(), strings.NewReader(""), io.Discard, c.args...)
 			var mistake *usage.Error
 			if err == nil || errors.As(err, &mistake) != c.mistake {
 				t.Fatalf("got %v", err)
@@ -136,7 +136,7 @@ func TestAPersonLearnsWhyNothingHappens(t *testing.T) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
 	defer server.Close()
-	stderr, err := shell(t.Context(), nil, io.Discard, "ls", "--server", server.URL, "--attempts", "3")
+	stderr, err := runCommand(t.Context(), nil, io.Discard, "ls", "--server", server.URL, "--attempts", "3")
 	if err == nil || strings.Count(stderr, "trying again") != 1 {
 		t.Errorf("%v; said %q", err, stderr)
 	}

@@ -66,7 +66,7 @@ func TestReadsSayThatTheStartIsTrimmed(t *testing.T) {
 		"read emptied": 1, "tail emptied": 1, "tail emptied --mode sse": 1,
 		"tail cut -n 1": 0, "read cut --from now": 0, "read whole": 0, "tail whole -n 9": 0, "read empty": 0, "tail empty": 0,
 	} {
-		stderr, err := shell(t.Context(), nil, io.Discard, append(strings.Fields(args), "--server", s.url)...)
+		stderr, err := runCommand(t.Context(), nil, io.Discard, append(strings.Fields(args), "--server", s.url)...)
 		if err != nil || strings.Count(stderr, "has been trimmed") != warnings {
 			t.Errorf("%s: %v, said %q", args, err, stderr)
 		}
@@ -80,7 +80,7 @@ func TestReadsNameTheSnapshotOfATrimmedStream(t *testing.T) {
 	s.do("state", "snapshot", "put", "s", "--at", at)
 	s.do("", "snapshot", "trim", "s")
 	for _, command := range []string{"read", "tail"} {
-		_, err := shell(t.Context(), nil, io.Discard, command, "s", "--server", s.url)
+		_, err := runCommand(t.Context(), nil, io.Discard, command, "s", "--server", s.url)
 		if !errors.Is(err, client.ErrGone) || !strings.HasSuffix(err.Error(), "snapshot get', and read on with --from "+at) {
 			t.Errorf("%s: %v", command, err)
 		}

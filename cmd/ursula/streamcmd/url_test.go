@@ -53,7 +53,7 @@ func TestInputThatCannotBeHonouredIsRefused(t *testing.T) {
 		"ls --server URL?token=secret", "watch ** --server URL?a",
 		"create URL --ttl 7d --expires-at 2030-01-31T12:00:00Z",
 	} {
-		_, err := shell(t.Context(), strings.NewReader("x"), io.Discard, strings.Fields(strings.Replace(args, "URL", s.root+"s", 1))...)
+		_, err := runCommand(t.Context(), strings.NewReader("x"), io.Discard, strings.Fields(strings.Replace(args, "URL", s.root+"s", 1))...)
 		if _, mistake := errors.AsType[*usage.Error](err); !mistake || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", args, err)
 		}
@@ -73,7 +73,7 @@ func TestInputWithoutEffectIsReported(t *testing.T) {
 		"create URL2 --ttl 0":                                             "no time to live",
 		"ls chat/* --server " + strings.TrimSuffix(s.root, "/v1/stream/"): "not a pattern",
 	} {
-		stderr, err := shell(t.Context(), strings.NewReader("x"), io.Discard, strings.Fields(strings.Replace(args, "URL", url, 1))...)
+		stderr, err := runCommand(t.Context(), strings.NewReader("x"), io.Discard, strings.Fields(strings.Replace(args, "URL", url, 1))...)
 		if err != nil || !strings.Contains(stderr, want) {
 			t.Errorf("%s: %v, said %q", args, err, stderr)
 		}

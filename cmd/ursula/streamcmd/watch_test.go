@@ -40,7 +40,7 @@ func TestWatchPrintsEachMessageOnce(t *testing.T) {
 	out, in := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := shell(ctx, nil, in, "watch", "chat/*", "--all", "--interval", "1ms", "--server", strings.TrimSuffix(root, "/v1/stream"))
+		_, err := runCommand(ctx, nil, in, "watch", "chat/*", "--all", "--interval", "1ms", "--server", strings.TrimSuffix(root, "/v1/stream"))
 		in.Close()
 		ended <- err
 	}()
