@@ -88,7 +88,10 @@ func TestTheLimitFollowsTheDiskFromFeatureVersion7(t *testing.T) {
 
 // Above its limit, a node would remove expired streams without their grace period.
 func TestTheLimitFollowsTheDiskWithoutAMemberList(t *testing.T) {
-	groups := replica.NewSet(replica.Options{FeatureVersion: func() uint64 { return 0 }, HasMemberList: func() bool { return false }})
+	groups := replica.NewSet(replica.Options{
+		FeatureVersion: func() uint64 { return 0 },
+		HasMemberList:  func() bool { return false },
+	})
 	l := &streamLimit{fixed: 100, groups: groups, space: func() indexUse { return indexUse{free: 2 << 20} }}
 	if l.exceededBy(6144) || !l.exceededBy(6145) {
 		t.Errorf("the limit is %d", l.current())

@@ -445,9 +445,11 @@ func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 				if after != "" {
 					names += fmt.Sprintf(" after %q", after.Stem())
 				}
-				lose("%s may be missing, outdated, or back after a deletion: %s is damaged", names+DescribeEnd(before), r.File)
+				lose("%s may be missing, outdated, or back after a deletion: %s is damaged",
+					names+DescribeEnd(before), r.File)
 			case v.mayLackContent(after, before):
-				lose("stream %q: its snapshot, fold or inherited bytes may be missing or outdated: %s is damaged", before.owner(), r.File)
+				lose("stream %q: its snapshot, fold or inherited bytes may be missing or outdated: %s is damaged",
+					before.owner(), r.File)
 			}
 			explained = true
 		}
