@@ -53,26 +53,35 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 		a.errs.fail(w, r, err, stream.Result{Next: b.tail})
 		return
 	}
+	var answer appendOutcome
+	answer.result, answer.err = a.propose(w, r, &c, expected, toDocument)
+	if _, isEarly := missingSeq(answer.err); isEarly {
+		again := func() (stream.Result, error) { return a.propose(w, r, &c, expected, toDocument) }
+		answer = a.holds.settle(proposed{request: r, command: &c, first: answer, propose: again}, b)
+	} else if answer.err == nil {
+		a.holds.applied(c.Name, &answer.result)
+	}
+	b.release(answer.err == nil)
+	if answer.err == nil {
+		a.alignDuplicate(r.Context(), &c, &answer.result)
+	}
+	a.respond(w, r, &c, &answer)
+}
+
+// propose makes one attempt of an append. expected is nil without Stream-Expected-Offset.
+func (a *appender) propose(
+	w http.ResponseWriter, r *http.Request, c *stream.Command, expected *stream.Offset, toDocument bool,
+) (stream.Result, error) {
 	write := func(c *stream.Command) (stream.Result, error) {
 		if toDocument {
 			return a.appendToDocument(w, r, c)
 		}
 		return a.writer.Append(r.Context(), c)
 	}
-	attempt := func() (stream.Result, error) {
-		if expected == nil {
-			return write(&c)
-		}
-		return compareAndAppend(&c, *expected, write)
+	if expected == nil {
+		return write(c)
 	}
-	result, err := attempt()
-	first := appendOutcome{result: result, err: err}
-	answer := a.holds.settle(proposed{request: r, command: &c, body: b, first: first, propose: attempt})
-	b.release(answer.err == nil)
-	if answer.err == nil {
-		a.alignDuplicate(r.Context(), &c, &answer.result)
-	}
-	a.respond(w, r, &c, &answer)
+	return compareAndAppend(c, *expected, write)
 }
 
 // prepare fills in the append command c from the headers and the body of r. It reads the body into

@@ -158,7 +158,6 @@ func (p *asyncAppend) settle(first appendOutcome, done chan<- appendOutcome) {
 	attempted := proposed{
 		request: p.request,
 		command: &p.Command,
-		body:    &p.body,
 		first:   first,
 		propose: func() (stream.Result, error) { return appends.writer.Append(p.Context, &p.Command) },
 	}
@@ -167,7 +166,7 @@ func (p *asyncAppend) settle(first appendOutcome, done chan<- appendOutcome) {
 		earlier = <-p.earlier
 		attempted.earlier = &earlier
 	}
-	answer := appends.holds.settle(attempted)
+	answer := appends.holds.settle(attempted, &p.body)
 	// Only the last response of a pipeline can close the connection.
 	answer.streamGone = answer.streamGone || earlier.streamGone
 	if _, isEarly := missingSeq(first.err); isEarly {

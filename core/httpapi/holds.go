@@ -79,7 +79,6 @@ func newHolds(o *Options, ids identities) *holds {
 type proposed struct {
 	request *http.Request
 	command *stream.Command
-	body    *body
 	first   appendOutcome
 	propose func() (stream.Result, error) // makes another attempt
 	// earlier is the outcome of the previous append of the same pipeline, if that one was early.
@@ -87,7 +86,7 @@ type proposed struct {
 }
 
 // settle returns an append's outcome. If the append is early, settle holds it.
-func (s *holds) settle(p proposed) appendOutcome {
+func (s *holds) settle(p proposed, b *body) appendOutcome {
 	if p.first.err == nil {
 		s.applied(p.command.Name, &p.first.result)
 		return p.first
@@ -116,7 +115,7 @@ func (s *holds) settle(p proposed) appendOutcome {
 	if early.final {
 		return early.latest
 	}
-	if held := s.begin(early, p.body); held != nil {
+	if held := s.begin(early, b); held != nil {
 		held.run(p.request.Context())
 	}
 	return early.latest
