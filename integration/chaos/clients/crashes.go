@@ -16,7 +16,7 @@ func (c *Workload) Crashed(ctx context.Context) error {
 			o.owner.crashed()
 		}
 	}
-	_, err := c.askNodes(ctx, c.world.streams())
+	_, err := c.askNodes(ctx, 1, c.world.streams())
 	return err
 }
 

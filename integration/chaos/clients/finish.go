@@ -91,7 +91,7 @@ func (c *Workload) appendLast(ctx context.Context, stream string, end *atomic.In
 func (c *Workload) readFinals(ctx context.Context) error {
 	streams := c.world.streams()
 	for round := 0; len(streams) > 0; round++ {
-		finals, err := c.askNodes(ctx, streams)
+		finals, err := c.askNodes(ctx, 1, streams)
 		if err != nil {
 			return err
 		}
@@ -108,16 +108,18 @@ func (c *Workload) readFinals(ctx context.Context) error {
 	return buckets.Wait()
 }
 
-func (c *Workload) askNodes(ctx context.Context, streams []string) ([]linear.Final, error) {
+// askNodes returns the final state of the streams on the nodes from the given number on.
+func (c *Workload) askNodes(ctx context.Context, firstNode int, streams []string) ([]linear.Final, error) {
 	// lanes is the concurrency per node. One lane would take minutes with small pages and a slow
 	// network.
 	const lanes = 8
 	parts := slices.Collect(slices.Chunk(streams, len(streams)/lanes+1))
-	answers := make([][]linear.Final, len(c.world.nodes)*len(parts))
+	nodes := len(c.world.nodes) - firstNode + 1
+	answers := make([][]linear.Final, nodes*len(parts))
 	var all errgroup.Group
 	for i := range answers {
 		all.Go(func() (err error) {
-			answers[i], err = c.askStreams(ctx, i/len(parts)+1, parts[i%len(parts)])
+			answers[i], err = c.askStreams(ctx, firstNode+i/len(parts), parts[i%len(parts)])
 			return err
 		})
 	}
@@ -150,7 +152,7 @@ func (c *Workload) Successor(ctx context.Context, url string) error {
 func (c *Workload) Restored(ctx context.Context, node *wire.Client) error {
 	c.world.nodes = append(c.world.nodes, node)
 	lasting := slices.DeleteFunc(c.world.streams(), func(stream string) bool { return strings.HasPrefix(stream, "mayfly/") })
-	finals, err := c.askStreams(ctx, len(c.world.nodes), lasting)
+	finals, err := c.askNodes(ctx, len(c.world.nodes), lasting)
 	c.world.notes.addRestored(finals)
 	for _, w := range c.workers {
 		if s, ok := w.(interface {
