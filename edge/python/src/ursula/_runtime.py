@@ -41,7 +41,7 @@ def _streaming(http: httpx.Client | httpx.AsyncClient) -> dict[str, Any]:
     function = send.__func__ if type(send) is MethodType else None
     if type(function) is not FunctionType:
         return {}
-    package = function.__globals__.get("__package__")
+    package, _, _ = function.__globals__.get("__name__", "").partition(".")
     return {"stream": True} if package == "httpx" else {}
 
 
