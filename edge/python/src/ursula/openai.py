@@ -49,9 +49,10 @@ class Session:
     TTL. If that differs, `add_items` logs one warning for all such sessions.
 
     Under `OpenAIResponsesCompactionSession`, one append replaces the history, unless
-    another writer has changed it. The replaced items are then erased. If a subclass
-    overrides `get_items`, `add_items`, `pop_item` or `clear_session`, the framework
-    calls `clear_session` and `add_items` instead, which is not atomic.
+    another writer has changed it since the framework read it. A manual compaction below
+    `EncryptedSession` does not read it first. The replaced items are erased. If a
+    subclass overrides `get_items`, `add_items`, `pop_item` or `clear_session`, the
+    framework calls `clear_session` and `add_items` instead, which is not atomic.
     """
 
     session_id: str
