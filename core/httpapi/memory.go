@@ -100,6 +100,17 @@ func (t *transfer) Evict() bool {
 	return t.evict()
 }
 
+// evictIfActive is like Evict, but spares a transfer that is waiting for the server and not for its
+// client.
+func (t *transfer) evictIfActive() bool {
+	t.memory.mu.Lock()
+	defer t.memory.mu.Unlock()
+	if t.element == nil {
+		return t.evicted
+	}
+	return t.evict()
+}
+
 // evict aborts the upload or download, unless it currently cannot be interrupted (t.source is nil).
 // It reports whether the transfer has been evicted, by this call or an earlier one. The caller
 // holds memory.mu.

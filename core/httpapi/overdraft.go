@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // overdraft is the permission for one request body at a time to exceed the memory budget.
@@ -14,6 +15,13 @@ import (
 type overdraft struct {
 	taken    chan struct{} // has an element while a body has the overdraft
 	releases atomic.Uint64
+	holder   atomic.Pointer[overdraftHolder] // nil while the overdraft is free
+}
+
+// overdraftHolder is the upload that has an overdraft.
+type overdraftHolder struct {
+	transfer *transfer
+	since    time.Time
 }
 
 func newOverdraft() *overdraft { return &overdraft{taken: make(chan struct{}, 1)} }
@@ -38,8 +46,20 @@ func (o *overdraft) acquire(ctx context.Context) bool {
 }
 
 func (o *overdraft) release() {
-	o.releases.Add(1)
+	o.releases.Add(1) // first, so that a waiter that finds no holder sees the release
+	o.holder.Store(nil)
 	<-o.taken
+}
+
+// evictSlowHolder aborts the upload that has had the overdraft for at least the given time, if that
+// upload is waiting for its client. It reports whether the holder is evicted, by this call or an
+// earlier one.
+func (o *overdraft) evictSlowHolder(held time.Duration) bool {
+	holder := o.holder.Load()
+	if holder == nil || time.Since(holder.since) < held {
+		return false
+	}
+	return holder.transfer.evictIfActive()
 }
 
 // reserve provides n bytes for the body in total. A body that holds no memory yet waits for the
@@ -55,7 +75,7 @@ func (b *body) reserve(ctx context.Context, n int64, o *overdraft) error {
 	case slices.Contains(b.overdrafts, o):
 		return nil
 	case o.tryAcquire():
-		b.overdrafts = append(b.overdrafts, o)
+		b.holdOverdraft(o)
 		return nil
 	}
 	return b.awaitMemoryOr(ctx, o)
@@ -73,7 +93,7 @@ func (b *body) awaitMemoryOr(ctx context.Context, o *overdraft) error {
 	stop()
 	hasOverdraft := <-acquired
 	if hasOverdraft {
-		b.overdrafts = append(b.overdrafts, o)
+		b.holdOverdraft(o)
 	}
 	switch {
 	case err == nil:
@@ -85,15 +105,33 @@ func (b *body) awaitMemoryOr(ctx context.Context, o *overdraft) error {
 }
 
 // awaitMemory waits for the memory that the body needs. It waits beyond memory.wait as long as the
-// queue for o advances, because a refusal would discard an upload whose turn is coming.
+// queue for o advances, because a refusal would discard an upload whose turn is coming. If a slow
+// client holds up the queue, its upload is refused in place of all that wait.
 func (b *body) awaitMemory(ctx context.Context, o *overdraft) error {
-	for {
+	for evicting := false; ; {
 		releases := o.releases.Load()
 		err := b.mem.growTo(ctx, b.needs)
-		if err == nil || err == errEvicted || ctx.Err() != nil || o.releases.Load() == releases {
+		if err == nil || err == errEvicted || ctx.Err() != nil {
+			return err
+		}
+		if o.releases.Load() != releases {
+			evicting = false
+			continue
+		}
+		if evicting { // the eviction has not helped
+			return err
+		}
+		evicting = o.evictSlowHolder(b.mem.memory.wait / 2)
+		if !evicting && o.releases.Load() == releases {
 			return err
 		}
 	}
+}
+
+// holdOverdraft records that the body has acquired o.
+func (b *body) holdOverdraft(o *overdraft) {
+	b.overdrafts = append(b.overdrafts, o)
+	o.holder.Store(&overdraftHolder{transfer: b.mem.transfer, since: time.Now()})
 }
 
 // repay releases the body's overdrafts if the budget now has the memory that the body needs.

@@ -221,3 +221,70 @@ func TestABodyReservesItsBuffer(t *testing.T) {
 		b.release(true)
 	}
 }
+
+// tricklingBody is a pacedBody whose reads an eviction ends.
+type tricklingBody struct {
+	pacedBody
+	interrupted atomic.Bool
+}
+
+func (b *tricklingBody) Read(p []byte) (int, error) {
+	n, err := b.pacedBody.Read(p)
+	if b.interrupted.Load() {
+		return 0, io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+func (b *tricklingBody) Interrupt() { b.interrupted.Store(true) }
+
+func (b *tricklingBody) Close() error { return nil }
+
+// The slow upload is just fast enough not to count as stalled. It yields only if others need the
+// overdraft.
+func TestASlowUploadDoesNotKeepTheOverdraftFromOthers(t *testing.T) {
+	const slowBytes, heldBytes = 4 << 20, 2 * smallBody
+	for waiters, wantSlow := range map[int]error{0: nil, 3: errEvicted} {
+		synctest.Test(t, func(t *testing.T) {
+			pool := serveUploads(t, 0).appends.bodies
+			var fast []*body
+			for range waiters {
+				b := pool.newBody("")
+				if err := b.grow(t.Context(), heldBytes, -1); err != nil {
+					t.Fatal(err)
+				}
+				fast = append(fast, b)
+			}
+			others := reservation{memory: pool.memory, isLarge: true}
+			defer others.release()
+			if err := others.growTo(t.Context(), pool.memory.large.Free()-smallBody); err != nil {
+				t.Fatal(err)
+			}
+			pause := pool.memory.stall / 2
+			var clients sync.WaitGroup
+			defer clients.Wait()
+			clients.Go(func() {
+				source := &tricklingBody{pacedBody: pacedBody{bytes.NewReader(make([]byte, slowBytes)), pause}}
+				r := httptest.NewRequest("POST", "/", nil)
+				r.Body, r.ContentLength = source, slowBytes
+				b := pool.newBody("")
+				defer b.release(true)
+				if err := b.read(r, slowBytes); err != wantSlow {
+					t.Errorf("with %d waiters, the slow upload ends with %v", waiters, err)
+				}
+			})
+			time.Sleep(4 * pause)
+			if len(pool.receiving.taken) != 1 {
+				t.Error("the slow upload does not have the overdraft")
+			}
+			for _, b := range fast {
+				clients.Go(func() {
+					defer b.release(true)
+					if err := b.grow(t.Context(), uploadLimit, -1); err != nil {
+						t.Errorf("a fast upload is refused: %v", err)
+					}
+				})
+			}
+		})
+	}
+}
