@@ -19,7 +19,7 @@ const _ = testtier.SlowPackage
 
 const tail42 = "0000000000000042_0000000000000010"
 
-func answer(status int, fields ...string) wire.Reply {
+func replyOf(status int, fields ...string) wire.Reply {
 	header := http.Header{"Stream-Next-Offset": {tail42}}
 	for i := 0; i < len(fields); i += 2 {
 		header.Set(fields[i], fields[i+1])
@@ -36,30 +36,30 @@ func TestAnswersBecomeOutcomes(t *testing.T) {
 		reply wire.Reply
 		want  linear.Outcome
 	}{
-		{linear.Op{Kind: linear.Create}, answer(201), linear.OK},
-		{linear.Op{Kind: linear.Create}, answer(200), linear.Repeated},
-		{linear.Op{Kind: linear.Create}, answer(409), linear.Exists},
-		{linear.Op{Kind: linear.Create}, answer(503), linear.Unknown},
-		{plain, answer(204), linear.OK},
-		{plain, answer(404), linear.Absent},
-		{plain, answer(410), linear.Absent},
-		{plain, answer(409, "Stream-Closed", "true"), linear.Closed},
-		{plain, answer(429), linear.Refused},
-		{plain, answer(500), linear.Unknown},
-		{linear.Op{Kind: linear.Append, Conditional: true}, answer(412), linear.Unmet},
-		{produced, answer(200), linear.OK},
-		{produced, answer(204), linear.Repeated},
-		{produced, answer(409, "Producer-Expected-Seq", "3"), linear.Gap},
-		{linear.Op{Kind: linear.Close}, answer(204), linear.OK},
+		{linear.Op{Kind: linear.Create}, replyOf(201), linear.OK},
+		{linear.Op{Kind: linear.Create}, replyOf(200), linear.Repeated},
+		{linear.Op{Kind: linear.Create}, replyOf(409), linear.Exists},
+		{linear.Op{Kind: linear.Create}, replyOf(503), linear.Unknown},
+		{plain, replyOf(204), linear.OK},
+		{plain, replyOf(404), linear.Absent},
+		{plain, replyOf(410), linear.Absent},
+		{plain, replyOf(409, "Stream-Closed", "true"), linear.Closed},
+		{plain, replyOf(429), linear.Refused},
+		{plain, replyOf(500), linear.Unknown},
+		{linear.Op{Kind: linear.Append, Conditional: true}, replyOf(412), linear.Unmet},
+		{produced, replyOf(200), linear.OK},
+		{produced, replyOf(204), linear.Repeated},
+		{produced, replyOf(409, "Producer-Expected-Seq", "3"), linear.Gap},
+		{linear.Op{Kind: linear.Close}, replyOf(204), linear.OK},
 		{linear.Op{Kind: linear.Delete}, wire.Reply{Status: 204}, linear.OK},
 		{linear.Op{Kind: linear.Create, Stream: "/b"}, wire.Reply{Status: 201}, linear.OK},
-		{linear.Op{Kind: linear.Create, Stream: "/b"}, answer(409), linear.Exists},
-		{linear.Op{Kind: linear.Create, Stream: "/b/s"}, answer(404), linear.Absent},
-		{linear.Op{Kind: linear.Delete, Stream: "/b"}, answer(409), linear.NotEmpty},
+		{linear.Op{Kind: linear.Create, Stream: "/b"}, replyOf(409), linear.Exists},
+		{linear.Op{Kind: linear.Create, Stream: "/b/s"}, replyOf(404), linear.Absent},
+		{linear.Op{Kind: linear.Delete, Stream: "/b"}, replyOf(409), linear.NotEmpty},
 		{linear.Op{Kind: linear.Head, Stream: "/b"}, wire.Reply{Status: 200}, linear.OK},
-		{linear.Op{Kind: linear.Head}, answer(200), linear.OK},
-		{linear.Op{Kind: linear.Head}, answer(200, "Age", "0"), linear.OK},
-		{linear.Op{Kind: linear.Head}, answer(200, "Age", "3"), linear.Unknown},
+		{linear.Op{Kind: linear.Head}, replyOf(200), linear.OK},
+		{linear.Op{Kind: linear.Head}, replyOf(200, "Age", "0"), linear.OK},
+		{linear.Op{Kind: linear.Head}, replyOf(200, "Age", "3"), linear.Unknown},
 	} {
 		o := row.op
 		if violation := classify(&o, row.reply, nil); o.Outcome != row.want || violation != "" {
@@ -91,7 +91,7 @@ func TestATransactionHasOneAnswer(t *testing.T) {
 // TestUnheardOfAnswersAreSurprises wants a status that no rule allows, and an offset
 // that is none, to be told.
 func TestUnheardOfAnswersAreSurprises(t *testing.T) {
-	for _, reply := range []wire.Reply{answer(403), answer(412), answer(307), answer(204, "Stream-Next-Offset", "soon")} {
+	for _, reply := range []wire.Reply{replyOf(403), replyOf(412), replyOf(307), replyOf(204, "Stream-Next-Offset", "soon")} {
 		o := linear.Op{Kind: linear.Append}
 		if violation := classify(&o, reply, nil); violation == "" {
 			t.Errorf("an append answered %v, offset %q: %s, and no surprise", reply, reply.Next(), o.Outcome)
