@@ -1,5 +1,6 @@
 # Three nodes and an S3 server, for evaluation. They have no authentication and no TLS, so their
-# ports are published on loopback only. See docs/operate/install.md.
+# ports are published on loopback only. The build needs Docker's Buildx plugin.
+# See docs/operate/install.md.
 #
 #   docker compose -f infra/docker/compose.yaml up --build --wait
 #
