@@ -1,16 +1,23 @@
 name: Test
 
+# Pushes and pull requests run the suites whose inputs have changed since the commit in .ci/base.
+# Every other event runs all tests.
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "43 2 * * *"
+  workflow_dispatch:
+  workflow_call: # from release.yml
 
 permissions:
   contents: read
 
-# A new push cancels the run of the same pull request. Each commit on main gets its own run.
+# A new push cancels the run of the same pull request. Each commit on main gets its own run,
+# which neither the nightly run nor a release cancels.
 concurrency:
-  group: test-${{ github.event.pull_request.number || github.sha }}
+  group: test-${{ github.workflow }}-${{ github.event_name }}-${{ github.event.pull_request.number || github.sha }}
   cancel-in-progress: true
 
 jobs:
@@ -21,7 +28,8 @@ jobs:
     # container is privileged. Do not run this job on a self-hosted runner that outlives it.
     container:
       image: python:3.11.15-bookworm # also has git, make and a C compiler
-      options: --privileged --cgroupns=host --init
+      # Docker 29 sets a soft limit of 1,024 open files, which Go hands on to the programs that tests start.
+      options: --privileged --cgroupns=host --init --ulimit nofile=65536:65536
       volumes:
         - /dev:/dev # loop devices that the tests create appear only in the host's /dev
     defaults:
@@ -30,7 +38,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          fetch-depth: 0 # the tests build earlier releases from the history
+          fetch-depth: 0 # the tests build earlier releases from the history, and compare with .ci/base
           persist-credentials: false
 
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
@@ -50,7 +58,7 @@ jobs:
           init-shell: none
           generate-run-shell: false
 
-      - name: Run all tests
+      - name: Run the tests
         run: |
           # The runner's user owns the checkout and $HOME. As root, git and Firefox refuse that.
           chown -R root: .
@@ -58,4 +66,7 @@ jobs:
           # integration/memory limits the memory of cgroups below its own. In cgroup v2, only the
           # root cgroup can have both processes and such children.
           echo $$ >/sys/fs/cgroup/cgroup.procs
-          .ci/run
+          case $GITHUB_EVENT_NAME in
+              push | pull_request) .ci/run ;;
+              *) .ci/run --all ;;
+          esac
