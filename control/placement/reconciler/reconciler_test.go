@@ -140,6 +140,33 @@ func TestAReconcilerMayCrashAtEachStep(t *testing.T) {
 	}
 }
 
+// A story may kill and start a node that has crashed, also at the instant of its restart. A second
+// process for that node would outlive the bubble.
+func TestTheWorldRunsOneProcessForANode(t *testing.T) {
+	for _, pause := range []time.Duration{0, downtime / 2, downtime} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 2)
+			grow(w)
+			w.mu.Lock()
+			w.crash("3")
+			w.mu.Unlock()
+			time.Sleep(pause)
+			w.kill("3")
+			w.start("3")
+			w.mu.Lock()
+			started := w.running["3"]
+			w.mu.Unlock()
+
+			time.Sleep(2 * downtime)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if w.running["3"] != started {
+				t.Errorf("a crash has ended or replaced the process that was started %v after it", pause)
+			}
+		})
+	}
+}
+
 func TestAnUnfitNodeStopsLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)

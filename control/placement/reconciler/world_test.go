@@ -1,6 +1,7 @@
 package reconciler_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -17,6 +18,9 @@ const (
 	catchUp = 3 * time.Second
 	fetch   = 5 * time.Second
 )
+
+// downtime is how long a crashed node stays down.
+const downtime = 2 * time.Second
 
 // world is a cluster whose Raft is replaced by its outcome. It runs in a synctest
 // bubble.
@@ -38,8 +42,8 @@ type world struct {
 
 	refusing bool // calls to a node that is down fail at once
 
-	crashing sync.WaitGroup
-	buried   map[string]bool // killed by the story, not to come back by themselves
+	goroutines sync.WaitGroup      // the reconcilers, and the restarts after their crashes
+	crashed    map[string]*process // crashed processes whose nodes are due to restart
 
 	changes int  // changes to groups and the member list so far
 	crashAt int  // the reconciler that makes this change crashes
@@ -55,7 +59,7 @@ type process struct {
 
 // newWorld is made for node 1, which leads everything once it is started.
 func newWorld(t *testing.T, groups int) *world {
-	w := &world{t: t, running: map[string]*process{}, unfit: map[string]string{}, recorded: map[string]uint64{}, lost: map[string]placement.Cold{}, cut: map[[2]string]bool{}, buried: map[string]bool{}}
+	w := &world{t: t, running: map[string]*process{}, unfit: map[string]string{}, recorded: map[string]uint64{}, lost: map[string]placement.Cold{}, cut: map[[2]string]bool{}, crashed: map[string]*process{}}
 	for range groups {
 		w.groups = append(w.groups, &fakeGroup{
 			leader: "1", term: 1, voters: []string{"1"}, since: map[string]time.Time{"1": time.Now().Add(-time.Hour)}, open: map[string]bool{"1": true},
@@ -68,15 +72,27 @@ func newWorld(t *testing.T, groups int) *world {
 func (w *world) end() {
 	w.mu.Lock()
 	w.crashAt = 0
-	running := w.running
-	w.mu.Unlock()
-	w.crashing.Wait()
-	for id := range running {
-		w.kill(id)
+	clear(w.crashed)
+	for id := range w.running {
+		w.halt(id)
 	}
+	w.mu.Unlock()
+	w.goroutines.Wait()
 }
 
+// start starts a node that is down.
 func (w *world) start(id string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.launch(id)
+}
+
+// launch is start for a caller that holds w.mu.
+func (w *world) launch(id string) {
+	if w.up(id) {
+		w.t.Errorf("node %s is started while it runs", id)
+		return
+	}
 	first, err := membership.First("c", len(w.groups), []membership.InitialMember{{ID: "1", Address: address("1"), Disk: "disk-1"}}, time.Now())
 	if err != nil {
 		w.t.Error(err)
@@ -97,48 +113,59 @@ func (w *world) start(id string) {
 	k := reconciler.New(o)
 	ctx, stop := context.WithCancel(context.Background())
 	run := &process{k, stop, make(chan struct{})}
-	w.mu.Lock()
-	w.running[id], w.buried[id] = run, false
+	w.running[id] = run
+	delete(w.crashed, id)
 	w.elect()
-	w.mu.Unlock()
-	go func() {
+	w.goroutines.Go(func() {
 		defer close(run.ended)
 		k.Run(ctx)
-	}()
+	})
 }
 
-// kill ends a node for good, unless the story starts it again.
+// kill ends a node for good, unless the story starts it again. It cancels a pending restart.
 func (w *world) kill(id string) {
 	w.mu.Lock()
-	w.buried[id] = true
-	w.mu.Unlock()
+	run := cmp.Or(w.running[id], w.crashed[id])
+	delete(w.crashed, id)
 	w.halt(id)
-}
-
-// halt ends a node and waits for its goroutine.
-func (w *world) halt(id string) {
-	w.mu.Lock()
-	run := w.running[id]
-	delete(w.running, id)
-	w.elect()
 	w.mu.Unlock()
 	if run != nil {
-		run.stop()
 		<-run.ended
 	}
 }
 
-// crash ends a node in the middle of what it does, and starts it again later.
+// halt takes a node down, without waiting for its goroutine. The caller holds w.mu.
+func (w *world) halt(id string) {
+	if w.up(id) {
+		w.running[id].stop()
+	}
+	delete(w.running, id)
+	w.elect()
+}
+
+// crash ends a node in the middle of what it does, and starts it again after downtime. The caller
+// holds w.mu, and the node counts as up until the caller has released it.
+//
+// The story may kill or start the node meanwhile, even at the same instant. Each later step
+// therefore checks that it still concerns the crashed process, and acts under the same lock.
 func (w *world) crash(id string) {
-	w.running[id].stop()
-	w.crashing.Go(func() {
-		w.halt(id)
-		time.Sleep(2 * time.Second)
+	run := w.running[id]
+	run.stop()
+	w.crashed[id] = run
+	w.goroutines.Go(func() {
 		w.mu.Lock()
-		buried := w.buried[id]
+		if w.running[id] == run {
+			w.halt(id)
+		}
 		w.mu.Unlock()
-		if !buried {
-			w.start(id)
+
+		<-run.ended
+		time.Sleep(downtime)
+
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.crashed[id] == run {
+			w.launch(id)
 		}
 	})
 }
