@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ursula/control/membership"
+	"ursula/integration/lib/testtier/property"
 )
 
 // starter is a node that is being started; its disk is what a crash leaves.
@@ -37,7 +38,7 @@ func (s *starter) say(all map[string]*starter, heard func() bool, crash bool) me
 // Three empty nodes that hear each other now and then, and crash, found one
 // cluster. A node that loses its disk once a cluster exists never begins another.
 func TestNodesFoundOneCluster(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		ids := []string{"1", "2", "3"}
 		all := map[string]*starter{}
 		for _, id := range ids {

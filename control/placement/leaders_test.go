@@ -9,11 +9,12 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier/property"
 )
 
 // Where members have different groups, no other choice of leaders among the voters is more even.
 func TestLeadersAreAsEvenAsTheVotersAllow(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		v := drawPlaced(t)
 		c, squares := moveCluster{v}, fewestSquares(v.Groups, map[string]int{})
 		c.settle(t, drawLimits(t))

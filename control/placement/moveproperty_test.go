@@ -9,6 +9,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier/property"
 )
 
 // drawView makes any cluster of a few members and groups, with voters that may be
@@ -67,7 +68,7 @@ func drawLimits(t *rapid.T) placement.Limits {
 // From anywhere, with every plan carried out, moving ends; and no move breaks what
 // the package promises.
 func TestMovingEndsAndNoMoveHarms(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c, limits := moveCluster{drawView(t)}, drawLimits(t)
 		for range 400 {
 			moves := placement.Moves(c.view, limits)
@@ -153,7 +154,7 @@ func find(v placement.View, id string) placement.Member {
 // When every voter can lead every group, the leaders end up within one of each
 // other, after as few transfers as possible.
 func TestLeadersAreSharedOutWithTheFewestTransfers(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c, limits := moveCluster{drawLed(t)}, drawLimits(t)
 		want, transfers := fewest(c.view), 0
 		for moves := placement.Moves(c.view, limits); len(moves) > 0; moves = placement.Moves(c.view, limits) {

@@ -9,12 +9,13 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/integration/lib/testtier/property"
 )
 
 // From any lists, each step changes a list by one node at most; the steps end; and then every group
 // has as many nodes as it can, in as many zones.
 func TestEveryPlacementIsMendedStepByStep(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
 		for range 60 {
 			before := c.now

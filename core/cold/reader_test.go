@@ -13,12 +13,13 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier/property"
 )
 
 // TestReadsEqualWhatWasFlushed appends, flushes, evicts and deletes at random,
 // in random record sizes, and reads random ranges back.
 func TestReadsEqualWhatWasFlushed(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		n := newNode(t, faultfs.New())
 		g := newFakeGroup(rapid.Uint32Range(0, 99999).Draw(t, "group"), n.budget)
 		names := []stream.Name{"v1/a", "v1/b/c", "bucket/ü"}

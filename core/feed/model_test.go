@@ -8,6 +8,7 @@ import (
 
 	"ursula/core/feed"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier/property"
 )
 
 // cluster is a stream that is led elsewhere: events are committed there, this
@@ -182,7 +183,7 @@ func (c *cluster) settle(t *rapid.T) {
 // Whatever the interleaving of commits, hints, the replica, reads, wakes and
 // joins, readers get every byte once and in order, and none hangs.
 func TestHintsAndReplica(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		opts := feed.Options{
 			WindowEvents: rapid.SampledFrom([]int{0, 1, 3}).Draw(t, "window"),
 			TotalBytes:   rapid.SampledFrom([]int{0, 8}).Draw(t, "total"),

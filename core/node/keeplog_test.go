@@ -46,11 +46,9 @@ func newOutages(t *testing.T, c *trio) *outages {
 func (o *outages) run(bytes, size int64) (entries int64) {
 	t, logs, g := o.t, o.leader.journal.logs, o.leader.group(busyStream)
 	o.net.Isolate(o.away.id)
-	data := make([]byte, size)
+	data, random := make([]byte, size), rand.NewChaCha8([32]byte{})
 	for range bytes / size {
-		for i := range data {
-			data[i] = byte(rand.Uint32())
-		}
+		_, _ = random.Read(data)
 		mustAppend(t, o.leader.Node, addition(busyStream, octets, data))
 		time.Sleep(20 * time.Millisecond)
 		entries = max(entries, logs.Entries())

@@ -11,6 +11,7 @@ import (
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
 	"ursula/integration/lib/testtier"
+	"ursula/integration/lib/testtier/property"
 )
 
 // The placement is part of the data format. If this test fails, existing
@@ -58,7 +59,7 @@ func TestStreamsSpreadOverAllGroups(t *testing.T) {
 // The map and the groups' own shares agree in random splits, and each map reads back.
 func TestSplitsMakeMaps(t *testing.T) {
 	testtier.Slow(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		m := NewMap(rapid.SampledFrom([]uint32{1, 3, 64}).Draw(t, "groups"))
 		for range rapid.IntRange(0, 8).Draw(t, "splits") {
 			from := rapid.Uint32Range(0, uint32(m.Groups()-1)).Draw(t, "from")

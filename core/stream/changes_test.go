@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"ursula/integration/lib/testtier/property"
 )
 
 // changedNames lists to the end, one stream at a time.
@@ -35,7 +37,7 @@ func spillAll(m *Machine, rewrite bool) error {
 }
 
 func TestListChangedMissesNoChange(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		index, m := newIndex(2), NewMachine(0)
 		m.UseIndex(index)
 		// lost is the stamp of the last portable snapshot.

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ursula/integration/lib/testtier"
+	"ursula/integration/lib/testtier/property"
 )
 
 // TestMachineBehavesLikeItsModel runs random commands against a machine, a twin
@@ -20,7 +21,7 @@ import (
 // memory and has an index, and the twin does not: none of that may make a difference.
 func TestMachineBehavesLikeItsModel(t *testing.T) {
 	testtier.Slow(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		x := newExperiment(rapid.SampledFrom([]string{"text/plain", "application/json"}).Draw(t, "type"))
 		for range 5 { // long histories: an object needs many steps to become garbage
 			t.Repeat(x.steps())

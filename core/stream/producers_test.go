@@ -10,13 +10,14 @@ import (
 	"pgregory.net/rapid"
 
 	"ursula/core/base/feature"
+	"ursula/integration/lib/testtier/property"
 )
 
 // TestProducersBehaveLikeTheirModel compares the tables with a plain map under the rule that counts
 // both kinds together, on both sides of the number from which one is a tree. Clones that were left
 // behind must not change.
 func TestProducersBehaveLikeTheirModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		x := &producersExperiment{model: map[string]producer{}, limit: rapid.IntRange(1, 3*fewProducers).Draw(t, "limit")}
 		t.Repeat(map[string]func(*rapid.T){
 			"append":  x.append,

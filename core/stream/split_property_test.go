@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ursula/integration/lib/testtier"
+	"ursula/integration/lib/testtier/property"
 )
 
 // Groups that come of splits behave together like one model, whatever happens before, between
@@ -14,7 +15,7 @@ import (
 // machine or of a snapshot.
 func TestSplitGroupsBehaveLikeOneModel(t *testing.T) {
 	testtier.Slow(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		x := newExperiment(rapid.SampledFrom([]string{"text/plain", "application/json"}).Draw(t, "type"))
 		steps := x.steps()
 		steps["turn"] = x.turn

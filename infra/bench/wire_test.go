@@ -10,6 +10,8 @@ import (
 	"testing/iotest"
 
 	"pgregory.net/rapid"
+
+	"ursula/integration/lib/testtier/property"
 )
 
 func reading(text string) *conn {
@@ -80,7 +82,7 @@ func TestWhatIsNotHTTPIsRefused(t *testing.T) {
 }
 
 func TestDigitsHoldAnyNumber(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		d := digits(make([]byte, seqWidth))
 		for _, n := range rapid.SliceOfN(rapid.Uint64Range(0, 999_999_999_999), 1, 4).Draw(t, "numbers") {
 			d.set(n)

@@ -3,12 +3,12 @@ package agent
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestAgentsMayBeKilledInAnyStep kills agents all the time while a cluster begins, and again while
@@ -38,8 +38,9 @@ const mostKills = 100
 // killUntilWhole kills one agent after the other, each when the last one has decided its next step.
 func (s *site) killUntilWhole(machines map[string]*machine) {
 	s.t.Helper()
+	random := testtier.Random(s.t)
 	for kills := 0; kills < mostKills && s.whole(s.t.Context()) != nil; kills++ {
-		m := machines[string(rune('a'+rand.IntN(len(machines))))]
+		m := machines[string(rune('a'+random.IntN(len(machines))))]
 		m.killAgent()
 		decisions := m.decisions()
 		m.startAgent()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ursula/integration/lib/testtier"
 )
 
 // follower reads a stream in pages, waits at its tail, and begins again when it is gone.
@@ -14,6 +16,7 @@ type follower struct {
 	*client
 	stream string
 	limit  int
+	random *rand.Rand
 	seen   map[string]bool // first records of incarnations
 
 	text, next, cursor string
@@ -23,11 +26,11 @@ type follower struct {
 // follow has several followers read a stream until over is closed. It returns a function that
 // waits for them and returns how many incarnations they have seen.
 func (s *site) follow(t *testing.T, stream string, over <-chan struct{}) func() int {
-	followers := make([]*follower, 3)
+	followers, random := make([]*follower, 3), testtier.Random(t)
 	var all sync.WaitGroup
 	for i := range followers {
 		f := &follower{client: newClient(t, s.cache), stream: stream, limit: size * (1 + 5*i), seen: make(map[string]bool)}
-		f.forgets = i%2 == 0
+		f.forgets, f.random = i%2 == 0, random
 		f.restart()
 		followers[i] = f
 		all.Go(func() { f.run(t, over) })
@@ -60,7 +63,7 @@ func (f *follower) run(t *testing.T, over <-chan struct{}) {
 // cache has answers of different ages.
 func (f *follower) restart() {
 	f.text, f.next, f.cursor, f.atTail = "", "-1", "", false
-	if n := rand.IntN(50); n > 0 {
+	if n := f.random.IntN(50); n > 0 {
 		f.next = fmt.Sprintf("%016d_%016d", 0, n)
 	}
 }

@@ -63,7 +63,7 @@ type options struct {
 var flags = options{
 	nodes:  flag.Int("nodes", 3, "how many nodes a cluster has"),
 	edges:  flag.Int("edges", 2, "how many edges a cluster with a store has, which clients ask as they ask nodes"),
-	seed:   flag.Uint64("seed", 0, "seed of the first history; 0 draws one"),
+	seed:   flag.Uint64("seed", 0, "seed of the first history; 0 takes "+testtier.SeedVar+", or else 1"),
 	seeds:  flag.Int("seeds", testtier.Scale(1, 6), "how many histories"),
 	length: flag.Duration("duration", 8*time.Second, "how long the faults of one history go on"),
 	last:   flag.Duration("for", 0, "go on with histories until so long has passed; 0 runs as many as -seeds says"),
@@ -141,7 +141,7 @@ func histories(t *testing.T, config cluster.Config, count int) {
 	}
 	first := *flags.seed
 	if first == 0 {
-		first = 1 + rand.Uint64N(1_000_000)
+		first = testtier.Seed(t)
 	}
 	begin, all := time.Now(), newCensus()
 	// Slow servers get less work done, and may need further histories to cover its rare kinds.

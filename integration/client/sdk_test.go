@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"os"
@@ -43,7 +44,7 @@ func TestSDK(t *testing.T) {
 			suites = append(suites, suite)
 		}
 	}
-	runSDK(t, project, suites, modelSeeds("1", "1-12"))
+	runSDK(t, project, suites, modelSeeds(t, 0, 1, 12))
 }
 
 // TestSDKInChromium runs the suites that need a browser.
@@ -83,11 +84,13 @@ func runSDK(t *testing.T, project string, suites []string, more ...string) {
 	})
 }
 
-// modelSeeds returns the variable that selects the seeds of the model. The caller's environment
-// overrides it.
-func modelSeeds(usual, long string) string {
+// modelSeeds returns the variable that selects the seeds of the model: usual or long of them,
+// beginning at testtier.Seed plus offset. The caller's environment overrides it.
+func modelSeeds(t *testing.T, offset, usual, long uint64) string {
 	const name = "URSULA_MODEL_SEEDS"
-	return name + "=" + cmp.Or(os.Getenv(name), testtier.Scale(usual, long))
+	first := testtier.Seed(t) + offset
+	last := first + testtier.Scale(usual, long) - 1
+	return name + "=" + cmp.Or(os.Getenv(name), fmt.Sprintf("%d-%d", first, last))
 }
 
 // modelHistories returns the variable that selects the model's fixed histories by their titles. A
@@ -106,7 +109,7 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 		}
 	}
 	suites := []string{"model", "presence", "providers"}
-	runOnOneNode(t, project, "", testtier.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds("13", "13-16"), modelHistories("^rich text|difference|shallow|^waiting|import"))
+	runOnOneNode(t, project, "", testtier.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds(t, 12, 1, 4), modelHistories("^rich text|difference|shallow|^waiting|import"))
 }
 
 // TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,
@@ -115,10 +118,10 @@ func TestSDKWithReleases(t *testing.T) {
 	harness.ParallelBusy(t)
 	project, all := installPacked(t, ""), []string{"model", "presence", "providers", "appends", "proxies", "stored"}
 	t.Run("0.3", func(t *testing.T) {
-		runOnOneNode(t, project, harness.Release(t, harness.ThirdRelease), all, thirdRelease, modelSeeds("17", "17-20"), modelHistories("earlier|^waiting"))
+		runOnOneNode(t, project, harness.Release(t, harness.ThirdRelease), all, thirdRelease, modelSeeds(t, 16, 1, 4), modelHistories("earlier|^waiting"))
 	})
 	t.Run("last release", func(t *testing.T) {
-		runOnOneNode(t, project, harness.Earlier(t), testtier.Scale([]string{"presence", "providers", "appends"}, all), modelSeeds("21", "21-24"))
+		runOnOneNode(t, project, harness.Earlier(t), testtier.Scale([]string{"presence", "providers", "appends"}, all), modelSeeds(t, 20, 1, 4))
 	})
 }
 

@@ -39,7 +39,7 @@ func TestSDKSubscriptions(t *testing.T) {
 		driver.Dir = project
 		runWorkerCases(t, driver)
 	})
-	t.Run("worker model", func(t *testing.T) { runSubscribers(t, project, "", "worker-model.js", modelSeeds("1-8", "1-80")) })
+	t.Run("worker model", func(t *testing.T) { runSubscribers(t, project, "", "worker-model.js", modelSeeds(t, 0, 8, 80)) })
 	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "", "webhook.js") })
 	// Release 0.4 neither repeats a wake nor reports skipped data.
 	t.Run("worker with 0.4", func(t *testing.T) {

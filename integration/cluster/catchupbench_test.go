@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -27,7 +27,7 @@ func BenchmarkCatchUp(b *testing.B) {
 			})
 			paused, other, client := c.Node(leader.ID%3+1), c.Node((leader.ID+1)%3+1), wire.NewPatient(leader.URL())
 			data := make([]byte, backlog.size)
-			rand.Read(data)
+			_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 			ok(client.Create(b.Context(), "backlog", nil))
 			var writing, catchingUp time.Duration
 			seq := 0

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"testing"
 
@@ -20,8 +19,9 @@ func TestMembersChangeStoresUnderLoad(t *testing.T) {
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args})
 	load, stores := drive(t, c, 4), []string{"", c.Store.Bucket.URL}
+	random := testtier.Random(t)
 	for range testtier.Scale(5, 12) {
-		change(c.Nodes()[rand.IntN(3)], stores[rand.IntN(2)])
+		change(c.Nodes()[random.IntN(3)], stores[random.IntN(2)])
 	}
 	for _, node := range c.Nodes() {
 		change(node, "")

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -159,10 +158,11 @@ func balance(t *testing.T, addresses []string) http.Handler {
 		}
 		targets[i] = target
 	}
+	random := testtier.Random(t)
 	return &httputil.ReverseProxy{
 		FlushInterval: -1, // events must not wait for a buffer
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(targets[rand.IntN(len(targets))])
+			r.SetURL(targets[random.IntN(len(targets))])
 			r.Out.Host = r.In.Host
 		},
 	}

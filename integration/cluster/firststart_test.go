@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
@@ -17,9 +16,7 @@ import (
 func TestKillDuringTheFirstStart(t *testing.T) {
 	harness.Parallel(t)
 	const latestKill = 1500 * time.Millisecond
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := testtier.Random(t)
 	for try := range testtier.Scale(3, 10) {
 		t.Run(fmt.Sprint(try), func(t *testing.T) {
 			c := Launch(t, Config{})

@@ -3,8 +3,8 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,7 +20,7 @@ func TestMembersHealTheirCopies(t *testing.T) {
 	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 3, Edges: 1, Args: scrubFlags()})
 	data := make([]byte, 256<<10)
-	_, _ = rand.Read(data)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	if reply, err := wire.NewPatient(c.Node(1).URL()).Create(t.Context(), "victim", data); err != nil || !reply.OK() {
 		t.Fatal(reply, err)
 	}

@@ -3,8 +3,8 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -100,7 +100,9 @@ func TestRepairTakesAnOlderCopyOfTheDataDirectory(t *testing.T) {
 // writeAndTrim leaves a stream with a snapshot, whose first bytes no object has any more.
 func (p *patient) writeAndTrim(name string) (from string, kept []byte) {
 	kept = make([]byte, 128<<10)
-	_, _ = rand.Read(kept)
+	var seed [32]byte
+	copy(seed[:], name)
+	_, _ = rand.NewChaCha8(seed).Read(kept)
 	client := wire.NewPatient(p.Node(1).URL())
 	ok := func(reply wire.Reply, err error) wire.Reply {
 		p.t.Helper()

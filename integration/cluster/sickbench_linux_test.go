@@ -176,12 +176,13 @@ func (s *sickCluster) load(length time.Duration) []time.Duration {
 	latencies := make([]time.Duration, length/sickPause)
 	ctx, cancel := context.WithTimeout(s.b.Context(), length+harness.Timeout)
 	defer cancel()
+	random := rand.New(rand.NewPCG(1, 2))
 	var requests sync.WaitGroup
 	for i, began := 0, time.Now(); i < len(latencies); i++ {
 		due := began.Add(time.Duration(i) * sickPause)
 		time.Sleep(time.Until(due))
+		client, stream := s.clients[i%len(s.clients)], fmt.Sprint("s", random.IntN(sickStreams))
 		requests.Go(func() {
-			client, stream := s.clients[i%len(s.clients)], fmt.Sprint("s", rand.N(sickStreams))
 			if err := harness.Poll(ctx, func(ctx context.Context) error { return appendOrRead(ctx, client, stream, i%2 == 0) }); err != nil {
 				s.b.Error(err)
 			}

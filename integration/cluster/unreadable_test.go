@@ -1,8 +1,9 @@
 package cluster
 
 import (
-	"crypto/rand"
+	"encoding/base32"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -37,8 +38,11 @@ func (p *patient) mustStream(input string, args ...string) string {
 // messages returns JSON lines of equal length that compress badly.
 func messages(count int) string {
 	var lines strings.Builder
+	noise, random := make([]byte, 32), rand.NewChaCha8([32]byte{byte(count), byte(count >> 8)})
+	text := base32.StdEncoding.WithPadding(base32.NoPadding)
 	for range count {
-		fmt.Fprintf(&lines, "{\"t\":%q}\n", rand.Text()+rand.Text())
+		_, _ = random.Read(noise)
+		fmt.Fprintf(&lines, "{\"t\":%q}\n", text.EncodeToString(noise))
 	}
 	return lines.String()
 }

@@ -5,6 +5,7 @@
 package conformance
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -67,7 +68,8 @@ func run(t testing.TB, url string, args []string, skipped int, env []string) {
 	if slices.Contains(env, WithoutSubscriptions) {
 		skipped += subscriptionTests
 	}
-	report := vitest.Run(t, harness.Path(t, "integration", "conformance"), args, append(env, harness.URLVar+"="+url)...)
+	env = append(env, harness.URLVar+"="+url, fmt.Sprintf("%s=%d", testtier.SeedVar, testtier.Seed(t)))
+	report := vitest.Run(t, harness.Path(t, "integration", "conformance"), args, env...)
 	if report.Total != suiteSize || report.Passed != suiteSize-skipped || len(report.Failing) != skipped {
 		failing := slices.DeleteFunc(report.Failing, func(line string) bool { return strings.HasPrefix(line, "skipped: ") })
 		t.Fatalf("%d of %d tests passed, want %d of %d\n%s", report.Passed, report.Total, suiteSize-skipped, suiteSize, strings.Join(failing, "\n"))

@@ -2,7 +2,6 @@ package crash
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -28,7 +27,7 @@ func firstStart(t *testing.T) time.Duration {
 // again while they start for the second time. The last start gets ready and serves.
 func TestKillDuringTheFirstStart(t *testing.T) {
 	harness.Parallel(t)
-	random := rand.New(rand.NewPCG(seed(t), 1))
+	random := testtier.Random(t)
 	latest, early := 2*firstStart(t), 0 // while it makes its directory, its journal and its groups
 	starts, try := testtier.Scale(24, 120), 0
 	for ; try < starts || early < starts/4 && try < 4*starts; try++ {

@@ -44,7 +44,7 @@ func killUnderLoad(t *testing.T, server *harness.Server, kills int) *clients.Wor
 // for more kills until each of the goals is reached.
 func killAndChange(t *testing.T, server *harness.Server, kills int, change func(*rand.Rand), goals ...func() bool) *clients.Workload {
 	t.Helper()
-	seed := seed(t)
+	seed := testtier.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	workload := clients.NewWith(clients.Options{Seed: seed, Nodes: []*wire.Client{wire.New(server.URL())}, Bulk: 5000, Owners: 8})
 	within(t, workload.Prepare)

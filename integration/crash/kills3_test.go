@@ -31,7 +31,7 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)
-	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/g0", Fault: oneIn(4, s3proxy.LoseAnswer())})
+	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/g0", Fault: oneIn(testtier.Random(t), 4, s3proxy.LoseAnswer())})
 	store := s3.NewStore(t, proxy.URL)
 	args := append(smallFlags(), "--cold-interval", "200ms", "--cold-grace", "1ms")
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: store.Serve(args...), Env: store.Env})
@@ -51,9 +51,9 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 
 // oneIn applies a fault to random requests. With a fixed period it could hit the same step of the
 // same group's checkpoint forever.
-func oneIn(n int, fault s3proxy.Fault) s3proxy.Fault {
+func oneIn(random *rand.Rand, n int, fault s3proxy.Fault) s3proxy.Fault {
 	return func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-		if rand.IntN(n) == 0 {
+		if random.IntN(n) == 0 {
 			fault(w, r, store)
 			return
 		}

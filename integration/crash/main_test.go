@@ -3,13 +3,10 @@
 // be given bytes that a crash then takes back.
 //
 // It owns the schedule of faults. Package clients sends the requests, and package linear checks
-// their history. Seeds are printed; URSULA_TEST_SEED repeats one.
+// their history. The seed is that of testtier.Seed.
 package crash
 
 import (
-	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 
 	"ursula/integration/lib/harness"
@@ -17,9 +14,6 @@ import (
 )
 
 const _ = testtier.Processes | testtier.StartFirst
-
-// seedVar names the environment variable that fixes the seed.
-const seedVar = "URSULA_TEST_SEED"
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
@@ -36,18 +30,4 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func seed(t *testing.T) uint64 {
-	t.Helper()
-	value := rand.Uint64()
-	if text := os.Getenv(seedVar); text != "" {
-		given, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("%s: %v", seedVar, err)
-		}
-		value = given
-	}
-	t.Logf("%s=%d", seedVar, value)
-	return value
 }

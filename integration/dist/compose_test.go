@@ -3,8 +3,8 @@ package dist_test
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,7 +68,7 @@ func TestComposeClusterKeepsItsData(t *testing.T) {
 
 	// Random bytes do not compress, so they can be found in an object.
 	first := make([]byte, 1024)
-	rand.Read(first)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(first)
 	var want []byte
 	appendThrough := func(node string, data []byte) {
 		t.Helper()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -68,6 +69,7 @@ func (l *load) write(prefix string, writers, size int) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	body := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+	random := testtier.Random(l.t)
 	var all sync.WaitGroup
 	for i := range writers {
 		client, name := wire.New(l.servers[i%len(l.servers)].URL()), fmt.Sprint(prefix, i)
@@ -86,7 +88,7 @@ func (l *load) write(prefix string, writers, size int) (stop func()) {
 					l.mu.Unlock()
 				case err != nil, reply.Status == http.StatusServiceUnavailable, reply.Status == http.StatusTooManyRequests:
 					l.refused.Add(1) // a refusal may close the connection before the body is sent
-					harness.Sleep(ctx, 200*time.Millisecond+rand.N(800*time.Millisecond))
+					harness.Sleep(ctx, time.Duration(200+random.IntN(800))*time.Millisecond)
 				default:
 					l.t.Errorf("append to %s: %v", name, reply)
 					return

@@ -52,7 +52,10 @@ func startWorkload(t reporter, m *model, random *rand.Rand, nodes []*wire.Client
 		for _, s := range m.streams[i*streamsPerWorker:][:streamsPerWorker] {
 			streams = append(streams, s.Owned)
 		}
-		owner := clients.NewOwner(m.session.Client(w.client), streams, rand.New(rand.NewPCG(random.Uint64(), 0)))
+		seed := random.Uint64()
+		routes := rand.New(rand.NewPCG(seed, 1))
+		client := m.session.Client(func() *wire.Client { return w.client(routes) })
+		owner := clients.NewOwner(client, streams, rand.New(rand.NewPCG(seed, 0)))
 		w.owners = append(w.owners, owner)
 		w.running.Go(func() { w.run(ctx, owner) })
 	}
@@ -126,7 +129,7 @@ func (w *workload) note(write *state, err error) error {
 }
 
 // client returns a random node.
-func (w *workload) client() *wire.Client {
+func (w *workload) client(random *rand.Rand) *wire.Client {
 	clients := *w.clients.Load()
-	return clients[rand.IntN(len(clients))]
+	return clients[random.IntN(len(clients))]
 }

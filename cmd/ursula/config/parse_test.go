@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ursula/core/base/quantity"
+	"ursula/integration/lib/testtier/property"
 )
 
 func TestParseSize(t *testing.T) {
@@ -25,7 +26,7 @@ func TestParseSize(t *testing.T) {
 }
 
 func TestFormattedSizeParsesBack(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		want := rapid.Int64Range(0, 1<<53).Draw(t, "size")
 		if got, err := quantity.ParseSize(quantity.FormatSize(want)); err != nil || got != want {
 			t.Fatalf("%d as %q parses to %d, %v", want, quantity.FormatSize(want), got, err)

@@ -11,10 +11,11 @@ import (
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier/property"
 )
 
 func TestReadGivesBackWhatWasBuilt(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		ranges := drawRanges(t)
 		s, object := build(t, id, ranges)
 		if rapid.Bool().Draw(t, "compressed") {

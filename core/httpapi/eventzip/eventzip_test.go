@@ -176,7 +176,7 @@ func TestEqualHashesDoNotMixResponses(t *testing.T) {
 func BenchmarkEvent(b *testing.B) {
 	var c Compressor
 	var out bytes.Buffer
-	body := c.NewBody()
+	body, random := c.NewBody(), rand.New(rand.NewPCG(1, 2))
 	withDictionary := func(level int) func(previous, event []byte) int {
 		w, _ := flate.NewWriter(&out, level) // the level exists
 		return func(previous, event []byte) int {
@@ -191,7 +191,7 @@ func BenchmarkEvent(b *testing.B) {
 		compress func(previous, event []byte) int
 	}{
 		{"Encode", func(_, event []byte) int {
-			body.previous = rand.Uint32() // as if no other reader had sent the event
+			body.previous = random.Uint32() // as if no other reader had sent the event
 			return len(body.Encode(event))
 		}},
 		{"StatelessDeflate", func(previous, event []byte) int {

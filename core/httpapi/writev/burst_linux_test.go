@@ -2,9 +2,9 @@ package writev
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -43,9 +43,9 @@ func connect(t *testing.T) (*Conn, net.Conn) {
 // mixedParts returns more bytes than a connection holds. Shared parts alternate with copied ones.
 func mixedParts() (parts [][]byte, blocks []*ring.Block) {
 	var b ring.Buffer
-	data := make([]byte, 1_000_003)
+	data, random := make([]byte, 1_000_003), rand.NewChaCha8([32]byte{})
 	for range 12 {
-		rand.Read(data)
+		_, _ = random.Read(data)
 		parts = append(parts, []byte("copied"), nil, b.Append(data))
 	}
 	blocks = b.Blocks(0, b.End())

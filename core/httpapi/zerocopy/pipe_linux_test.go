@@ -2,8 +2,9 @@ package zerocopy
 
 import (
 	"bytes"
-	"crypto/rand"
+	"encoding/binary"
 	"io"
+	"math/rand/v2"
 	"net"
 	"os"
 	"runtime"
@@ -44,7 +45,9 @@ func share(t *testing.T, b *ring.Buffer, size int) (Shared, []byte) {
 		t.Skip("the system's pages are larger than the heap's")
 	}
 	want := make([]byte, size)
-	rand.Read(want)
+	var seed [32]byte // differs for each part of a buffer
+	binary.LittleEndian.PutUint64(seed[:], uint64(b.End()))
+	_, _ = rand.NewChaCha8(seed).Read(want)
 	stored := b.Append(want)
 	blocks := b.Blocks(0, b.End())
 	for read := range Copies {

@@ -15,6 +15,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier/property"
 )
 
 // model is a cache in front of a store that fails at times, on a disk that does, too.
@@ -34,7 +35,7 @@ var small = blockcache.Options{Memory: 2 << 20, Disk: 3 << 20, Dir: "cache"}
 // objects come and go and the store and the disk fail. A read has the object's bytes or an
 // error that the store gave.
 func TestReadsEqualTheStore(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		steps := rapid.SliceOfN(rapid.OneOf(puts(), reads(), reads(), deletes(), faults(), pauses()), 1, 60).Draw(r, "steps")
 		var err error
 		synctest.Test(t, func(t *testing.T) { err = run(t, steps) })

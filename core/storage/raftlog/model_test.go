@@ -8,12 +8,13 @@ import (
 
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/lib/testtier/property"
 )
 
 // TestLogBehavesLikeRaftsOwn runs random calls against a log and against
 // raft.InmemStore, with restarts on the way, and compares every answer.
 func TestLogBehavesLikeRaftsOwn(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		m := &machine{fsys: faultfs.New(), model: raft.NewInmemStore(), next: 1}
 		m.reopen(r)
 		r.Repeat(map[string]func(*rapid.T){

@@ -9,6 +9,7 @@ import (
 
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier/property"
 )
 
 func TestLimitsOfABucket(t *testing.T) {
@@ -34,7 +35,7 @@ func TestLimitsOfABucket(t *testing.T) {
 // A total is exact if each group is counted once. Otherwise it never lets a bucket have more than
 // the last one did.
 func TestTotalsOfBuckets(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		const groups, nodes = 5, 3
 		var last map[string]namespace.Used
 		for range rapid.IntRange(1, 5).Draw(t, "rounds") {

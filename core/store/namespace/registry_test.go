@@ -14,6 +14,7 @@ import (
 
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier/property"
 )
 
 const bucket = "docs"
@@ -156,7 +157,7 @@ func (w *world) send(r request) {
 // the same time, lose or leave undone, and whichever groups split. So no stream is made in a
 // deleted bucket, and none is lost by a deletion.
 func TestBucketsAreLinearizable(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		requests := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) request {
 			if rapid.IntRange(0, 5).Draw(t, "more") == 0 {
@@ -182,7 +183,7 @@ func TestBucketsAreLinearizable(t *testing.T) {
 
 // Two deletions that take their steps in turn must not undo each other's mark until they give up.
 func TestConcurrentDeletionsDoNotHinderEachOther(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		var results []error
 		run := func(requests ...request) {

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier/property"
 )
 
 // patches are JSON objects of settings, with null for some.
@@ -30,7 +31,7 @@ func patches() *rapid.Generator[map[string]any] {
 
 // Settings are changed as RFC 7396 says of any JSON object.
 func TestSettingsAreMerged(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var settings namespace.Settings
 		model := make(map[string]any)
 		for _, patch := range rapid.SliceOf(patches()).Draw(t, "patches") {
@@ -93,7 +94,7 @@ func TestWhatIsKeptOfAStream(t *testing.T) {
 // between two looks.
 func TestBytesAreKeptForSomeDays(t *testing.T) {
 	const hour, look = 3600 * 1000, 3600 * 1000
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		days := rapid.Int64Range(1, 9).Draw(t, "days")
 		s := namespace.Settings{KeepDays: namespace.Number(days)}
 		m, now := stream.NewMachine(0), int64(hour)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"ursula/integration/lib/testtier/property"
 )
 
 // model is the simplest thing that a Buffer could be.
@@ -17,7 +19,7 @@ type model struct {
 func (m *model) end() uint64 { return m.start + uint64(len(m.bytes)) }
 
 func TestBufferBehavesLikeItsModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		start := rapid.Uint64Range(0, 1000).Draw(t, "start")
 		b, m := New(start), model{start: start}
 		t.Repeat(map[string]func(*rapid.T){

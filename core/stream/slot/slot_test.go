@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"ursula/integration/lib/testtier/property"
 )
 
 // Each group begins with as many slots.
@@ -26,7 +28,7 @@ func TestSlotsNeverChange(t *testing.T) {
 // Shares divide the slots whatever is halved, in whatever order: each slot is always one of
 // exactly one share.
 func TestSharesDivideTheSlots(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		groups := rapid.SampledFrom([]uint32{1, 3, 16, 1000, 4096}).Draw(t, "groups")
 		var shares []Share
 		for g := range groups {

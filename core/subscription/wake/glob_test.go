@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ursula/core/subscription/wake"
+	"ursula/integration/lib/testtier/property"
 )
 
 func TestMatch(t *testing.T) {
@@ -59,7 +60,7 @@ func matchSlow(pattern, path []string) bool {
 }
 
 func TestMatchAgreesWithItsDefinition(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		pattern := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "*", "**"}), 1, 7).Draw(t, "pattern")
 		path := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 1, 7).Draw(t, "path")
 		got := wake.Match(strings.Join(pattern, "/"), strings.Join(path, "/"))

@@ -1,11 +1,11 @@
 // What an edit or a remote update costs must not depend on how much is unsent, or how long the history is.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { Session } from "node:inspector";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { base64, kinds, memoryStorage, openDocument, read } from "./documents.js";
+import { randomBytes } from "./random.js";
 import { bucket, fresh, json, until } from "./setup.js";
 
 // V8 counts the blocks of functions that it compiles from now on.

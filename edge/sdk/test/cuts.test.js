@@ -1,6 +1,5 @@
 // Reads over a link that breaks, and the small batches of `open({ maxBytes })`.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { buffer } from "node:stream/consumers";
@@ -8,6 +7,7 @@ import { test } from "node:test";
 import { Bucket } from "@ursula/sdk";
 import { connectYjs } from "@ursula/sdk/yjs";
 import { kinds, openDocument, read } from "./documents.js";
+import { randomBytes } from "./random.js";
 import { bucket, collect, create, fresh, json, server, token, until } from "./setup.js";
 
 const [binary, linkBytes] = ["application/octet-stream", 60_000];

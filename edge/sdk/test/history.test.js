@@ -1,12 +1,12 @@
 // What it costs to open a stream with a long history.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { get } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Bucket, signUrl, Stream } from "@ursula/sdk";
+import { randomBytes } from "./random.js";
 import { create, fresh, json, secret, server, token } from "./setup.js";
 
 async function firstOf(stream) {

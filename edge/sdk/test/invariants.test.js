@@ -1,11 +1,11 @@
 // The cases that the model does not reach: sizes, traffic, and what only one of the CRDTs has.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { beforeEach, test } from "node:test";
 import { Bucket, indexedDbStorage, signUrl } from "@ursula/sdk";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
 import { base64, kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
+import { randomBytes } from "./random.js";
 import { backoff, bucket, create, fresh, json, secret, server, token, until } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
 

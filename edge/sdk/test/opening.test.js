@@ -1,10 +1,10 @@
 // What it costs a new client to open a document, and what writers pay for that.
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { beforeEach, test } from "node:test";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
 import { base64, kinds, openDocument, read, readAnew } from "./documents.js";
+import { randomBytes } from "./random.js";
 import { bucket, create, fresh, json, until } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
 

@@ -3,7 +3,7 @@ package nodetls_test
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"testing"
@@ -46,11 +46,11 @@ func TestShortWritesLoseNothing(t *testing.T) {
 		}
 	})
 	var callers sync.WaitGroup
-	for _, size := range []int{1, 300, 20_000, 60_000, 61_000, 62_000, 63_000, 64_000, 300_000} {
+	for i, size := range []int{1, 300, 20_000, 60_000, 61_000, 62_000, 63_000, 64_000, 300_000} {
 		callers.Go(func() {
-			payload := make([]byte, size)
+			payload, random := make([]byte, size), rand.NewChaCha8([32]byte{byte(i)})
 			for range 2 {
-				_, _ = rand.Read(payload)
+				_, _ = random.Read(payload)
 				if answer, err := one.Call(t.Context(), "2", 1, payload); err != nil || !bytes.Equal(answer, payload) {
 					t.Errorf("%d bytes came back as %d others: %v", size, len(answer), err)
 				}
