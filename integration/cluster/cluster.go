@@ -1,8 +1,9 @@
 // Package cluster runs a cluster of real ursula processes, and injects machine and network faults.
 //
 // All traffic between nodes passes through a proxy, which identifies the sender by its source
-// address. For each direction of each pair, it can block or delay traffic, simulate packet loss, or
-// reset connections. Blocked data is delivered after the link heals, as TCP would retransmit it.
+// address or, on a system that has only 127.0.0.1, by the node id in its handshake. For each
+// direction of each pair, it can block or delay traffic, simulate packet loss, or reset
+// connections. Blocked data is delivered after the link heals, as TCP would retransmit it.
 //
 // Edges are numbered after the nodes. Their traffic also passes through the proxies, which treat
 // all edges as one host.
@@ -171,8 +172,13 @@ func (c *Cluster) Recover() {
 func (c *Cluster) launch(t testing.TB, config Config) {
 	t.Helper()
 	count := cmp.Or(config.Nodes, 3)
-	for i := range count { // the proxies identify each node by its IP address
-		c.addresses = append(c.addresses, harness.Address(t, fmt.Sprintf("127.0.0.%d", 11+i)))
+	ownHosts := hasOwnHosts(count)
+	for node := 1; node <= count; node++ {
+		host := sharedHost
+		if ownHosts {
+			host = ownHost(node)
+		}
+		c.addresses = append(c.addresses, harness.Address(t, host))
 	}
 	c.Network = NewNetwork(t, config.Seed, c.addresses...)
 	initial := make([]int, cmp.Or(config.InitialMembers, count))
@@ -217,6 +223,9 @@ func (c *Cluster) start(t testing.TB, id int, flags []string) *Node {
 	}
 	first, env := c.Store.use(config.Args)
 	args := append(flags, first...)
+	if slices.Contains(args, "--cluster-cert") { // TLS hides the handshake from the proxies
+		requireOwnHosts(t, len(c.addresses))
+	}
 	if config.InitialMembers != 1 || id != 1 {
 		first = args
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -82,21 +83,22 @@ type packet struct {
 
 // pipe carries the bytes of one connection in one direction.
 type pipe struct {
-	from, to net.Conn
-	link     *link
-	bulk     *atomic.Bool // set if the handshake shows a bulk connection
-	queue    chan packet
+	from  io.Reader
+	to    net.Conn
+	link  *link
+	bulk  *atomic.Bool // set if the handshake shows a bulk connection
+	queue chan packet
 }
 
-func newPipe(from, to net.Conn, link *link, bulk *atomic.Bool) *pipe {
+func newPipe(from io.Reader, to net.Conn, link *link, bulk *atomic.Bool) *pipe {
 	return &pipe{from: from, to: to, link: link, bulk: bulk, queue: make(chan packet, maxInFlight)}
 }
 
 // isBulk reports whether a handshake opens a connection for tail events, snapshots and cold
 // objects. It is always false with TLS.
 func isBulk(hello []byte) bool {
-	const class, classBulk = 6, 3 // infra/rpc/transport/wire
-	return bytes.HasPrefix(hello, []byte("URSN")) && len(hello) > class && hello[class] == classBulk
+	const classBulk = 3 // infra/rpc/transport/wire
+	return bytes.HasPrefix(hello, []byte(helloMagic)) && len(hello) > helloClass && hello[helloClass] == classBulk
 }
 
 // run forwards data until EOF is delivered, the receiver is gone, or ctx is done. EOF is delayed

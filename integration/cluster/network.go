@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -24,19 +26,23 @@ type Network struct {
 	links   map[[2]int]*link // keyed by {from, to}
 	hosts   map[string]int   // node numbers by IP address
 	flows   sync.Map         // set of open connections, keyed by *flow
+
+	sharesHost bool // the nodes have no addresses of their own, so hosts identifies nobody
 }
 
-// NewNetwork returns a network to the nodes that will listen at the given addresses. Each must
-// have a host of its own, from which the node also dials. The seed determines delays and losses.
+// NewNetwork returns a network to the nodes that will listen at the given addresses. Either each
+// has a host of its own, from which the node also dials, or all are on 127.0.0.1 and use no TLS.
+// The seed determines delays and losses.
 func NewNetwork(t testing.TB, seed uint64, addresses ...string) *Network {
 	t.Helper()
-	n := &Network{links: map[[2]int]*link{}, hosts: map[string]int{"127.0.0.1": outside}}
+	n := &Network{links: map[[2]int]*link{}, hosts: map[string]int{sharedHost: outside}}
 	ctx, stop := context.WithCancel(context.Background())
 	n.ctx = ctx
 	t.Cleanup(stop) // after the nodes are killed, so that they log nothing about it
 	for i, address := range addresses {
 		host, _, _ := strings.Cut(address, ":")
 		n.hosts[host] = i + 1
+		n.sharesHost = n.sharesHost || host == sharedHost
 		n.proxies = append(n.proxies, &proxy{network: n, node: i + 1, address: harness.Address(t, "127.0.0.1"), target: address})
 	}
 	for from := range len(addresses) + 1 {
@@ -179,12 +185,11 @@ func (p *proxy) serve(listener net.Listener) {
 	}
 }
 
-// carry forwards a connection to the node. It rejects unknown source addresses, whose traffic no
-// fault could target.
+// carry forwards a connection to the node.
 func (p *proxy) carry(conn net.Conn) {
 	defer conn.Close()
-	from, ok := p.network.hosts[conn.RemoteAddr().(*net.TCPAddr).IP.String()]
-	if !ok {
+	from, hello, err := p.network.identify(conn)
+	if err != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(p.network.ctx)
@@ -195,7 +200,7 @@ func (p *proxy) carry(conn net.Conn) {
 		return
 	}
 	defer node.Close()
-	flow := &flow{a: from, b: p.node, ends: []net.Conn{conn, node}, cancel: cancel}
+	flow := &flow{a: from, b: p.node, hello: hello, ends: []net.Conn{conn, node}, cancel: cancel}
 	p.network.flows.Store(flow, nil)
 	defer p.network.flows.Delete(flow)
 	flow.run(ctx, p.network.link(from, p.node), p.network.link(p.node, from))
@@ -203,7 +208,8 @@ func (p *proxy) carry(conn net.Conn) {
 
 // flow is one connection between two nodes.
 type flow struct {
-	a, b   int // a has dialed b
+	a, b   int    // a has dialed b
+	hello  []byte // what the proxy has already read from a
 	ends   []net.Conn
 	cancel context.CancelFunc
 }
@@ -218,7 +224,8 @@ func (f *flow) run(ctx context.Context, there, back *link) {
 		defer f.cancel()
 		p.run(ctx)
 	}
-	done.Go(func() { carry(newPipe(f.ends[0], f.ends[1], there, &bulk)) })
+	dialer := io.MultiReader(bytes.NewReader(f.hello), f.ends[0])
+	done.Go(func() { carry(newPipe(dialer, f.ends[1], there, &bulk)) })
 	done.Go(func() { carry(newPipe(f.ends[1], f.ends[0], back, &bulk)) })
 	done.Wait()
 }

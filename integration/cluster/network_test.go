@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"syscall"
@@ -12,11 +11,17 @@ import (
 // echoes starts count nodes that send back what they get, and the network to them.
 func echoes(t *testing.T, count int) *Network {
 	t.Helper()
+	requireOwnHosts(t, count)
+	return echoesAt(t, count, ownHost)
+}
+
+func echoesAt(t *testing.T, count int, host func(node int) string) *Network {
+	t.Helper()
 	addresses := make([]string, count)
 	for i := range addresses {
-		listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.%d:0", 11+i))
+		listener, err := net.Listen("tcp", host(i+1)+":0")
 		if err != nil {
-			t.Skipf("loopback hosts beside 127.0.0.1 are Linux's: %v", err)
+			t.Fatal(err)
 		}
 		t.Cleanup(func() { listener.Close() })
 		go echo(listener)
@@ -41,7 +46,7 @@ func echo(listener net.Listener) {
 // dial is what node from does to reach another.
 func dial(t *testing.T, n *Network, from, to int) net.Conn {
 	t.Helper()
-	local := &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(10+from))}
+	local := &net.TCPAddr{IP: net.ParseIP(ownHost(from))}
 	dialer := net.Dialer{LocalAddr: local}
 	conn, err := dialer.DialContext(t.Context(), "tcp", n.Address(to))
 	if err != nil {
