@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -61,8 +62,8 @@ func TestAccessIsKeptUnlessTheFileIsSecret(t *testing.T) {
 }
 
 func TestRootWritesForTheOwnerOfTheDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		t.Skip("needs root on Linux")
 	}
 	const service = 12345
 	dir, ofRoot := t.TempDir(), filepath.Join(t.TempDir(), "file")

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // Address returns a TCP address on an IPv4 loopback host that belongs to the test until it ends.
@@ -42,9 +43,23 @@ func Address(t testing.TB, host string) string {
 	return fmt.Sprintf("%s:%d", host, bound.(*syscall.SockaddrInet4).Port)
 }
 
+// releaseTimeout is how long Listen waits for an address that is in use.
+const releaseTimeout = 10 * time.Second
+
 // Listen listens at an address from Address. Close the listener with Unlisten.
+//
+// Only Linux can shut a listening socket down. On other systems, Listen therefore waits until the
+// copies of the previous listener are closed.
 func Listen(address string) (*net.TCPListener, error) {
-	return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)))
+	local := net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))
+	deadline := time.Now().Add(releaseTimeout)
+	for {
+		listener, err := net.ListenTCP("tcp", local)
+		if runtime.GOOS == "linux" || !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
+			return listener, err
+		}
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // Unlisten closes listeners so that their addresses are free at once. Close alone is not enough:

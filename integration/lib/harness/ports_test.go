@@ -14,6 +14,9 @@ import (
 // TestAnAddressIsGivenOnce asks for many, of which two would be the same by chance, and
 // listens at none.
 func TestAnAddressIsGivenOnce(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux can reserve a port at which nobody listens")
+	}
 	const many = 500
 	given := map[string]bool{}
 	for range many {
