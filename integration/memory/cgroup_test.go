@@ -18,9 +18,14 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 const mib = 1 << 20
 
-// ownCgroup returns the directory of this process's cgroup, and the name of the file that limits
-// memory.
-func ownCgroup(t *testing.T) (dir, limit string) {
+// controller names the files that limit memory in one version of cgroups.
+type controller struct {
+	memory, swap string
+	combined     bool // the limit in swap is for memory and swap together
+}
+
+// ownCgroup returns the directory of this process's cgroup, and its memory controller.
+func ownCgroup(t *testing.T) (dir string, c controller) {
 	text, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		t.Skipf("no cgroups: %v", err)
@@ -28,19 +33,39 @@ func ownCgroup(t *testing.T) (dir, limit string) {
 	for line := range strings.Lines(string(text)) {
 		switch f := strings.SplitN(strings.TrimSpace(line), ":", 3); f[1] {
 		case "memory":
-			return filepath.Join("/sys/fs/cgroup/memory", f[2]), "memory.limit_in_bytes"
+			v1 := controller{memory: "memory.limit_in_bytes", swap: "memory.memsw.limit_in_bytes", combined: true}
+			return filepath.Join("/sys/fs/cgroup/memory", f[2]), v1
 		case "":
 			dir = filepath.Join("/sys/fs/cgroup", f[2])
 		}
 	}
-	return dir, "memory.max"
+	return dir, controller{memory: "memory.max", swap: "memory.swap.max"}
 }
 
-// limited returns a program that runs ursula in a new cgroup with so many bytes of memory. Call it
-// before any server is started, so that the cgroups are removed after the servers have been killed.
+// forbidSwap returns the shell command that keeps the cgroup $group, which has so many bytes of
+// memory, from swapping. With swap, a server would survive beyond its limit. sibling is an existing
+// cgroup with the same files.
+func (c controller) forbidSwap(t *testing.T, sibling string, bytes int) string {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join(sibling, c.swap)); err != nil {
+		if swaps, _ := os.ReadFile("/proc/swaps"); strings.Contains(string(swaps), "\n/") {
+			t.Skipf("a new cgroup cannot limit swap: run `swapoff -a`, or boot with swapaccount=1: %v", err)
+		}
+		return ""
+	}
+	limit := 0
+	if c.combined {
+		limit = bytes
+	}
+	return fmt.Sprintf(`echo %d >"$group/%s"`, limit, c.swap)
+}
+
+// limited returns a program that runs ursula in a new cgroup with so many bytes of memory and no
+// swap. Call it before any server is started, so that the cgroups are removed after the servers
+// have been killed.
 func limited(t *testing.T, bytes int) string {
 	t.Helper()
-	own, limit := ownCgroup(t)
+	own, c := ownCgroup(t)
 	prefix := filepath.Join(own, "ursula-test-"+rand.Text())
 	if err := os.Mkdir(prefix, 0o755); err != nil {
 		t.Skipf("cannot make a cgroup: %v", err)
@@ -53,17 +78,18 @@ func limited(t *testing.T, bytes int) string {
 			}
 		}
 	})
-	if _, err := os.Stat(filepath.Join(prefix, limit)); err != nil {
+	if _, err := os.Stat(filepath.Join(prefix, c.memory)); err != nil {
 		t.Skipf("a new cgroup cannot limit memory: %v", err)
 	}
 	return harness.WriteProgram(t, "ursula", fmt.Appendf(nil, `#!/bin/sh -e
 group='%s'-$$
 mkdir "$group"
 echo %d >"$group/%s"
+%s
 echo $$ >"$group/cgroup.procs"
 unset URSULA_SEGMENT_BYTES
 exec '%s' "$@"
-`, prefix, bytes, limit, os.Getenv(harness.BinaryVar)))
+`, prefix, bytes, c.memory, c.forbidSwap(t, prefix, bytes), os.Getenv(harness.BinaryVar)))
 }
 
 // logPeak logs the most memory that a running server has had.
