@@ -70,9 +70,27 @@ echo boot | ursula stream append $stream
 echo "boots: $(ursula stream read $stream | wc -l), by $(stat -c %U /proc/$(systemctl show -P MainPID ursula)), on $(findmnt -n -o FSTYPE /var/lib/ursula)"
 END
 
+# systemd-nspawn starts the machine in the cgroup "payload" below its own, and leaves that behind with controllers enabled
+# for its children. Version 2 lets no process enter such a cgroup, so there each boot gets a new parent.
+groups=''
+if [[ -e /sys/fs/cgroup/cgroup.controllers ]]; then
+    groups=/sys/fs/cgroup/ursula-agent-$$
+    mkdir $groups || exit 3
+    trap 'find $groups -depth -type d -exec rmdir {} \;' EXIT
+fi
+
+# run_machine NAME boots the machine, and returns when it has shut down.
+run_machine() (
+    if [[ -n $groups ]]; then
+        mkdir "$groups/$1"
+        echo "$BASHPID" >"$groups/$1/cgroup.procs"
+    fi
+    exec systemd-nspawn --quiet --register=no --keep-unit --private-network --bind="$disk:/dev/store" -D $root \
+        --console=pipe --boot -- --unit=check.service
+)
+
 for boot in first second; do
-    systemd-nspawn --quiet --register=no --keep-unit --private-network --bind="$disk:/dev/store" -D $root \
-        --console=pipe --boot -- --unit=check.service </dev/null >$work/console 2>&1 || true
+    run_machine $boot </dev/null >$work/console 2>&1 || true
     if [[ ! -e $root/root/said ]]; then
         cat $work/console
         exit 3
