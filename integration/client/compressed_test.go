@@ -60,6 +60,9 @@ func TestProgramsGetCompressedEventsAtOnce(t *testing.T) {
 			}
 			for lines.Scan() {
 			}
+			if err := lines.Err(); err != nil {
+				t.Error(err)
+			}
 			if err := program.Wait(); err != nil {
 				t.Error(err)
 			}
