@@ -15,7 +15,9 @@ go_files | xargs go run ./integration/tools/rewrap
 
 go vet -tags invariants ./...
 go vet ./core/base/buggify ./core/base/invariants # their files for builds without the tag
-for module in infra/release infra/monitoring integration/compat/api; do
+modules=(infra/release infra/monitoring integration/compat/api)
+for module in "${modules[@]}"; do
     go -C "$module" vet ./...
 done
+go run ./integration/tools/darwinvet . "${modules[@]}"
 go run honnef.co/go/tools/cmd/staticcheck -tags invariants ./...
