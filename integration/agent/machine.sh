@@ -70,8 +70,8 @@ echo boot | ursula stream append $stream
 echo "boots: $(ursula stream read $stream | wc -l), by $(stat -c %U /proc/$(systemctl show -P MainPID ursula)), on $(findmnt -n -o FSTYPE /var/lib/ursula)"
 END
 
-# systemd-nspawn starts the machine in the cgroup "payload" below its own, and leaves that behind with controllers enabled
-# for its children. Version 2 lets no process enter such a cgroup, so there each boot gets a new parent.
+# systemd-nspawn starts the machine in the cgroup "payload" below its own, and leaves that behind with controllers
+# enabled for its children. Version 2 lets no process enter such a cgroup, so there each boot gets a new parent.
 groups=''
 if [[ -e /sys/fs/cgroup/cgroup.controllers ]]; then
     groups=/sys/fs/cgroup/ursula-agent-$$
