@@ -151,16 +151,11 @@ type Chunk = stream.FlushCandidate
 
 // RecordEnds returns the positions in the stream at which the chunk's records end. A record is a
 // message in a JSON stream, and an append in any other stream.
-func RecordEnds(c *Chunk) (ends []uint64) {
+func RecordEnds(c *Chunk) []uint64 {
 	if !c.JSON {
 		return c.Ends
 	}
-	at := c.From
-	for _, part := range c.Parts {
-		ends = stream.AppendMessageEnds(ends, at, part)
-		at += uint64(len(part))
-	}
-	return ends
+	return slices.Collect(stream.MessageEnds(c.From, c.Parts...))
 }
 
 // splitChunks divides chunks after the first size bytes.

@@ -193,7 +193,10 @@ func (u *uploader) putEnded(ctx context.Context, r *replica, key string, err err
 func rangesOf(chunks []Chunk) []coldobject.Range {
 	ranges := make([]coldobject.Range, len(chunks))
 	for i, c := range chunks {
-		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: RecordEnds(&c)}
+		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, JSON: c.JSON}
+		if !c.JSON {
+			ranges[i].Ends = c.Ends
+		}
 	}
 	return ranges
 }

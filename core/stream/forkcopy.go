@@ -238,8 +238,7 @@ func (c *Chunk) End() uint64 { return c.From + uint64(len(c.data)) }
 func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 	for _, part := range parts {
 		if c.JSON {
-			ends = AppendMessageEnds(ends[:0:0], c.End(), part)
-			c.ends = append(c.ends, ends[max(len(ends)-1, 0):]...)
+			c.addLastMessageEnd(part)
 		}
 		c.data = append(c.data, part...)
 	}
@@ -248,6 +247,13 @@ func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 	}
 	if c.End() == c.To {
 		c.ends = append(c.ends, c.To)
+	}
+}
+
+// addLastMessageEnd records where the last message in the next part ends, if one does.
+func (c *Chunk) addLastMessageEnd(part []byte) {
+	if length := CutJSON(part); length > 0 {
+		c.ends = append(c.ends, c.End()+uint64(length))
 	}
 }
 

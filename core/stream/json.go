@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -73,12 +75,24 @@ func BeginsWithMessage(stored []byte) bool {
 // AppendMessageEnds appends to dst the stream position at which each message in the given bytes
 // ends. The argument at is the stream position of the first byte.
 func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
-	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
-		at += uint64(i) + 1
-		dst = append(dst, at)
-		stored = stored[i+1:]
+	return slices.AppendSeq(dst, MessageEnds(at, stored))
+}
+
+// MessageEnds iterates over the stream positions at which the messages in consecutive parts end.
+// The argument at is the stream position of the first byte. Use it for more than a few KiB: a list
+// of the ends of tiny messages is larger than the messages.
+func MessageEnds(at uint64, parts ...[]byte) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		end := at
+		for _, part := range parts {
+			for line := range bytes.Lines(part) {
+				end += uint64(len(line))
+				if line[len(line)-1] == '\n' && !yield(end) {
+					return
+				}
+			}
+		}
 	}
-	return dst
 }
 
 // AppendLines converts stored messages to NDJSON by dropping the mark and the comma after each, and

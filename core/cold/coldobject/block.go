@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 	"sort"
+
+	"ursula/core/stream"
 )
 
 // A block consists of a header, followed by up to BlockSize bytes of payload. Only the last block
@@ -131,9 +133,13 @@ func (p *packer) blocks() [][][]byte {
 // encodeEnds encodes record ends (the stream positions at which messages or appends end) as varint
 // deltas. The first delta is relative to the start of the range [from, to).
 func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
-	b := make([]byte, 0, 2*len(ends))
+	return appendEnds(make([]byte, 0, 2*len(ends)), from, to, slices.Values(ends))
+}
+
+// appendEnds is encodeEnds without a list, which would take eight bytes for each record.
+func appendEnds(b []byte, from, to uint64, ends iter.Seq[uint64]) ([]byte, error) {
 	last := from
-	for _, end := range ends {
+	for end := range ends {
 		if end <= last || end > to {
 			return nil, fmt.Errorf("%w: record end %d after %d in [%d, %d)", ErrRange, end, last, from, to)
 		}
@@ -144,10 +150,23 @@ func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
 }
 
 func (r *Range) encodeEnds() ([]byte, error) {
-	if r.Copied == nil {
-		return encodeEnds(r.From, r.To, r.Ends)
+	switch {
+	case r.Copied != nil:
+		return joinEnds(r.From, r.To, r.Copied)
+	case r.JSON:
+		return r.encodeMessageEnds()
 	}
-	return joinEnds(r.From, r.To, r.Copied)
+	return encodeEnds(r.From, r.To, r.Ends)
+}
+
+// encodeMessageEnds encodes the ends of the JSON messages in r.Parts.
+func (r *Range) encodeMessageEnds() ([]byte, error) {
+	// The varint of a message's length has one byte, and at most one more for every 128 bytes.
+	size := (r.To - r.From) / 128
+	for _, part := range r.Parts {
+		size += stream.CountRecords(part)
+	}
+	return appendEnds(make([]byte, 0, size), r.From, r.To, stream.MessageEnds(r.From, r.Parts...))
 }
 
 // joinEnds returns the encoded record ends of the range [from, to). It takes them from the given

@@ -17,6 +17,10 @@ type Range struct {
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
+	// JSON is set instead of Ends if the records are JSON messages. Build finds their ends in
+	// Parts.
+	JSON bool
+
 	// Copied is set instead of Ends if the bytes are copied from other cold objects. It holds the
 	// Entry of each source range, and Build takes the record ends from these. The source ranges
 	// must be adjacent and cover [From, To).

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"slices"
 	"sort"
 	"strings"
 
@@ -71,10 +70,10 @@ func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 func (e Entry) After(from uint64) Entry {
 	e.Name, e.ends = stream.Name(strings.Clone(string(e.Name))), bytes.Clone(e.ends)
 	if from > e.From {
-		ends := slices.Collect(e.Ends(from, e.To))
+		// This cannot fail: the ends come from a validated index.
+		ends, _ := appendEnds(nil, from, e.To, e.Ends(from, e.To))
 		e.Offset, e.From = e.Offset+from-e.From, from
-		e.ends, _ = encodeEnds(from, e.To, ends) // cannot fail: the index was validated
-		e.marks = nil
+		e.ends, e.marks = ends, nil
 	}
 	return e
 }
@@ -83,7 +82,7 @@ func (e Entry) After(from uint64) Entry {
 func (e Entry) Before(to uint64) Entry {
 	if to < e.To {
 		// This cannot fail: the ends come from a validated index.
-		e.ends, _ = encodeEnds(e.From, to, slices.Collect(e.Ends(e.From, to)))
+		e.ends, _ = appendEnds(nil, e.From, to, e.Ends(e.From, to))
 		e.To, e.marks = to, nil
 	}
 	return e
