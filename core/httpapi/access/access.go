@@ -327,7 +327,7 @@ func Explain(header http.Header, err error) {
 		header.Set("Retry-After", retryUnverifiable)
 	}
 	if t, ok := errors.AsType[*Throttled](err); ok {
-		seconds := int64((t.After + time.Second - 1) / time.Second)
+		seconds := int64((t.After-1)/time.Second) + 1 // rounds up, and cannot overflow
 		header.Set("Retry-After", strconv.FormatInt(max(seconds, 1), 10))
 	}
 }

@@ -39,6 +39,7 @@ func TestExplain(t *testing.T) {
 		"denied":          {access.ErrDenied, "", ""},
 		"unauthenticated": {fmt.Errorf("read: %w", &access.Unauthenticated{Challenge: "Bearer", Reason: "expired"}), "Bearer", ""},
 		"throttled":       {&access.Throttled{After: 1200 * time.Millisecond}, "", "2"},
+		"throttled, ever": {&access.Throttled{After: 1<<63 - 1}, "", "9223372037"},
 		"throttled, soon": {&access.Throttled{}, "", "1"},
 	} {
 		header := make(http.Header)

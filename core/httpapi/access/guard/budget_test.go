@@ -148,3 +148,14 @@ func TestBudgetsAreBoundedButNotEvictedInUse(t *testing.T) {
 	}
 	f.admits(0, "ann", "v1/a")
 }
+
+func TestARateThatIsNotFiniteLimitsNothing(t *testing.T) {
+	for _, rate := range []string{"nan", "-nan", "inf", "nan; burst = 1", "inf; burst = 1"} {
+		t.Run(rate, func(t *testing.T) {
+			f := newFixture(t, limited("subject = 'ann'; requests-per-second = "+rate))
+			f.admits(10, "ann", "v1/a")
+			f.reload(limited("subject = 'ann'; requests-per-second = 2"))
+			f.admits(2, "ann", "v1/a")
+		})
+	}
+}

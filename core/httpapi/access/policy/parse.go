@@ -61,6 +61,9 @@ func Parse(text []byte) (*Rules, error) {
 	for i := range f.Limit {
 		note("limit", i, f.Limit[i].Who.check())
 		note("limit", i, f.Limit[i].check())
+		if !f.Limit[i].hasFiniteRate() {
+			f.Limit[i].Rate = 0 // a token bucket would compute with NaN
+		}
 	}
 	return r, mistakes.err()
 }
@@ -138,6 +141,8 @@ func (l *Limit) check() error {
 	return nil
 }
 
+func (l *Limit) hasFiniteRate() bool { return !math.IsNaN(l.Rate) && !math.IsInf(l.Rate, 0) }
+
 // Warnings lists the rules that probably do not do what their author meant. They are not errors,
 // because earlier releases accept them.
 func (r *Rules) Warnings() []string { return r.warnings }
@@ -181,7 +186,7 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 		note(isPattern(rule.Bucket) && !variable, "limit", i,
 			`bucket %q matches nothing: give a name, "*" or, for clients with a credential, {subject} or {claims.NAME}`, rule.Bucket)
 		note(rule.Burst > 0 && rule.Rate == 0, "limit", i, "burst has no effect without requests-per-second")
-		note(math.IsNaN(rule.Rate) || math.IsInf(rule.Rate, 0), "limit", i, "requests-per-second = %v limits nothing", rule.Rate)
+		note(!rule.hasFiniteRate(), "limit", i, "requests-per-second = %v limits nothing", rule.Rate)
 	}
 	return all
 }
