@@ -38,8 +38,20 @@ func (f Fanout) Parameters() []Parameter {
 	}
 }
 
+// checkRate refuses a rate whose interval is no positive time.Duration, which includes NaN.
+func (f Fanout) checkRate() error {
+	const lowest, highest = 1e-9, 1e9
+	if f.Rate >= lowest && f.Rate <= highest {
+		return nil
+	}
+	return fmt.Errorf("the rate is between %v and %v messages per second, not %v", lowest, highest, f.Rate)
+}
+
 // Run implements Workload.
 func (f Fanout) Run(ctx context.Context, t Target, opts Options) (Result, error) {
+	if err := f.checkRate(); err != nil {
+		return Result{}, err
+	}
 	run := runName()
 	if err := createStreams(ctx, t, run, 1, "text/plain", nil); err != nil {
 		return Result{}, fmt.Errorf("create a stream on %s: %w", t.Name, err)
