@@ -61,7 +61,10 @@ func addFlags(flags *pflag.FlagSet, keys []key, shown *Config) {
 func Load(flags *pflag.FlagSet) (Loaded, error) {
 	l, err := loadSources(flags)
 	l.Warnings = append(UnknownVariables(os.Environ()), l.Warnings...)
-	return l, err
+	for i, warning := range l.Warnings {
+		l.Warnings[i] = textfile.Abbreviate(warning)
+	}
+	return l, textfile.AbbreviateError(err)
 }
 
 func loadSources(flags *pflag.FlagSet) (Loaded, error) {

@@ -71,7 +71,7 @@ func parse(name string, raw []byte) (f file, err error) {
 		err = decoder.Decode(&f)
 	}
 	if err != nil {
-		return f, fmt.Errorf("read %s: %w", name, err)
+		return f, fmt.Errorf("read %s: %w", name, textfile.AbbreviateError(err))
 	}
 	return f, nil
 }

@@ -61,3 +61,10 @@ func TestTheFileOfAnEarlierReleaseLoads(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestAnErrorAbbreviatesALongKey(t *testing.T) {
+	_, err := parse("contexts.json", fmt.Appendf(nil, `{"%05000d": 1}`, 0))
+	if err == nil || len(err.Error()) > 1000 {
+		t.Errorf("%.1100v", err)
+	}
+}

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ursula/core/base/textfile"
 )
 
 // checkPeriod is the polling interval. Current checks too, but polling reports a bad file to the
@@ -81,7 +83,7 @@ func (f *Files[T]) Current() (T, error) {
 	defer f.mu.Unlock()
 	err := f.reload()
 	if f.read == nil {
-		return f.current, err
+		return f.current, textfile.AbbreviateError(err)
 	}
 	f.unusable.Store(err != nil)
 	f.logProblem(err)
@@ -140,7 +142,7 @@ func (f *Files[T]) logProblem(err error) {
 		text = message + err.Error()
 	}
 	if text != "" && text != f.logged {
-		f.options.Log.Warn(message, "error", err)
+		f.options.Log.Warn(message, "error", textfile.AbbreviateError(err))
 	}
 	f.logged = text
 }

@@ -22,3 +22,22 @@ func TestCostlyFilesAreRefusedBriefly(t *testing.T) {
 		}
 	}
 }
+
+func TestMessagesAbbreviateLongValues(t *testing.T) {
+	const rule = "[[allow]]\nsubject = 'a'\n"
+	for want, text := range map[string]string{
+		"is none of read":    rule + "streams = ['a']\nmay = ['LONG']",
+		"[[allow]] 1":        rule + "streams = ['**/LONG']\nmay = ['read']",
+		"is taken literally": rule + "subscriptions = ['LONG{subject}']",
+		"matches nothing":    "[[limit]]\nsubject = 'a'\nconcurrent = 1\nbucket = 'LONG*'",
+	} {
+		rules, err := policy.Parse([]byte(strings.ReplaceAll(text, "LONG", strings.Repeat("x", 20_000))))
+		message := fmt.Sprint(err)
+		if err == nil {
+			message = strings.Join(rules.Warnings(), "\n")
+		}
+		if !strings.Contains(message, want) || len(message) > 1000 {
+			t.Errorf("%d bytes, want %q: %.1000s", len(message), want, message)
+		}
+	}
+}

@@ -48,7 +48,12 @@ func (n Numbers) Of(kind string, i int) int {
 // The TOML library accepts only one type for each key. So DecodeLists converts the values to that
 // type, and decodes the converted text. The line numbers of that text do not match the user's file,
 // so errors then name the TOML table instead of the line.
-func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
+func DecodeLists[T any](raw []byte, lists Lists) (T, Numbers, error) {
+	file, numbers, err := decodeLists[T](raw, lists)
+	return file, numbers, textfile.AbbreviateError(err)
+}
+
+func decodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
 	plainErr := tomlfile.Decode(raw, &file)
 	if plainErr == nil || errors.Is(plainErr, tomlfile.ErrUnknownKey) {
 		return file, nil, plainErr

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"ursula/core/base/textfile"
 	"ursula/core/base/tomlfile"
 	"ursula/core/httpapi/access"
 )
@@ -34,7 +35,7 @@ func Parse(text []byte) (*Rules, error) {
 	r := &Rules{limits: f.Limit, warnings: f.warnings(numbers)}
 	// This is only a warning, because a limit grants no access.
 	for _, empty := range emptyValues(written, "limit") {
-		r.warnings = append(r.warnings, empty.Error())
+		r.warnings = append(r.warnings, textfile.Abbreviate(empty.Error()))
 	}
 	var mistakes problems
 	mistakes.add(emptyValues(written, "public")...)
@@ -65,7 +66,7 @@ func Parse(text []byte) (*Rules, error) {
 			f.Limit[i].Rate = 0 // a token bucket would compute with NaN
 		}
 	}
-	return r, mistakes.err()
+	return r, textfile.AbbreviateError(mistakes.err())
 }
 
 // maxBucketBytes limits the bucket of a rule, which is copied for each of the rule's streams. Names
@@ -153,7 +154,7 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 		if !wrong {
 			return
 		}
-		text := fmt.Sprintf("[[%s]] %d: ", kind, numbers.Of(kind, i)) + fmt.Sprintf(format, args...)
+		text := fmt.Sprintf("[[%s]] %d: ", kind, numbers.Of(kind, i)) + textfile.Abbreviate(fmt.Sprintf(format, args...))
 		// One TOML table may expand to many rules with the same warning.
 		if !seen[text] {
 			all, seen[text] = append(all, text), true
