@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return exitOK
 	}
 	fmt.Fprintf(stderr, "ursula: %v\n", err)
-	if text := advice(err); text != "" {
+	if text := advice(cmd, err); text != "" {
 		fmt.Fprintln(stderr, text)
 	}
 	var mistake *usage.Error
@@ -106,8 +106,8 @@ func versionLine() string {
 	return fmt.Sprintf("ursula %s (%s, %s/%s)\n", release.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// advice tells the user what to do about a refusal by a server, or returns "".
-func advice(err error) string {
+// advice tells the user what to do if a server has refused a request of cmd, or returns "".
+func advice(cmd *cobra.Command, err error) string {
 	refused, ok := errors.AsType[*client.Error](err)
 	switch {
 	case !ok:
@@ -120,6 +120,8 @@ func advice(err error) string {
 		return "Replace the token in URSULA_TOKEN. If the URL has a token, that one is sent instead."
 	case refused.Status == http.StatusForbidden:
 		return "Use a token or signed URL that permits this operation, or change the server's policy file."
+	case refused.Status == http.StatusRequestEntityTooLarge && cmd.CommandPath() == "ursula stream create":
+		return "Create the stream without data, then use 'ursula stream append', which sends large input in batches."
 	case refused.Status == http.StatusRequestEntityTooLarge:
 		return "Send less at once, or raise the server's limit (ursula serve --max-body)."
 	}
