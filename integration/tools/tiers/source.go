@@ -101,6 +101,9 @@ func (p *testPackage) checkCalls(set *token.FileSet, calls []ast.Expr) (err erro
 	return err
 }
 
+// stagesFile has the make targets that run tests.
+const stagesFile = "infra/make/stages.mk"
+
 // checkTarget reports a package with tests that no make target would run.
 func (p *testPackage) checkTarget(tree fs.FS, tagged bool) error {
 	switch {
@@ -109,8 +112,8 @@ func (p *testPackage) checkTarget(tree fs.FS, tagged bool) error {
 	case p.declares("Processes") && tagged:
 		return fmt.Errorf("%s: tests on real processes are built without the tag invariants", p.dir)
 	case p.declares("OwnTarget"):
-		if makefile, _ := fs.ReadFile(tree, "Makefile"); !slices.Contains(strings.Fields(string(makefile)), "./"+p.dir) {
-			return fmt.Errorf("%s declares testtier.OwnTarget, but no command in the Makefile names it", p.dir)
+		if makefile, _ := fs.ReadFile(tree, stagesFile); !slices.Contains(strings.Fields(string(makefile)), "./"+p.dir) {
+			return fmt.Errorf("%s declares testtier.OwnTarget, but no command in %s names it", p.dir, stagesFile)
 		}
 	}
 	return nil

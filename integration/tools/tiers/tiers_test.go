@@ -12,7 +12,7 @@ import (
 func planOf(tier string, long bool, sources ...string) (string, error) {
 	var packages []*testPackage
 	for i := 0; i < len(sources); i += 2 {
-		tree := fstest.MapFS{sources[i] + "/a_test.go": {Data: []byte("package p\n" + sources[i+1])}, "Makefile": {Data: []byte("go test ./own")}}
+		tree := fstest.MapFS{sources[i] + "/a_test.go": {Data: []byte("package p\n" + sources[i+1])}, stagesFile: {Data: []byte("go test ./own")}}
 		p, err := readPackage(tree, sources[i])
 		if err != nil {
 			return "", err
@@ -73,7 +73,7 @@ func TestADeclarationThatCannotWorkIsAnError(t *testing.T) {
 		{"quick", []string{"a", `import tt "ursula/integration/lib/testtier"`}, "without another name"},
 		{"quick", []string{"a", "func TestA(t *T) { testtier.LongOnly(t) }"}, "LongOnly is for suites"},
 		{"rest", []string{"a", "//go:build invariants\nconst _ = testtier.Processes; func TestA(t *T) {}"}, "without the tag invariants"},
-		{"quick", []string{"a", "const _ = testtier.OwnTarget; func TestA(t *T) {}"}, "no command in the Makefile"},
+		{"quick", []string{"a", "const _ = testtier.OwnTarget; func TestA(t *T) {}"}, "no command in " + stagesFile},
 		{"basic", []string{"a", slow}, "no tests"},
 	} {
 		if got, err := planOf(c.tier, false, c.sources...); err == nil || !strings.Contains(err.Error(), c.want) {
