@@ -13,6 +13,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/node"
 	"ursula/infra/otel/oteltest"
+	"ursula/integration/lib/harness"
 	"ursula/integration/lib/wire"
 )
 
@@ -220,15 +221,31 @@ func TestATraceOfAFlush(t *testing.T) {
 	servers := run(t, k)
 	servers[0].ask(t, http.MethodPut, "a", "", "")
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	servers[0].ask(t, http.MethodPost, "a", trace, "hello")
-	spans := c.Wait(func(spans []oteltest.Span) bool {
-		return named(spans, "flush").ID != "" && way(spans, trace, "notify") != nil
+	// A node notes a traced append after it is applied. A flush in between has its data but no
+	// trace, so one append may not be enough.
+	var flush oteltest.Span
+	harness.Until(t, "a traced flush", func() bool {
+		servers[0].ask(t, http.MethodPost, "a", trace, "hello")
+		time.Sleep(k.Cold.Interval)
+		flush = named(c.Spans(), "flush")
+		return flush.ID != ""
 	})
-	flush, put := named(spans, "flush"), named(spans, "object/put")
-	request := named(spans, "POST /v1/stream/{path}")
-	if !slices.Equal(flush.Links, []string{request.ID}) || flush.Parent != "" || put.Parent != flush.ID {
-		t.Errorf("flush %+v, put %+v", flush, put)
+	if len(flush.Links) == 0 || flush.Parent != "" {
+		t.Fatalf("flush %+v, want a root with links", flush)
 	}
+	// A link to any other span, or a flush without an upload, makes this wait fail.
+	spans := c.Wait(func(spans []oteltest.Span) bool {
+		requests, uploads := 0, 0
+		for _, s := range spans {
+			if s.Name == "POST /v1/stream/{path}" && slices.Contains(flush.Links, s.ID) {
+				requests++
+			}
+			if s.Name == "object/put" && s.Parent == flush.ID {
+				uploads++
+			}
+		}
+		return requests == len(flush.Links) && uploads > 0 && way(spans, trace, "notify") != nil
+	})
 	documented(t, spans)
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
@@ -98,7 +99,11 @@ func (c *Collector) WaitMetrics(enough func([]Metric) bool) []Metric {
 	return wait(c, &c.metrics, enough)
 }
 
+// patience ends a wait that would otherwise last until the timeout of the whole package.
+const patience = 2 * time.Minute
+
 func wait[T any](c *Collector, kept *[]T, enough func([]T) bool) []T {
+	expired := time.After(patience)
 	for {
 		c.mu.Lock()
 		came, changed := slices.Clone(*kept), c.changed
@@ -106,7 +111,11 @@ func wait[T any](c *Collector, kept *[]T, enough func([]T) bool) []T {
 		if enough(came) {
 			return came
 		}
-		<-changed
+		select {
+		case <-changed:
+		case <-expired:
+			c.t.Fatalf("the collector has waited %v in vain, and has %d items", patience, len(came))
+		}
 	}
 }
 
