@@ -20,6 +20,7 @@ import (
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
 
 // pacedBody pauses before each read. In virtual time, concurrent bodies thus arrive in lockstep.
@@ -111,6 +112,7 @@ func serveUploads(t *testing.T, appendDelay time.Duration) *Handler {
 }
 
 func TestConcurrentUploadsDoNotBlockEachOther(t *testing.T) {
+	testtier.Slow(t)
 	const asJSON, asText = "application/json", "text/plain"
 	message := []byte(`"` + noise(uploadBytes) + `"`)
 	tiny := []byte("[" + strings.Repeat("1,", uploadBytes/2) + "1]")

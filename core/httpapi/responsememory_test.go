@@ -20,7 +20,11 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
+	"ursula/integration/lib/testtier"
 )
+
+// The slow tests of this package move megabytes. Quick ones show the race detector the same code.
+const _ = testtier.RaceSkipsSlow
 
 // filling is the content of a stream: a unit that is repeated.
 type filling struct {
@@ -159,6 +163,7 @@ var (
 
 // Each kind of response is stalled in the middle, with the data that it expands most.
 func TestResponsesHoldNoMoreThanTheyReserve(t *testing.T) {
+	testtier.Slow(t)
 	const (
 		clients = 4
 		// perConnection is what the limit on connections bounds instead: buffers of net/http and of

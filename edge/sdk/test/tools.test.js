@@ -11,7 +11,7 @@ beforeEach(ignoreStalls);
 
 // Each is a seed, the number of its calls, and the distance between two reloads.
 const long = process.env.URSULA_TEST_LONG === "1";
-const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 1], [1, 6, 17], [2, 3, 19, "pasted"]];
+const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 3], [1, 6, 29], [2, 3, 19, "pasted"]];
 
 /** Opens a page. It calls `onChunk` before each chunk, and makes a new transport for each request, as a render may. */
 function open(backend, { onChunk = () => {}, merge = backend.id < "8", options } = {}) {

@@ -202,7 +202,10 @@ func buildCommit(root, commit, path string) error {
 	if err := extract(root, commit, source); err != nil {
 		return err
 	}
-	if err := runIn(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", built, "./cmd/ursula"); err != nil {
+	// Without inlining, and with fewer collections, the compiler takes a third less CPU time. The
+	// dependencies keep their flags, because most of them are in the build cache.
+	build := []string{"GOGC=400", "go", "build", "-trimpath", "-buildvcs=false", "-gcflags=ursula/...=-l -dwarf=false", "-ldflags=-s -w"}
+	if err := runIn(source, "env", append(build, "-o", built, "./cmd/ursula")...); err != nil {
 		return err
 	}
 	return os.Rename(built, path)

@@ -82,7 +82,17 @@ func (b Build) Command(verb string, args ...string) *exec.Cmd {
 	if b.Exact {
 		tags += ",exactsim"
 	}
-	command := exec.Command("go", append([]string{verb, tags, "-trimpath", "-gcflags=all=-dwarf=false", "-overlay=" + b.file}, args...)...)
+	flags := []string{verb, tags, "-trimpath", "-gcflags=all=-dwarf=false", "-overlay=" + b.file}
+	if b.Exact {
+		// The overlay makes every package compile again. Simulations spend little time in these
+		// large libraries, which compile in a third less CPU time without inlining.
+		for _, library := range []string{
+			"github.com/aws", "google.golang.org", "go.opentelemetry.io", "github.com/nats-io", "github.com/prometheus", "github.com/getsentry",
+		} {
+			flags = append(flags, "-gcflags="+library+"/...=-l -dwarf=false")
+		}
+	}
+	command := exec.Command("go", append(flags, args...)...)
 	command.Env = append(os.Environ(), "CGO_ENABLED=0")
 	return command
 }
