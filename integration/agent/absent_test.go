@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestAMachineNeverLaunches boots two of three machines. Status and alarm say so, and a restart
 // waits for the third.
 func TestAMachineNeverLaunches(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	const absent = "node c is wanted, but is not a member"
 	s := newSite(t, "a", "b", "c")

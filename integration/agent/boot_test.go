@@ -9,6 +9,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 // disks are loop devices in the place of NVMe disks, and a mount point. Every boot is a mount
@@ -78,6 +79,7 @@ func (d *disks) requireBoot(store, then string) {
 // TestTheDataOutlivesReboots boots a machine, writes, and boots it again: with its disk, and with
 // the empty one that a machine has after it was stopped and started.
 func TestTheDataOutlivesReboots(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := newDisks(t)
 	first, second := d.insert(), d.insert()
@@ -93,6 +95,7 @@ const partitioned = `bash -c 'printf "\x83\0\0\0\x01\0\0\0\0\x08\0\0" | dd of=$0
 // TestDisksOfOthersAreNotFormatted wants a refusal that says what the disk has, and every byte
 // to stay.
 func TestDisksOfOthersAreNotFormatted(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := newDisks(t)
 	for _, row := range []struct{ fill, names string }{
@@ -117,6 +120,7 @@ func TestDisksOfOthersAreNotFormatted(t *testing.T) {
 
 // TestAStaleMountDoesNotBlockTheBoot takes away the device of what is mounted.
 func TestAStaleMountDoesNotBlockTheBoot(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := newDisks(t)
 	gone, device := d.insert(), d.insert()
@@ -136,6 +140,7 @@ func TestAStaleMountDoesNotBlockTheBoot(t *testing.T) {
 
 // TestAHungDiskStaysMounted restarts the agent while reads of the disk time out.
 func TestAHungDiskStaysMounted(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := newDisks(t)
 	expired := harness.WriteProgram(t, "timeout", []byte("#!/bin/sh\nexit 124\n"))
@@ -149,6 +154,7 @@ func TestAHungDiskStaysMounted(t *testing.T) {
 // TestAMachineBootsWithItsUnits boots a machine of the Terraform modules under systemd, and boots
 // it again. The node serves from its disk each time, and has what was written before.
 func TestAMachineBootsWithItsUnits(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := newDisks(t)
 	if _, err := exec.LookPath("systemd-nspawn"); err != nil {

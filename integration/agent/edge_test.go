@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestEdgesGetTheirCertificateFromTheAgents asks for one while the cluster runs. No node restarts.
 func TestEdgesGetTheirCertificateFromTheAgents(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b")
 	s.start()

@@ -14,6 +14,7 @@ import (
 // TestAgentsMayBeKilledInAnyStep kills agents all the time while a cluster begins, and again while
 // one of its machines is replaced.
 func TestAgentsMayBeKilledInAnyStep(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	machines := map[string]*machine{}

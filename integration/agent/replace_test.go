@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // start boots a machine for each node and returns them when they are one cluster.
@@ -80,6 +81,7 @@ func (s status) disk(name string) string {
 // TestTwoMachinesClaimOneAddress boots a machine with the name and the address of one that
 // serves. It waits, raises an alarm and does no harm; the member stays.
 func TestTwoMachinesClaimOneAddress(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	s.start()
@@ -100,6 +102,7 @@ func TestTwoMachinesClaimOneAddress(t *testing.T) {
 // TestNoSecondClusterAfterTheLossOfAllDisks wants empty machines to wait: only a person can
 // decide that a cluster is lost.
 func TestNoSecondClusterAfterTheLossOfAllDisks(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	for _, m := range s.start() {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -14,6 +15,7 @@ import (
 // node, as a restore makes one, after all disks are lost. Without identity.json that node
 // begins the cluster, and not one of the empty ones.
 func TestTheNodeWithStreamsBeginsTheNextCluster(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	data := filepath.Join(t.TempDir(), "data")

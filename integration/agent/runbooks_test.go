@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 	"ursula/integration/manual"
 )
@@ -103,6 +104,7 @@ func (m *instance) kept(want int) {
 // TestRunbooksAfterLosses takes one cluster through the loss of two disks, a take-down and the
 // loss of all disks. The flush interval is five minutes, so recent appends are on the disks only.
 func TestRunbooksAfterLosses(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := deploy(t, "a", "b", "c")
 	d.append("1")
@@ -165,6 +167,7 @@ func (d *deployment) awaitNoQuorum(name string) {
 
 // TestRunbooksOnARunningCluster replaces a cluster whose machines all survive.
 func TestRunbooksOnARunningCluster(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := deploy(t, "a", "b", "c")
 	a, b, backup := d.instances["a"], d.instances["b"], runbook(t, "Go back to a backup", 2)
@@ -235,6 +238,7 @@ func (s *roleStore) copyWithoutColdObjects(from, to string) {
 
 // TestRunbooksWithManualSteps runs the procedures that take more than one command.
 func TestRunbooksWithManualSteps(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := deploy(t, "a", "b", "c")
 	b, c, steps := d.instances["b"], d.instances["c"], runbook(t, "Several disks survive", 3)
@@ -270,6 +274,7 @@ func TestRunbooksWithManualSteps(t *testing.T) {
 
 // TestDeletingTheIdentityByHand starts an empty cluster only where that hides no streams.
 func TestDeletingTheIdentityByHand(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	d := deploy(t, "a")
 	startOver := func() {

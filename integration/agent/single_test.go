@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestASingleNodeRestarts changes the settings of a node that has nobody to hand its groups to.
 func TestASingleNodeRestarts(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a")
 	a := s.start()["a"]

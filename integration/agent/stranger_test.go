@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestAMachineWithoutCertificateStaysOut has the members expect node c. A server that has its name
 // and address, and no certificate, does not become a member.
 func TestAMachineWithoutCertificateStaysOut(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	if err := os.Mkdir(filepath.Join(s.dir, "nodes"), 0o700); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // build is a program with other bytes that does the same.
@@ -52,6 +53,7 @@ func (s *site) boots(t *testing.T) map[string]string {
 // TestAnUpgradeUnderLoad names another program. Every node gets it, one after the other, though
 // the agents are killed meanwhile.
 func TestAnUpgradeUnderLoad(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	machines := s.start()
@@ -83,6 +85,7 @@ func TestAnUpgradeUnderLoad(t *testing.T) {
 // TestABrokenProgramStopsAtTheFirstNode wants the others to keep the program that they have,
 // until a better one is there.
 func TestABrokenProgramStopsAtTheFirstNode(t *testing.T) {
+	testtier.In(t, testtier.Terraform)
 	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	machines := s.start()

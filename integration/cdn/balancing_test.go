@@ -14,11 +14,13 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestBalancing puts each proxy in front of fake nodes, which fail at moments that real ones cannot
 // be made to hit.
 func TestBalancing(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	var all sync.WaitGroup
 	for _, example := range examples() {
@@ -46,6 +48,7 @@ func TestBalancing(t *testing.T) {
 // TestProxiesWithoutChecks uses the TLS proxies as the manual changes them for a server without
 // /readyz.
 func TestProxiesWithoutChecks(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	cache := front.Server{Address: newFakeNodes(t).servers[0].Address}
 	for _, example := range []example{{"nginx", front.Rules{}.Nginx}, {"haproxy", front.Rules{}.HAProxy}, {"caddy", front.ExampleCaddy}} {

@@ -8,6 +8,7 @@ import (
 	"ursula/integration/front"
 	guarded "ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -35,6 +36,7 @@ func (s *site) bucketReads(t *testing.T) {
 // TestExamples uses buckets and signed URLs through each proxy configuration that the documentation
 // recommends.
 func TestExamples(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	keys := guarded.New(t)
 	server := harness.Start(t, harness.Config{Args: append(keys.Flags(), "--trusted-proxies", "127.0.0.0/8")})

@@ -29,6 +29,7 @@ type site struct {
 
 // TestCaches runs each proof behind each cache.
 func TestCaches(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	flags, token := credentials(t)
 	servers := map[string]string{

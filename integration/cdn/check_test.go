@@ -9,11 +9,13 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // TestCheck runs `ursula check` through each published proxy. The command would not trust their
 // certificates, so a further hop begins TLS.
 func TestCheck(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	t.Parallel()
 	for _, example := range examples() {
 		t.Run(example.name, func(t *testing.T) {

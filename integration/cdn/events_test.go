@@ -11,12 +11,14 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestProxiesPassCompressedEventsAtOnce appends each message only after the reader has the one
 // before. A proxy that held one back would keep the test waiting.
 func TestProxiesPassCompressedEventsAtOnce(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--compress-sse"}})
 	for _, proxy := range examples() {

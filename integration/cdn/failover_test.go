@@ -23,6 +23,7 @@ import (
 // unready, die and restart. With -v, it prints the failover times that infra/proxies/README.md
 // states.
 func TestFailover(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	_, healthPort, _ := net.SplitHostPort(harness.Address(t, "0.0.0.0")) // reserved on every host
 	host := func(node int) string { return fmt.Sprint("127.0.0.", 10+node) }

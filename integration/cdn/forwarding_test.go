@@ -17,6 +17,7 @@ import (
 // TestForwarding checks each proxy of the manual against the table "What a proxy must do" of
 // docs/operate/proxies.md.
 func TestForwarding(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	t.Parallel()
 	behindTLS := example{"nginx and varnish", func(t testing.TB, listen string, servers ...front.Server) string {
 		cache := front.Varnish(t, harness.Address(t, "127.0.0.1"), servers...)
@@ -159,6 +160,7 @@ func streamsEvents(t *testing.T, proxy string) {
 
 // TestTheDurableProxyGetsItsBucket uses the reverse proxy of docs/use/applications.md.
 func TestTheDurableProxyGetsItsBucket(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	keys := guarded.New(t)
 	server := harness.Start(t, harness.Config{Args: keys.Flags()}).URL()

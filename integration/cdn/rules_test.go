@@ -12,6 +12,7 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -27,6 +28,7 @@ func builtInRoots() []string { return []string{wire.Root, "/v1/streams/", "/v1/b
 // TestRules puts the manual's deny-list and allow-list in front of a server that asks for no
 // credential. Both must hide "internal" and leave "public" usable.
 func TestRules(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	t.Parallel()
 	for list, rules := range map[string]front.Rules{"deny": front.DenyList(), "allow": front.AllowList()} {
 		for _, example := range []example{{"nginx", rules.Nginx}, {"haproxy", rules.HAProxy}} {

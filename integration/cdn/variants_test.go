@@ -7,12 +7,14 @@ import (
 
 	"ursula/integration/front"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestEachOriginGetsItsOwnVariant reads a cacheable page that varies by several headers. nginx 1.22
 // obeys only the last line of Vary.
 func TestEachOriginGetsItsOwnVariant(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	origins := []string{"https://a.example", "https://b.example"}
 	server := harness.Start(t, harness.Config{Args: []string{"--cors-origin", strings.Join(origins, ",")}})

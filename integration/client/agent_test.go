@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/vitest"
 )
 
 // TestAgentExample takes the backend of docs/examples/agent through deploys, crashes, stops and
 // retries.
 func TestAgentExample(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	const tests = 22
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})

@@ -13,6 +13,7 @@ import (
 
 // TestChatExample runs docs/examples/chat in Chromium, and kills its server and its backend.
 func TestChatExample(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	const tests = 11
 	harness.ParallelBrowser(t)
 	_, port, _ := net.SplitHostPort(harness.Address(t, "127.0.0.1"))
@@ -36,6 +37,7 @@ func TestChatReplayCPU(t *testing.T) {
 // TestChatPageOfRelease runs the transport of release 0.8, the last one without chatHandler,
 // against that handler.
 func TestChatPageOfRelease(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	c := credentials.New(t)
 	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)

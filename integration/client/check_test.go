@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // runCheck runs `ursula check`. The tests of core/client/check have the faulty fronts and the
@@ -28,6 +29,7 @@ func passCheck(t *testing.T, env []string, args ...string) {
 }
 
 func TestCheckOfReleases(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	for _, release := range harness.ReleasesFrom(5) {
 		passCheck(t, nil, harness.Start(t, harness.Config{Binary: harness.Release(t, release.Commit)}).URL())

@@ -58,6 +58,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 // TestStandalone runs the basic suites on one node, and the one that simulates many page loads.
 func TestStandalone(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	harness.Parallel(t)
 	server := deployment.Standalone(t, flags()...)
 	run(t, server, nil, server.URL(), testtier.Scale([]string{"basics", "live", "loads"}, append(nodeSuites(), "loads")))
@@ -74,6 +75,7 @@ func TestCluster(t *testing.T) {
 // TestEdges runs everything against two edges behind HAProxy, by HTTPS and with a token. A long run
 // adds a single edge.
 func TestEdges(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	t.Parallel()
 	for _, edges := range testtier.Scale([]int{2}, []int{1, 2}) {
 		t.Run(fmt.Sprint(edges), func(t *testing.T) {
@@ -109,6 +111,7 @@ func nodeSuites() []string {
 //
 // The subtests take turns, because vitest's browser mode has a fixed port and one cache.
 func TestBrowser(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	harness.ParallelBrowser(t)
 	t.Run("direct", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
@@ -191,6 +194,7 @@ func controlOf(server *deployment.Deployment, proxy *flaky.Proxy, c *credentials
 
 // TestExamples runs those of docs/examples.
 func TestExamples(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	harness.ParallelBrowser(t)
 	// run.sh ignores settings in its environment. By default, an SSE response would last about as
 	// long as the inbox's URL, and so might not be able to reconnect.

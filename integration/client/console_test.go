@@ -5,11 +5,13 @@ import (
 
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/vitest"
 )
 
 // TestConsole uses the console of both ports in Chromium, as somebody with a token.
 func TestConsole(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	harness.ParallelBrowser(t)
 	path, c := chromium(t), credentials.New(t)
 	server := harness.Start(t, harness.Config{Args: c.Flags()})

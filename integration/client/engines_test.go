@@ -15,6 +15,7 @@ import (
 // TestEngines runs the SDK's suites for browsers, and the main cases of the editor and the console,
 // in each engine. It speaks HTTP/1.1 with the server, and HTTP/2 with HAProxy in front of it.
 func TestEngines(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	harness.ParallelBrowser(t)
 	for _, program := range []string{"firefox-esr", "WebKitWebDriver", "Xvfb"} {
 		if _, err := exec.LookPath(program); err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"ursula/integration/lib/deployment"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 	"ursula/integration/manual"
 )
@@ -122,6 +123,7 @@ func TestPythonPackageSubjects(t *testing.T) {
 // TestPythonSessionGuide runs the guide's backend, as it stands in the page, and the example's
 // audit against a cluster.
 func TestPythonSessionGuide(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	harness.Parallel(t)
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(harness.Path(t, "docs", "examples", "session"))); err != nil {

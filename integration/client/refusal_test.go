@@ -15,6 +15,7 @@ import (
 // TestEarlyRefusalsBehindNginx sends bodies that the server refuses before it has read
 // them. As nginx comes, it speaks HTTP/1.0 with the server and sends all of a body.
 func TestEarlyRefusalsBehindNginx(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--max-body", "1MiB"}})
 	direct := wire.New(server.URL())

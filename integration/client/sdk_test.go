@@ -33,14 +33,24 @@ func TestSDKBasics(t *testing.T) {
 
 func basicSuites() []string { return []string{"appends", "client", "providers", "sign", "state"} }
 
-// TestSDK does the same with the other suites that need no browser.
+// TestChatHandler runs the main suite of chats.
+func TestChatHandler(t *testing.T) {
+	harness.ParallelBusy(t)
+	runOnOneNode(t, installPacked(t, ""), "", []string{chatSuite})
+}
+
+const chatSuite = "handler"
+
+// TestSDK runs the other suites that need no browser.
 func TestSDK(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")
 	files, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
+	elsewhere := slices.Concat(basicSuites(), browserSuites(), []string{chatSuite})
 	var suites []string
 	for _, file := range files {
-		if suite := strings.TrimSuffix(filepath.Base(file), ".test.js"); !slices.Contains(append(basicSuites(), browserSuites()...), suite) {
+		if suite := strings.TrimSuffix(filepath.Base(file), ".test.js"); !slices.Contains(elsewhere, suite) {
 			suites = append(suites, suite)
 		}
 	}
@@ -49,6 +59,7 @@ func TestSDK(t *testing.T) {
 
 // TestSDKInChromium runs the suites that need a browser.
 func TestSDKInChromium(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	harness.ParallelBrowser(t)
 	runSDK(t, installPacked(t, ""), browserSuites(), chromiumVar+"="+chromium(t))
 }
@@ -101,6 +112,7 @@ func modelHistories(usual string) string {
 
 // TestSDKWithTheLowestPeers installs the lowest versions of Yjs and Loro that the package accepts.
 func TestSDKWithTheLowestPeers(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	harness.ParallelBusy(t)
 	project := installPacked(t, "-lowest")
 	for name, accepted := range readManifest(t, harness.Path(t, "edge", "sdk")).PeerDependencies {
@@ -115,6 +127,7 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 // TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,
 // where no test may skip itself.
 func TestSDKWithReleases(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
 	project, all := installPacked(t, ""), []string{"model", "presence", "providers", "appends", "proxies", "stored"}
 	t.Run("0.3", func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"ursula/integration/lib/credentials"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // subscriberPolicy also grants the subscriptions of buckets, which the shared credentials lack.
@@ -32,17 +33,24 @@ bucket-subscriptions = ["*"]
 func TestSDKSubscriptions(t *testing.T) {
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")
-	t.Run("worker", func(t *testing.T) { runSubscribers(t, project, "", "worker.js") })
+	t.Run("worker", func(t *testing.T) {
+		testtier.In(t, testtier.Clients)
+		runSubscribers(t, project, "", "worker.js")
+	})
 	t.Run("manual of workers", func(t *testing.T) { runSubscribers(t, project, "", "worker-manual.js") })
 	t.Run("shared cases of workers", func(t *testing.T) {
 		driver := exec.CommandContext(t.Context(), "node", "worker-driver.js")
 		driver.Dir = project
 		runWorkerCases(t, driver)
 	})
-	t.Run("worker model", func(t *testing.T) { runSubscribers(t, project, "", "worker-model.js", modelSeeds(t, 0, 8, 80)) })
+	t.Run("worker model", func(t *testing.T) {
+		testtier.In(t, testtier.Clients)
+		runSubscribers(t, project, "", "worker-model.js", modelSeeds(t, 0, 8, 80))
+	})
 	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "", "webhook.js") })
 	// Release 0.4 neither repeats a wake nor reports skipped data.
 	t.Run("worker with 0.4", func(t *testing.T) {
+		testtier.In(t, testtier.Releases)
 		runSubscribers(t, project, harness.Release(t, harness.FourthRelease), "worker.js", "URSULA_TEST_FOURTH_RELEASE=1")
 	})
 }

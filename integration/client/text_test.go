@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/vitest"
 )
 
 // TestTextExample runs the editor of docs/examples/text in Chromium.
 func TestTextExample(t *testing.T) {
+	testtier.In(t, testtier.Browsers)
 	const tests = 14
 	harness.ParallelBrowser(t)
 	_, port, _ := net.SplitHostPort(harness.Address(t, "127.0.0.1"))

@@ -10,12 +10,14 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/rebuild"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestApplicationSettingsAfterAnUpgrade turns on message_offsets and yjs for what release 0.3 has
 // written. It reads from nodes, from an edge, from the object store alone, and after a restore.
 func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	const log, doc, bare, text = "/apps/log", "/apps/doc", "/apps/bare", "/apps/text"
 	c := Start(t, Config{

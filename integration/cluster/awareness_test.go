@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -145,6 +146,7 @@ func TestAwarenessSurvivesANode(t *testing.T) {
 // TestAwarenessDuringAnUpgrade upgrades the edge from 0.3 first, and then the nodes. Cursors pass
 // between the servers that know them.
 func TestAwarenessDuringAnUpgrade(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	c := Start(t, Config{Edges: 1, Args: []string{"--groups", "2"}, Binary: harness.Release(t, harness.ThirdRelease)})
 	edge := c.Edges()[0]

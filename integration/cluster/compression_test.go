@@ -13,6 +13,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -54,6 +55,7 @@ func decompressed(t *testing.T, file []byte) (plain []byte) {
 // TestAnEarlierEdgeReadsAnUpgradedCluster upgrades the members of release 0.2, then the edge, and
 // then turns compression on.
 func TestAnEarlierEdgeReadsAnUpgradedCluster(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	flags := []string{"--groups", "2", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 	settings := filepath.Join(t.TempDir(), "ursula.toml")

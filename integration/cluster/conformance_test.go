@@ -56,6 +56,7 @@ func TestConformanceThroughOneServer(t *testing.T) {
 // chance, as a load balancer does. The nodes know the balancer's URL, for that is where
 // webhooks call back.
 func TestConformanceThroughARandomNode(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	balancer := httptest.NewUnstartedServer(nil)
 	t.Cleanup(balancer.Close)
@@ -70,6 +71,7 @@ func TestConformanceThroughARandomNode(t *testing.T) {
 // groups, because its disk counts as full. The others leave and join, one after the other, and
 // their groups split.
 func TestConformanceWhileGroupsMoveAndSplit(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	const without = 7 // the member list is on five of the others, also while one is away
 	c := Start(t, Config{

@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestNoServerDropsTheProducerOfAPut upgrades a cluster of release 0.8, behind an edge of each
 // build. A server either refuses a PUT with a producer, or every replica records the producer.
 func TestNoServerDropsTheProducerOfAPut(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	release := harness.Release(t, harness.EighthRelease)
 	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags(), Binary: release})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -16,6 +17,7 @@ import (
 // third. The cluster keeps its feature version until all three run this build. Then no member can
 // go back.
 func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	t.Parallel()
 	for _, from := range harness.Outdated(harness.ReleasesFrom(1)) { // 0.1 has no rolling upgrade
 		// conditional is the status of an append with an unmet If-Match.

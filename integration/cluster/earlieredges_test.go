@@ -9,6 +9,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -16,6 +17,7 @@ import (
 // feature version does not wait for edges. Their reader of the manifest is also that of the Lambda
 // function.
 func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	type build struct{ bucket, program string }
 	releases := []build{{"/this", ""}}

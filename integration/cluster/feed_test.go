@@ -10,6 +10,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -17,6 +18,7 @@ import (
 // both builds. Subscriptions wake wherever they are driven, and readers at both edges see appends
 // and deletions.
 func TestChangesCrossBetweenTwoBuilds(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	const count = 6
 	c := Start(t, Config{

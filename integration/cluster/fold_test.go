@@ -15,6 +15,7 @@ import (
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/rebuild"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -77,6 +78,7 @@ func inSmallPages(t *testing.T, client wire.Patient, stream string) string {
 // TestFolds reads a compacted stream from nodes, from an edge, from an edge of release 0.3, from
 // the object store alone, and after a restore.
 func TestFolds(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	const name, fork, compacted, retained = "/rooms/a", "/rooms/fork", "Stream-Compacted-Offset", "Stream-Retained-Offset"
 	c := Start(t, Config{Edges: 2, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}})
@@ -159,6 +161,7 @@ func TestFolds(t *testing.T) {
 // TestFoldsAfterAnUpgrade compacts what release 0.3 has written. The setting is refused until all
 // members are upgraded.
 func TestFoldsAfterAnUpgrade(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	const name, settings = "/rooms/a", `{"compact_state":true,"keep_bytes":1000}`
 	c := Start(t, Config{Args: []string{"--groups", "2"}, Binary: harness.Release(t, harness.ThirdRelease)})

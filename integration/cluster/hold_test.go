@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestAnEarlyAppendIsHeldForALeaderOfRelease8 sends an append to an edge of this build, and then
 // its predecessor to a node. A stalled machine may outlast a hold, so the test repeats that.
 func TestAnEarlyAppendIsHeldForALeaderOfRelease8(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	release := harness.Release(t, harness.EighthRelease)
 	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags(), Binary: release})

@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // TestAClusterOfTheFirstReleaseIsMigrated kills a cluster of 0.1 whose members have snapshots at
 // different indexes, and of which one lags. Each migrates by itself. Then the cluster gets an edge.
 func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--shed-at", "0.02")
 	c := Start(t, Config{Args: args, Binary: harness.Release(t, harness.FirstRelease)})

@@ -10,6 +10,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 )
 
 var errNotYet = errors.New("it is not time yet")
@@ -19,9 +20,13 @@ var errNotYet = errors.New("it is not time yet")
 // first binary is that of a release. In 0.2 the store cannot change during an upgrade.
 func TestARollingUpgradeUnderLoad(t *testing.T) {
 	t.Parallel()
-	t.Run("0.3", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.ThirdRelease)) })
-	t.Run("0.4", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.FourthRelease)) })
-	t.Run("0.5", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.FifthRelease)) })
+	older := map[string]string{"0.3": harness.ThirdRelease, "0.4": harness.FourthRelease, "0.5": harness.FifthRelease}
+	for name, commit := range older {
+		t.Run(name, func(t *testing.T) {
+			testtier.In(t, testtier.Releases)
+			rollUnderLoad(t, harness.Release(t, commit))
+		})
+	}
 	t.Run("last release", func(t *testing.T) { rollUnderLoad(t, harness.Earlier(t)) })
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -98,6 +99,7 @@ func TestABucketIsAWholeServer(t *testing.T) {
 
 // TestRootsDuringAnUpgrade has a member of release 0.3, which computes other slots for deep paths.
 func TestRootsDuringAnUpgrade(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
 	c := Start(t, Config{Args: smallFlags(), Binary: harness.Release(t, harness.ThirdRelease), Edges: 1})
 	const config = `{"type":"pull-wake","pattern":"**","wake_stream":"wakes","lease_ttl_ms":600000}`

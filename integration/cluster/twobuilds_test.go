@@ -7,6 +7,7 @@ import (
 
 	"ursula/integration/lib/harness"
 	"ursula/integration/lib/s3server"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -15,6 +16,7 @@ import (
 // other's objects in one bucket; their replicas are equal to the byte, with subscriptions and a
 // fold.
 func TestMembersOfTwoBuilds(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
 	const count = 4
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--allow-loopback-webhooks")
@@ -53,6 +55,7 @@ func TestMembersOfTwoBuilds(t *testing.T) {
 // TestNodesOfTwoBuildsAnswerForEachOther is the same where each group is on three of five nodes, so
 // that most requests go from one build to the other.
 func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})
@@ -73,6 +76,7 @@ func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
 // TestNodesOfAnEarlierBuildDivideTheGroups upgrades five nodes under load, one after the other.
 // Afterwards each must have only its share of the groups.
 func TestNodesOfAnEarlierBuildDivideTheGroups(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})

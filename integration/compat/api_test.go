@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 )
 
 // language compares the APIs in two checkouts. It returns one line for each incompatible change.
@@ -42,6 +43,7 @@ func TestTheAPIsOfTheLastReleaseAreKept(t *testing.T) {
 }
 
 func TestIncompatibleChangesAreFound(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	t.Parallel()
 	for _, l := range languages() {
 		t.Run(l.name, func(t *testing.T) {

@@ -30,6 +30,7 @@ func lastTwoReleases() []harness.Released {
 }
 
 func TestReleases(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	for _, release := range lastTwoReleases()[testtier.Scale(1, 0):] {
 		t.Run(release.Name, func(t *testing.T) {
 			t.Parallel()

@@ -47,6 +47,7 @@ func TestSuite(t *testing.T) {
 // HTTPS, through a load balancer with short timeouts, with a token and a policy. The load
 // balancer speaks HTTP/2 with the server, which has a certificate, too.
 func TestSuiteBehindALoadBalancer(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.ParallelBusy(t)
 	c, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
 	path, _ := certificate.Write(t, t.TempDir())
@@ -59,6 +60,7 @@ func TestSuiteBehindALoadBalancer(t *testing.T) {
 
 // TestSuiteBehindACache runs the suite through Varnish, as docs/operate/cdn.md configures it.
 func TestSuiteBehindACache(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.ParallelBusy(t)
 	cache := harness.Address(t, "127.0.0.1")
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: append(ServeFlags(), "--public-url", "http://"+cache)})

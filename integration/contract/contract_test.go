@@ -38,6 +38,7 @@ func TestAnswers(t *testing.T) {
 
 // TestScenarios checks the rules under faults of connections, and with mistakes of applications.
 func TestScenarios(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	scenarios := readTable(t).Scenarios
 	forEachClient(t, func(t *testing.T, r *rig) {
 		for _, s := range scenarios {

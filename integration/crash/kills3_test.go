@@ -28,6 +28,7 @@ func s3Kills() int { return testtier.Scale(8, 20) }
 // answers get lost. In the end the server loses its disk. The bucket is whole, and gives everything
 // back.
 func TestKillUnderLoadWithS3(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)

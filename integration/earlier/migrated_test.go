@@ -10,6 +10,7 @@ import (
 
 	"ursula/integration/lib/archive"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -54,6 +55,7 @@ func TestTheFirstReleaseIsMigrated(t *testing.T) {
 
 // A release has migrated the directory, and written a node.json and snapshots of its own.
 func TestAMigrationByAReleaseOpens(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	t.Parallel()
 	for _, release := range harness.ReleasesFrom(2) { // 0.2 has no migration
 		t.Run(release.Name, func(t *testing.T) {

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
 // An outdated release does not know the feature version of this build. It must say so, and neither
 // call the data damaged nor go on without a part of it.
 func TestReleasesRefuseUpgradedData(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	t.Parallel()
 	for _, release := range harness.Outdated(harness.ReleasesFrom(5)) {
 		t.Run(release.Name, func(t *testing.T) { refuseUpgradedData(t, harness.Release(t, release.Commit)) })

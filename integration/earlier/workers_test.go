@@ -11,6 +11,7 @@ import (
 
 	"ursula/integration/cluster"
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -18,6 +19,7 @@ import (
 // after each step of an upgrade. The worker always asks for the worker extension, and gets it only
 // when no member of 0.5 is left.
 func TestJobsAreWorkedThroughARollingUpgrade(t *testing.T) {
+	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	c := cluster.Start(t, cluster.Config{Binary: harness.Release(t, harness.FifthRelease), Args: []string{"--groups", "2"}})
 	q := queue{writer: writer{t, wire.Over(c.Node(1).URL(), repeating{}), "jobs/"}}

@@ -14,6 +14,7 @@ const _ = testtier.Processes
 
 // TestProxiesSpeakHTTP2 wants what is behind them, by HTTP/2.
 func TestProxiesSpeakHTTP2(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	behind := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, r.Proto+" "+r.URL.Path)
 	}))

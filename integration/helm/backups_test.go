@@ -15,6 +15,7 @@ import (
 const backupsPage = "docs/operate/daily-backups.md"
 
 func TestTheScheduleOfBackupsReachesOnlyTheNodes(t *testing.T) {
+	testtier.In(t, testtier.Helm)
 	const values = "image=u,auth.insecure=true,edges.count=1,settings.cold=s3://b/p"
 	_, documented, _ := strings.Cut(manual.Read(t, backupsPage).Section("Back up every day")[1].Text, "--reuse-values")
 	for args, want := range map[string]string{
@@ -33,6 +34,7 @@ func TestTheScheduleOfBackupsReachesOnlyTheNodes(t *testing.T) {
 
 // integration/manual runs the command that the page shows first.
 func TestTheCronJobRunsTheCopyWithoutAShell(t *testing.T) {
+	testtier.In(t, testtier.Helm)
 	page := manual.Read(t, backupsPage)
 	job := page.Section("Copy in Kubernetes")[0].Text
 	args := regexp.MustCompile(`args: \[(.*)\]`).FindStringSubmatch(job)[1]

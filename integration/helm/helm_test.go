@@ -30,6 +30,7 @@ func render(t *testing.T, args ...string) (string, error) {
 }
 
 func TestBadValuesAreRefused(t *testing.T) {
+	testtier.In(t, testtier.Helm)
 	for values, want := range map[string]string{
 		"auth.insecure=true": "image is required",
 		"image=u":            "either auth.secret",
@@ -59,6 +60,7 @@ func TestBadValuesAreRefused(t *testing.T) {
 
 // integration/kubernetes runs these Jobs.
 func TestARecoveryTakesThePlaceOfTheNodes(t *testing.T) {
+	testtier.In(t, testtier.Helm)
 	const values = "image=u,auth.insecure=true,settings.cold=s3://b/p,nodes.settings.s3-region=r,settings.hot-bytes=1GiB,nodes.storage.name=new"
 	for recovery, want := range map[string]string{
 		"recovery.from=store,recovery.flags=--backup b": "restore --data=/var/lib/ursula/data --from=s3://b/p --node-id=prod-ursula-0 --no-next-step --s3-region=r --backup b",
@@ -83,6 +85,7 @@ func TestARecoveryTakesThePlaceOfTheNodes(t *testing.T) {
 
 // A role exits on a flag that it does not have.
 func TestSharedSettingsReachTheRolesThatHaveThem(t *testing.T) {
+	testtier.In(t, testtier.Helm)
 	flags := func(command string) (names []string) {
 		for _, match := range regexp.MustCompile(`(?m)^ +--([a-z0-9-]+)`).FindAllStringSubmatch(harness.Command(t, nil, command, "--help"), -1) {
 			names = append(names, match[1])
@@ -111,6 +114,7 @@ func TestSharedSettingsReachTheRolesThatHaveThem(t *testing.T) {
 // TestARunningReleaseIsChanged follows the steps of docs/operate/kubernetes*.md, starting from
 // release 0.3. Throughout, the kubelet fails the test if a node is stopped while another is down.
 func TestARunningReleaseIsChanged(t *testing.T) {
+	testtier.In(t, testtier.Helm)
 	harness.ParallelBusy(t)
 	r := installFirstChart(t)
 	r.requireService("prod-ursula-0")

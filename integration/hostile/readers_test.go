@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ursula/integration/lib/harness"
+	"ursula/integration/lib/testtier"
 	"ursula/integration/lib/wire"
 )
 
@@ -16,6 +17,7 @@ import (
 // disk, and takes none of it. The server holds a part of each answer, not all of it, and
 // others read as if nothing was.
 func TestReadersThatDoNotRead(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	const readers, allowed = 100, 400 * mib
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

@@ -45,6 +45,7 @@ func sum(servers []*harness.Server, metric string) (total float64) {
 }
 
 func TestAClusterSurvivesEveryLoad(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	for _, size := range sizes()[:testtier.Scale(1, 3)] {
 		for _, store := range []string{"S3", "disks"}[:testtier.Scale(1, 2)] {
 			t.Run(fmt.Sprint(size, "/", store), func(t *testing.T) {
@@ -134,6 +135,7 @@ func TestANodeTakesLargeBodiesAndRestarts(t *testing.T) {
 
 // A follower cannot refuse what the others commit, so they must stop for it, even while it is down.
 func TestLargeMembersKeepToTheBudgetOfASmallOne(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	program := limited(t, 256*mib)
 	c := cluster.Start(t, cluster.Config{S3: s3server.Start(t), Edges: 1, Args: []string{"--groups", "3"}})
@@ -166,6 +168,7 @@ func TestLargeMembersKeepToTheBudgetOfASmallOne(t *testing.T) {
 }
 
 func TestADirectoryOfALargerMachine(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	small, unflushed := limited(t, 256*mib), []string{"--groups", "2", "--hot-bytes", "1GiB"}
 	s := harness.Start(t, harness.Config{Args: unflushed, Env: []string{"URSULA_SEGMENT_BYTES=64MiB"}})
@@ -196,6 +199,7 @@ func TestADirectoryOfALargerMachine(t *testing.T) {
 // Each group's log has a time at which that group had most of the hot bytes. They do not fit
 // together.
 func TestGroupsThatPeakedOneAfterAnotherAreReplayedSo(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	small := limited(t, 256*mib)
 	s := harness.Start(t, harness.Config{Args: []string{"--groups", "24", "--hot-bytes", "160MiB"}, Env: []string{"URSULA_SEGMENT_BYTES=64MiB"}})
@@ -213,6 +217,7 @@ func TestGroupsThatPeakedOneAfterAnotherAreReplayedSo(t *testing.T) {
 }
 
 func TestUnfinishedHeadersDoNotKillAServer(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	s := harness.Start(t, harness.Config{Binary: limited(t, 256*mib)})
 	l := newLoad(t, s)

@@ -38,6 +38,7 @@ const (
 // limits, and leave their last response unread. The live heap may grow only by what the server has
 // counted, and the kernel ends a server whose peak is too high.
 func TestEveryOperationKeepsToTheBudgets(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	spec, err := openapi3.NewLoader().LoadFromFile(harness.Path(t, "docs", "openapi.yaml"))
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 // GOMEMLIMIT is the remedy for a limit that the server cannot see, so the servers must stay within
 // 256 MiB by themselves.
 func TestGOMEMLIMITHoldsWithTheLongestBodies(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	for _, nodes := range []int{1, 3}[:testtier.Scale(1, 2)] {
 		t.Run(fmt.Sprint(nodes, "nodes"), func(t *testing.T) {
 			harness.ParallelBusy(t)
@@ -41,6 +42,7 @@ func TestGOMEMLIMITHoldsWithTheLongestBodies(t *testing.T) {
 }
 
 func TestADirectoryThatExceedsItsShareOfATmpfs(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	program := limited(t, 512*mib)
 	dir, err := os.MkdirTemp("/dev/shm", "ursula-test-")
@@ -66,6 +68,7 @@ func TestADirectoryThatExceedsItsShareOfATmpfs(t *testing.T) {
 }
 
 func TestSubscriptionsOfALargerMachineGoOn(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	small := limited(t, 256*mib)
 	server := harness.Start(t, harness.Config{Binary: limited(t, 2048*mib), Args: []string{"--groups", "3"}})

@@ -54,6 +54,7 @@ type relay struct {
 }
 
 func TestRelays(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	for _, b := range backends() {
 		t.Run(b.name, func(t *testing.T) {
@@ -183,6 +184,7 @@ func (r *relay) passesCheck(t *testing.T) {
 }
 
 func TestPythonRequestsGetsEachEvent(t *testing.T) {
+	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	const program = `
 import requests, sys

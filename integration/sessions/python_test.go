@@ -20,6 +20,7 @@ import (
 
 // TestPythonStores runs all cases in one process, because importing the frameworks takes seconds.
 func TestPythonStores(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	harness.Parallel(t)
 	const secret = "a secret of the tests with 32 bytes or more"
 	key, tokens := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "tokens")

@@ -17,6 +17,7 @@ import (
 
 // TestTypeScriptStore runs the conformance suite of the Claude Agent SDK, and our own cases.
 func TestTypeScriptStore(t *testing.T) {
+	testtier.In(t, testtier.Clients)
 	harness.Parallel(t)
 	project, server := nodeProject(t, "."), harness.Start(t, harness.Config{})
 	fake := "URSULA_TEST_FAKE_CLAUDE=" + harness.Path(t, "integration", "sessions", "fake_claude.py")

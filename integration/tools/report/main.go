@@ -20,6 +20,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ursula/integration/lib/testtier"
 )
 
 func main() {
@@ -40,13 +42,14 @@ func main() {
 // expected reports whether tests skip with this message on a machine that can run everything.
 func expected(message string) bool {
 	return slices.ContainsFunc([]string{
+		testtier.OmittedReason,
 		"large and sequential",   // testtier.Large: they run in the build without -race
 		"needs -make",            // not checks: they write the archives of earlier releases
 		"no -history=FILE",       // not a check: it checks a history that a person names
 		"`make sim-replay` runs", // it needs the overlay
 		// This target takes most of an hour, and measures the simulation, not the product.
 		"`make sim-mutants` runs",
-		"runs in `make test-long`",  // too slow for the hour of .ci/run
+		"runs in `make test-long`",  // too slow for .ci/run
 		"needs a server newer than", // the SDK against release 0.3: they run against this build
 	}, func(start string) bool { return strings.HasPrefix(message, start) })
 }
