@@ -1,7 +1,7 @@
 # `make` prints the main targets, and `make targets` all of them. Each target installs what it needs.
 
-SHELL := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# The make of macOS ignores .SHELLFLAGS.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := help
 unexport CDPATH
 
@@ -9,6 +9,9 @@ unexport CDPATH
 # the path of the checkout, and debugging information, as a release is.
 export CGO_ENABLED := 0
 BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false
+ifeq ($(CI),true)
+BUILD_FLAGS += -count=1 # no verdict comes from Go's cache
+endif
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
 # The checkout's path may contain spaces, at which make and the shell would split it. So paths are relative, and a recipe
@@ -27,6 +30,9 @@ LINK_VERSION = -X ursula/cmd/ursula/release.version=$(VERSION)
 
 # Tests and compilers allocate much and keep little, so they collect garbage less often.
 GO := GOGC=400 go
+
+# suite prints its second argument, unless .ci/run has left out the suite in its first.
+suite = $(if $(filter $(1),$(URSULA_TEST_OMITTED)),,$(2))
 
 include infra/make/tools.mk
 include infra/make/dist.mk
@@ -90,26 +96,35 @@ test: export EPILOGUE := $(LEFT_OUT)
 test: ## run the basic tests, which need only Go and Node
 	@MAKE=$(MAKE) integration/tools/stages.sh build basic-modules -- test-unit-quick -- test-e2e-basic
 
+SERVER_RACE := $(if $(filter cmd/ursula/server,$(or $(URSULA_TEST_CHANGED),cmd/ursula/server)),test-server-race)
+
 # Tests on real processes have deadlines, and leave a third of the CPU time idle. Stages without deadlines use that time
 # at the lowest priority. They may get none for minutes, so nothing in them may have a limit in real time: no -timeout, no
 # download, and no tflint, which limits the start of its plugin.
 .PHONY: test-rest
 test-rest: ## install further tools, and run all tests that `make test` leaves out
-	@MAKE=$(MAKE) integration/tools/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules python-newest' -- \
-	    'test-unit-slow test-race' test-modules test-production 'test-monitoring test-recovery test-dist lint-others' -- \
-	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'
+	@MAKE=$(MAKE) integration/tools/stages.sh \
+	    'build s3-server lint-tools' 'terraform-tools $(call suite,helm,helm-tools) node-modules python-modules python-newest' -- \
+	    'test-unit-slow test-race' '$(call suite,terraform,test-modules)' '$(call suite,terraform,test-production)' \
+	    'test-monitoring test-recovery $(call suite,packages,test-dist) lint-others' -- \
+	    test-e2e-rest '$(SERVER_RACE) $(call suite,race,test-e2e-race)' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'
+
+.PHONY: test-all scope
+test-all: ## run what continuous integration runs, with nothing left out, and then move its base: before a release
+	@.ci/run --all
+scope: ## print which suites .ci/run would leave out, and why
+	@go run ./integration/tools/scope $(SCOPE_FLAGS)
+
+# This begins a command that explores: it draws a seed unless one is given, and prints it.
+NEW_SEED = export URSULA_TEST_SEED=$${URSULA_TEST_SEED:-$$(date +%s)}; echo "URSULA_TEST_SEED=$$URSULA_TEST_SEED";
 
 .PHONY: test-long
 test-long: ## all repetitions, deployments and architectures, the simulation's coverage, large tests under the race detector, and fuzzing: before a release
-	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/tools/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz site'
-
-STRESS_COUNT ?= 20
-STRESS_SECONDS ?= 600
+	@$(NEW_SEED) URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/tools/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz site'
 
 .PHONY: stress
 stress: build s3-server ## repeat the tests that are new or changed since STRESS_BASE under CPU load (CONTRIBUTING.md)
-	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(call absolute,$(BINARY)) \
-	    STRESS_COUNT=$(STRESS_COUNT) STRESS_SECONDS=$(STRESS_SECONDS) integration/tools/stress.sh
+	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(call absolute,$(BINARY)) integration/tools/stress.sh
 
 CHAOS_TIME ?= 20s
 CHAOS_SEEDS ?= 40
@@ -152,7 +167,7 @@ sim-mutants: ## put fixed bugs back, and report which of them the seeds from SIM
 
 .PHONY: chaos
 chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories of CHAOS_TIME each, or for CHAOS_FOR, on CHAOS_NODES
-	$(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
+	@$(NEW_SEED) $(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
 
 .PHONY: docs
 docs: integration/manual/api/node_modules/.package-lock.json $(SDK)/node_modules/.package-lock.json ## regenerate the manual's commands, settings, metrics, prices and API references
@@ -174,9 +189,11 @@ format: ## run gofmt, and rewrap the Go comments to 100 columns
 	$(GO_FILES) | xargs gofmt -w
 	$(GO_FILES) | xargs go run ./integration/tools/rewrap -w
 
-.PHONY: lint
-lint: ## check formatting, the width of comments, go vet and staticcheck
+.PHONY: lint lint-format
+lint: lint-format ## check formatting, the width of comments, go vet (also for macOS) and staticcheck
 	@integration/tools/lint.sh
+lint-format: ## check only formatting and the width of comments, in seconds
+	@integration/tools/lint-format.sh
 
 FUZZ ?= 1000x
 

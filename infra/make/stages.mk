@@ -6,7 +6,9 @@
 # race. It needs cgo, with which Pebble would use the C library of Zstandard unless it has the tag pebblegozstd.
 #
 # `make lint` runs go vet.
-RACE_FLAGS := -race -tags pebblegozstd
+# Large libraries in which tests spend little time are compiled without inlining, which takes a third less CPU time.
+RARELY_RUN := github.com/aws google.golang.org go.opentelemetry.io github.com/nats-io github.com/prometheus github.com/getsentry
+RACE_FLAGS := -race -tags pebblegozstd $(RARELY_RUN:%='-gcflags=%/...=-l -dwarf=false')
 RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -vet=off $(RACE_FLAGS) -short -timeout 30m
 UNIT := $(GO) test -vet=off -tags invariants -timeout 30m
 PROVE := URSULA_TEST_BINARY=$(call absolute,$(BINARY)) go test -vet=off -count=1
@@ -96,6 +98,8 @@ test-production: build s3-server terraform-tools
 test-kubernetes: build s3-server kubernetes-tools ## follow the manual on real kubelets, or only SCENARIO; needs root, Debian 12 and cgroup v1
 	URSULA_TEST_LONG=1 $(PROVE) -v -parallel 2 -timeout 30m -run 'TestOnKubelets/$(SCENARIO)' ./integration/kubernetes
 
-.PHONY: lint-others
-lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, actionlint, ruff, mypy, eslint and tsc on the files that are not in Go
+.PHONY: lint-others lint-others-format
+lint-others-format: $(PYTHON_LINT_DIR)/.installed
+	@PYTHONPATH=$(PYTHON_LINT_DIR) integration/tools/lint-others.sh --format
+lint-others: lint-others-format terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, actionlint, ruff, mypy, eslint and tsc on the files that are not in Go
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/tools/lint-others.sh

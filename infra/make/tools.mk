@@ -16,7 +16,7 @@ LONG_MODULES := integration/relays/long/node_modules integration/sessions/long/n
 TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server helm-tools node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio)
+e2e-tools: build s3-server $(call suite,helm,helm-tools) node-modules python-modules python-newest system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio)
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too
@@ -39,6 +39,8 @@ kubernetes-tools: helm-tools
 lint-tools:
 	@go list -deps -test -tags invariants tool ./... >/dev/null
 	@for module in infra/release infra/monitoring integration/compat/api; do go -C $$module list -deps -test ./... >/dev/null; done
+	@for module in . infra/release infra/monitoring integration/compat/api; do \
+	    GOOS=darwin GOARCH=arm64 go -C $$module list -deps -test -tags invariants ./... >/dev/null; done
 
 # `go tool` would ignore -trimpath, and compile every dependency again. Clients that the tests never make the server use are not optimized.
 UNUSED_CLIENTS := github.com/aws/aws-sdk-go-v2/service/iam github.com/Azure github.com/AzureAD github.com/hashicorp/vault-client-go github.com/segmentio

@@ -2,6 +2,7 @@
 # Runs shellcheck and tflint, which must be on the PATH, and ruff and mypy, which must be on the
 # PYTHONPATH, on the files that were added after the release 0.2. Older files are not held to these checks.
 # mypy also needs the packages that those files import on the PYTHONPATH. It also runs actionlint, eslint and tsc.
+# With --format, it checks only their formatting instead, which needs only ruff.
 set -euo pipefail
 CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -10,6 +11,11 @@ old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filt
 
 # added PATTERN prints the new files that match, committed or not.
 added() { comm -23 <(git ls-files --cached --others --exclude-standard -- "$1" | sort) <(sort <<<"$old"); }
+
+mapfile -t modules < <(added '*.py')
+if [[ ${1-} == --format ]]; then
+    exec python3 -m ruff format --quiet --no-cache --diff "${modules[@]}"
+fi
 
 status=0
 mapfile -t scripts < <(added '*.sh')
@@ -20,9 +26,7 @@ for source in "${sources[@]}"; do
     tflint --chdir "$(dirname "$source")" --filter "$(basename "$source")" || status=1
 done
 
-mapfile -t modules < <(added '*.py')
 python3 -m ruff check --quiet --no-cache "${modules[@]}" || status=1
-python3 -m ruff format --quiet --no-cache --diff "${modules[@]}" || status=1
 python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache "${modules[@]}" || status=1
 
 actionlint || status=1

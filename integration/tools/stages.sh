@@ -51,6 +51,7 @@ for lane in "$@"; do
         continue
     fi
     read -ra targets <<<"$lane"
+    if ((${#targets[@]} == 0)); then continue; fi
     priority=(env)
     if [[ ${targets[0]} == idle: ]]; then
         targets=("${targets[@]:1}")

@@ -13,6 +13,8 @@
 //	race-synctest  the unit tests of packages that use virtual time
 //	processes      all tests on real processes
 //	basic, rest    those of `make test`, and the others
+//
+// If testtier.ChangedVar is set, the two tiers of the race detector have only those packages.
 package main
 
 import (
@@ -21,6 +23,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"ursula/integration/lib/testtier"
 )
@@ -44,6 +47,11 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	changed := strings.Fields(os.Getenv(testtier.ChangedVar))
+	isNarrowed := len(changed) > 0 && strings.HasPrefix(args[0], "race")
+	if isNarrowed {
+		tier = tier.within(changed)
+	}
 	if len(args) == 1 {
 		for _, p := range packages {
 			for _, test := range tier(p).tests(p) {
@@ -53,6 +61,9 @@ func run(args []string) error {
 		return nil
 	}
 	runs, err := plan(tier, packages)
+	if isNarrowed && errors.Is(err, errNoTests) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

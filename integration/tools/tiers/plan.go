@@ -25,6 +25,16 @@ func (c choice) tests(p *testPackage) (names []string) {
 
 type tier func(*testPackage) choice
 
+// within returns the part of a tier that is in some folders.
+func (t tier) within(dirs []string) tier {
+	return func(p *testPackage) choice {
+		if !slices.Contains(dirs, p.dir) {
+			return choice{}
+		}
+		return t(p)
+	}
+}
+
 func tiers(long bool) map[string]tier {
 	race := func(p *testPackage, matches bool) choice {
 		in := matches && p.isUnit() && !p.declares("NoRace") && (long || !p.declares("RaceSkipsAll"))
@@ -43,6 +53,8 @@ func tiers(long bool) map[string]tier {
 		"rest":      func(p *testPackage) choice { return choice{plain: p.declares("Processes")} },
 	}
 }
+
+var errNoTests = errors.New("the tier has no tests")
 
 // plan returns the arguments of each go test that a tier needs: one for the packages of which it
 // has the plain tests, and one for those of which it has only the marked tests.
@@ -64,7 +76,7 @@ func plan(tier tier, packages []*testPackage) (runs [][]string, err error) {
 		}
 	}
 	if len(runs) == 0 {
-		return nil, errors.New("the tier has no tests")
+		return nil, errNoTests
 	}
 	return runs, err
 }
