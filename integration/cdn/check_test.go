@@ -15,7 +15,7 @@ import (
 // TestCheck runs `ursula check` through each published proxy. The command would not trust their
 // certificates, so a further hop begins TLS.
 func TestCheck(t *testing.T) {
-	testtier.In(t, testtier.Proxies)
+	testtier.In(t, testtier.Proxies, testtier.Clients)
 	t.Parallel()
 	for _, example := range examples() {
 		t.Run(example.name, func(t *testing.T) {

@@ -54,7 +54,7 @@ type relay struct {
 }
 
 func TestRelays(t *testing.T) {
-	testtier.In(t, testtier.Proxies)
+	testtier.In(t, testtier.Proxies, testtier.Clients)
 	harness.Parallel(t)
 	for _, b := range backends() {
 		t.Run(b.name, func(t *testing.T) {

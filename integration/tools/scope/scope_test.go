@@ -38,6 +38,10 @@ func TestWhichSuitesAChangeRuns(t *testing.T) {
 		"infra/helm/ursula/values.yaml":     "helm packages",
 		"control/console/assets/console.js": "browsers",
 		"docs/operate/relays.md":            "proxies",
+		"infra/proxies/haproxy.cfg":         "browsers proxies clients",
+		"cmd/ursula/streamcmd/check.go":     "releases clients",
+		"cmd/ursula-lambda/main.go":         "terraform packages",
+		"core/httpapi/memory.go":            "load",
 		"cmd/ursula/config/keys.go":         allButRace,
 		"docs/openapi.yaml":                 allButRace,
 		"docs/internals/formats/README.md":  allButRace,
@@ -58,7 +62,7 @@ func TestInDoubtNothingIsLeftOut(t *testing.T) {
 	inputs := realTable(t)
 	for _, file := range []string{
 		"Makefile", "infra/make/stages.mk", "go.mod", "go.sum", ".ci/run", inputsFile,
-		"integration/tools/stages.sh", "infra/new/file.go", "corefile",
+		"integration/tools/stages.sh", "infra/new/file.go", "corefile", "integration/client/requirements.txt",
 	} {
 		chosen := choose(inputs, changes{files: []string{"core/stream/append.go", file}})
 		if len(chosen.environment()) > 0 || !strings.Contains(chosen.summary(), file) {
