@@ -58,7 +58,8 @@ func (s suite) mustPass(t *testing.T, r run) {
 	}
 }
 
-// execute returns the verbose output of tests. They run at their usual size, also in a long run.
+// execute returns the verbose output of tests. They run at their usual size, also in a long run,
+// and also if this run leaves out their suites.
 func (s suite) execute(t *testing.T, r run) (string, error) {
 	// The caller holds a CPU slot, and the release's harness would wait for another if it found the
 	// same lock files. The name of t.TempDir is too long for the browsers' sockets.
@@ -69,7 +70,8 @@ func (s suite) execute(t *testing.T, r run) (string, error) {
 	cmd := exec.CommandContext(t.Context(), s.program, "-test.v", "-test.run", exactly(r.tests), "-test.skip", exactly(r.skipped),
 		"-test.timeout", cmp.Or(r.timeout, defaultTimeout).String())
 	cmd.Dir, cmd.WaitDelay = s.dir, 10*time.Second
-	cmd.Env = append(cmd.Environ(), "TMPDIR="+temp, testtier.LongVar+"=", harness.BinaryVar+"="+serverWith(t, r.setting))
+	cmd.Env = append(cmd.Environ(), "TMPDIR="+temp, testtier.LongVar+"=", testtier.OmittedVar+"=",
+		harness.BinaryVar+"="+serverWith(t, r.setting))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	output, err := cmd.CombinedOutput()
 	if state := cmd.ProcessState; state != nil {
