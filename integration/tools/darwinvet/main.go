@@ -31,7 +31,7 @@ func main() {
 
 func run(modules []string) (err error) {
 	if len(modules) == 0 {
-		return errors.New("usage: darwinvet DIR...")
+		return errors.New("usage: darwinvet DIR [DIR...]")
 	}
 	for _, dir := range modules {
 		err = errors.Join(err, vetModule(dir))
