@@ -25,6 +25,7 @@ import (
 // by HTTPS and with a token, through a load balancer, to two edges with certificates in front of
 // three nodes.
 func TestConformanceThroughEdges(t *testing.T) {
+	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
 	access, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
 	common := append(access.Flags(), "--public-url", "https://"+balancer, "--trusted-proxies", "127.0.0.1", "--sse-heartbeat", "2s")

@@ -202,9 +202,13 @@ func buildCommit(root, commit, path string) error {
 	if err := extract(root, commit, source); err != nil {
 		return err
 	}
-	// Without inlining, and with fewer collections, the compiler takes a third less CPU time. The
-	// dependencies keep their flags, because most of them are in the build cache.
-	build := []string{"GOGC=400", "go", "build", "-trimpath", "-buildvcs=false", "-gcflags=ursula/...=-l -dwarf=false", "-ldflags=-s -w"}
+	build := []string{"GOGC=400", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w"}
+	if commit != LastRelease {
+		// Without inlining, the compiler takes a third less CPU time. The dependencies keep their
+		// flags, because most are in the build cache. So does the last release, whose packages the
+		// comparison of APIs compiles too.
+		build = append(build, "-gcflags=ursula/...=-l -dwarf=false")
+	}
 	if err := runIn(source, "env", append(build, "-o", built, "./cmd/ursula")...); err != nil {
 		return err
 	}
