@@ -28,6 +28,10 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
+// nothingToTest is the event with which go test -json ends a package without tests. The command
+// report reads the output of a tier, and fails if that has no verdict at all.
+const nothingToTest = `{"Action":"skip","Package":"none"}`
+
 func main() {
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "tiers:", err)
@@ -62,6 +66,7 @@ func run(args []string) error {
 	}
 	runs, err := plan(tier, packages)
 	if isNarrowed && errors.Is(err, errNoTests) {
+		fmt.Printf("no changed package has tests in the tier %s\n%s\n", args[0], nothingToTest)
 		return nil
 	}
 	if err != nil {
