@@ -5,8 +5,8 @@ import { hasCode, hasStatus, isTemporary, UnknownOutcomeError } from "./errors.j
 import { Scope, sleep, timeoutError } from "./wait.js";
 
 /**
- * Identifies an append, so that the server stores it once however often it is sent. In each `epoch`, `seq` starts at 0 and has no
- * gaps. Derive `seq` from your program's durable state.
+ * Identifies an append, so that the server stores it once however often it is sent. In each `epoch`, `seq` starts at 0
+ * and has no gaps. Derive `seq` from your program's durable state.
  */
 export interface Producer {
   id: string;
@@ -14,8 +14,12 @@ export interface Producer {
   seq: number;
 }
 
-/** Returns a random producer id. The server counts ids with this prefix apart from others, and may forget them after two minutes. */
-export const temporaryProducerId = (prefix = ""): string => `__ds-tmp-${prefix}${toBase64Url(crypto.getRandomValues(new Uint8Array(12)))}`;
+/**
+ * Returns a random producer id. The server counts ids with this prefix apart from others, and may forget them after two
+ * minutes.
+ */
+export const temporaryProducerId = (prefix = ""): string =>
+  `__ds-tmp-${prefix}${toBase64Url(crypto.getRandomValues(new Uint8Array(12)))}`;
 
 /** No retry is planned for later than this after the first attempt. */
 const retryForMs = 60_000;
@@ -29,19 +33,38 @@ const rememberedForMs = 110_000;
 /** Producers that wait for another append are dropped beyond this number, and after `retryForMs`. */
 const maxIdle = 1000;
 
-/** Sends one attempt at a write, with a producer for each of its streams or with none. It throws unless the server has acknowledged it. */
-export type Attempt<T> = (producers: readonly Producer[], signal: AbortSignal | null | undefined, delivery: Delivery) => Promise<T>;
+/**
+ * Sends one attempt at a write, with a producer for each of its streams or with none. It throws unless the server has
+ * acknowledged it.
+ */
+export type Attempt<T> = (
+  producers: readonly Producer[],
+  signal: AbortSignal | null | undefined,
+  delivery: Delivery,
+) => Promise<T>;
 
 /**
- * Reports whether a refusal shows that no earlier attempt with the same producer was stored. The server recognizes a duplicate
- * before it checks conditions, unless it has forgotten the producer. Other refusals say nothing about earlier attempts.
+ * Reports whether a refusal shows that no earlier attempt with the same producer was stored. The server recognizes a
+ * duplicate before it checks conditions, unless it has forgotten the producer. Other refusals say nothing about earlier
+ * attempts.
  */
 function settles(error: unknown): boolean {
-  return hasStatus(error, 409, 412) && !["", "identity-mismatch"].includes(error.code) && error.headers.get("Producer-Expected-Seq") !== "0";
+  return (
+    hasStatus(error, 409, 412) &&
+    !["", "identity-mismatch"].includes(error.code) &&
+    error.headers.get("Producer-Expected-Seq") !== "0"
+  );
 }
 
-/** Sends a write whose producers are all the caller's. The server remembers those, so the retries have no time limit. */
-export async function writeWithOwnProducers<T>(connection: Connection, url: string | URL, attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
+/**
+ * Sends a write whose producers are all the caller's. The server remembers those, so the retries have no time limit.
+ */
+export async function writeWithOwnProducers<T>(
+  connection: Connection,
+  url: string | URL,
+  attempt: Attempt<T>,
+  signal?: AbortSignal | null,
+): Promise<T> {
   const write: Delivery = { possible: false }; // of any attempt
   try {
     return await connection.retry(url, signal, () => {
@@ -55,26 +78,43 @@ export async function writeWithOwnProducers<T>(connection: Connection, url: stri
 }
 
 /**
- * Stores writes exactly once. A producer serves one write at a time, so concurrent writes do not depend on each other. It
- * serves another only if it is certain which number is next, because the server drops different data under a used number.
+ * Stores writes exactly once. A producer serves one write at a time, so concurrent writes do not depend on each other.
+ * It serves another only if it is certain which number is next, because the server drops different data under a used
+ * number.
  */
 export class Appender {
   #idle: { url: string; producer: Producer; since: number }[] = [];
 
-  /** `urls` names the stream of each append that needs a producer. With none, the request to `to` must be harmless to repeat. */
-  async write<T>(connection: Connection, to: string | URL, urls: readonly string[], attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
+  /**
+   * `urls` names the stream of each append that needs a producer. With none, the request to `to` must be harmless to
+   * repeat.
+   */
+  async write<T>(
+    connection: Connection,
+    to: string | URL,
+    urls: readonly string[],
+    attempt: Attempt<T>,
+    signal?: AbortSignal | null,
+  ): Promise<T> {
     const { backoff } = connection;
     const [began, outage] = [now(), connection.outage(to)];
     let producers = urls.map((url) => this.#take(url));
     let repeatable = true;
     let uncertain = false; // an earlier attempt may have been stored
     let error: unknown;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const [scope, delivery] = [new Scope(signal), { possible: false, unrepeatable: !repeatable }];
-      const timer = uncertain ? new Timer(began + rememberedForMs - now(), () => { scope.abort(timeoutError("the retry", error)); }) : undefined;
+      const timer = uncertain
+        ? new Timer(began + rememberedForMs - now(), () => {
+            scope.abort(timeoutError("the retry", error));
+          })
+        : undefined;
       try {
         const result = await attempt(producers, scope.signal, delivery);
-        this.#release(urls, producers.map((p) => ({ ...p, seq: p.seq + 1 })));
+        this.#release(
+          urls,
+          producers.map((p) => ({ ...p, seq: p.seq + 1 })),
+        );
         return result;
       } catch (thrown) {
         error = thrown;
@@ -98,13 +138,18 @@ export class Appender {
       } else {
         outage.failed(error);
         const pause = pauseAfter(failures, backoff, error);
-        const again = (repeatable || !uncertain) && failures++ < (backoff.maxRetries ?? Infinity) && now() + pause - began < retryForMs;
+        const again =
+          (repeatable || !uncertain) &&
+          failures++ < (backoff.maxRetries ?? Infinity) &&
+          now() + pause - began < retryForMs;
         if (again) {
           outage.retrying(error);
           await sleep(pause, signal);
         }
         signal?.throwIfAborted();
-        if (!again || (uncertain && now() - began >= lateRetryMs)) throw uncertain ? new UnknownOutcomeError(error) : error; // the device may have slept
+        // The device may have slept.
+        if (!again || (uncertain && now() - began >= lateRetryMs))
+          throw uncertain ? new UnknownOutcomeError(error) : error;
       }
     }
   }

@@ -1,5 +1,5 @@
-// Downloads a bootstrap as a gzip file, with JSON messages as lines. A relay may drop the query or change headers, and a server
-// may decline, so only the body tells what has arrived.
+// Downloads a bootstrap as a gzip file, with JSON messages as lines. A relay may drop the query or change headers, and
+// a server may decline, so only the body tells what has arrived.
 import { type Bytes, concat, decodeText, hasAt } from "./bytes.js";
 import { type Connection, type Cut, header } from "./connection.js";
 import { hasStatus, isAnswer, isTemporary } from "./errors.js";
@@ -21,8 +21,8 @@ interface Content {
 }
 
 /**
- * A gzip file may inflate to `freeBytes`, or to `maxRatio` times its size. Beyond both it may be a decompression bomb, and the
- * server has to send those bytes uncompressed.
+ * A gzip file may inflate to `freeBytes`, or to `maxRatio` times its size. Beyond both it may be a decompression bomb,
+ * and the server has to send those bytes uncompressed.
  */
 const [freeBytes, maxRatio] = [128 << 20, 100];
 
@@ -43,7 +43,7 @@ async function inflate(file: Bytes): Promise<Bytes> {
   });
   const reader = source.pipeThrough<Uint8Array>(new DecompressionStream("gzip")).getReader();
   const chunks: Uint8Array[] = [];
-  for (let size = 0; size <= Math.max(freeBytes, maxRatio * file.length); ) {
+  for (let size = 0; size <= Math.max(freeBytes, maxRatio * file.length);) {
     const { done, value } = await reader.read();
     if (done) return concat(chunks);
     chunks.push(value);
@@ -55,10 +55,11 @@ async function inflate(file: Bytes): Promise<Bytes> {
 
 /** Adds the message on each line. It parses a slice at a time, because a string's length is limited. */
 function addLines(messages: unknown[], lines: Bytes): void {
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const end = lines.indexOf(lineFeed, Math.min(at + sliceBytes, lines.length - 1));
     if (end < 0) throw new Error("a bootstrap is incomplete");
-    for (const message of JSON.parse(`[${decodeText(lines.subarray(at, end)).replaceAll("\n", ",")}]`) as unknown[]) messages.push(message);
+    for (const message of JSON.parse(`[${decodeText(lines.subarray(at, end)).replaceAll("\n", ",")}]`) as unknown[])
+      messages.push(message);
     at = end + 1;
   }
 }
@@ -77,13 +78,26 @@ async function contentOf(response: Response): Promise<Content> {
   return content;
 }
 
-/** Reports whether a relay may have refused a parameter that the SDK of release 0.7 did not send. Its own errors have no code. */
-const mayRefuseNewParameter = (error: unknown): boolean => isAnswer(error) && error.code === "" && error.status !== 401 && !isTemporary(error);
+/**
+ * Reports whether a relay may have refused a parameter that the SDK of release 0.7 did not send. Its own errors have no
+ * code.
+ */
+const mayRefuseNewParameter = (error: unknown): boolean =>
+  isAnswer(error) && error.code === "" && error.status !== 401 && !isTemporary(error);
 
 /** Reads the snapshot at an offset by its own route. */
-export async function fetchSnapshot(stream: Place, offset: string, request: (url: URL) => Promise<Response>): Promise<Snapshot & { data: Bytes }> {
+export async function fetchSnapshot(
+  stream: Place,
+  offset: string,
+  request: (url: URL) => Promise<Response>,
+): Promise<Snapshot & { data: Bytes }> {
   const response = await request(extensionUrl(stream, "snapshot", offset));
-  return { contentType: header(response, "Content-Type"), data: new Uint8Array(await response.arrayBuffer()), offset, digest: header(response, "Stream-Snapshot-Digest") };
+  return {
+    contentType: header(response, "Content-Type"),
+    data: new Uint8Array(await response.arrayBuffer()),
+    offset,
+    digest: header(response, "Stream-Snapshot-Digest"),
+  };
 }
 
 /** The bytes of a cut bootstrap after its last whole part include at most so many of delimiters and headers. */
@@ -98,23 +112,32 @@ function appendsOf(body: Bytes): { appends: Bytes[]; begun: number } {
     // The body ends inside a part.
   }
   const last = parts.at(-1);
-  return { appends: parts.slice(1), begun: last ? Math.max(body.length - last.byteOffset - last.length - framingBytes, 0) : 0 };
+  return {
+    appends: parts.slice(1),
+    begun: last ? Math.max(body.length - last.byteOffset - last.length - framingBytes, 0) : 0,
+  };
 }
 
 /**
- * Reads pages as `Download.pages` does, and returns them with the appends that they consist of. Only a bootstrap shows where appends end,
- * and only a page has an offset to go on from. So each section is downloaded in both forms.
+ * Reads pages as `Download.pages` does, and returns them with the appends that they consist of. Only a bootstrap shows
+ * where appends end, and only a page has an offset to go on from. So each section is downloaded in both forms.
  */
-async function pagesWithAppends(download: Download, stream: Place, from: string, to: string): Promise<[Page[], Bytes[]]> {
+async function pagesWithAppends(
+  download: Download,
+  stream: Place,
+  from: string,
+  to: string,
+): Promise<[Page[], Bytes[]]> {
   const [pages, ends, size]: [Page[], number[], number] = [[], [], distance(from, to)];
   let dividesAppends = true;
   const salvage = ({ chunks }: Cut): ReturnType<typeof appendsOf> | undefined => {
     const found = appendsOf(concat(chunks));
     return found.appends.length > 0 || (dividesAppends && found.begun > 0) ? found : undefined;
   };
-  for (let after = from, done = 0; done < size; ) {
+  for (let after = from, done = 0; done < size;) {
     const arrived = await download.request(() => withQuery(extensionUrl(stream, "bootstrap").href, { after }), salvage);
-    const { appends, begun } = arrived instanceof Response ? appendsOf(new Uint8Array(await arrived.arrayBuffer())) : arrived;
+    const { appends, begun } =
+      arrived instanceof Response ? appendsOf(new Uint8Array(await arrived.arrayBuffer())) : arrived;
     const wanted = appends.length > 0 ? concat(appends).subarray(0, size - done) : undefined;
     const length = wanted?.length ?? Math.min(begun, size - done);
     const section = await download.pages(after, to, { left: size - done - length });
@@ -123,7 +146,8 @@ async function pagesWithAppends(download: Download, stream: Place, from: string,
       dividesAppends = false; // the pages of a Yjs document end between appends
       continue;
     }
-    if (length === 0 || bytes.length !== length || (wanted && !hasAt(bytes, wanted, 0))) throw new Restart(); // a relay may drop a parameter
+    // A relay may drop a parameter.
+    if (length === 0 || bytes.length !== length || (wanted && !hasAt(bytes, wanted, 0))) throw new Restart();
     let end = done;
     for (const append of appends) if ((end += append.length) < size) ends.push(end);
     for (const page of section) pages.push(page);
@@ -133,8 +157,16 @@ async function pagesWithAppends(download: Download, stream: Place, from: string,
   return [pages, size > 0 ? [...ends, size].map((end, i) => all.subarray(ends[i - 1] ?? 0, end)) : []];
 }
 
-/** Returns the bootstrap whose response was cut, as its headers describe it: the snapshot by its own route, and then pages. */
-async function complete(download: Download, stream: Place, { headers }: Cut, needsParts: boolean): Promise<[Headers, Content]> {
+/**
+ * Returns the bootstrap whose response was cut, as its headers describe it: the snapshot by its own route, and then
+ * pages.
+ */
+async function complete(
+  download: Download,
+  stream: Place,
+  { headers }: Cut,
+  needsParts: boolean,
+): Promise<[Headers, Content]> {
   const [at, retained, to] = ["Snapshot", "Retained", "Next"].map((name) => headers.get(`Stream-${name}-Offset`));
   const from = at === "-1" ? retained : at;
   if (!from || !to) throw new Restart();
@@ -142,26 +174,39 @@ async function complete(download: Download, stream: Place, { headers }: Cut, nee
   if (first && first.digest !== headers.get("Stream-Snapshot-Digest")) throw new Restart();
   const hasMessages = (response: { headers: Headers }): boolean => isJson(response.headers.get("Content-Type") ?? "");
   const findsParts = needsParts && !hasMessages(await download.request(() => withQuery(stream.url, { offset: "now" })));
-  const [pages, parts] = findsParts ? await pagesWithAppends(download, stream, from, to) : [await download.pages(from, to)];
+  const [pages, parts] = findsParts
+    ? await pagesWithAppends(download, stream, from, to)
+    : [await download.pages(from, to)];
   // Every stream accepts the first offset, so the pages may be those of a new stream.
   const last = pages.at(-1)?.headers ?? headers;
   const reached = last.get("Stream-Next-Offset") ?? "";
   if (!sameIncarnation(reached, to)) throw new Restart();
   const messages = pages.filter(hasMessages).flatMap(({ body }) => JSON.parse(decodeText(body)) as unknown[]);
-  return [reached === to ? headers : withEnd(headers, last), { first, messages, parts: parts ?? pages.filter((page) => !hasMessages(page)).map(({ body }) => body) }];
+  return [
+    reached === to ? headers : withEnd(headers, last),
+    { first, messages, parts: parts ?? pages.filter((page) => !hasMessages(page)).map(({ body }) => body) },
+  ];
 }
 
 /**
- * Returns a bootstrap's headers and content. It asks for a plainer form if a relay refuses a parameter, or the file cannot be read.
- * Unless the caller `needsParts`, the parts after a cut may end anywhere.
+ * Returns a bootstrap's headers and content. It asks for a plainer form if a relay refuses a parameter, or the file
+ * cannot be read. Unless the caller `needsParts`, the parts after a cut may end anywhere.
  */
-async function fetchBootstrap(connection: Connection, stream: Place, signal: AbortSignal | undefined, needsParts: boolean): Promise<[Headers, Content]> {
+async function fetchBootstrap(
+  connection: Connection,
+  stream: Place,
+  signal: AbortSignal | undefined,
+  needsParts: boolean,
+): Promise<[Headers, Content]> {
   const { href } = extensionUrl(stream, "bootstrap");
-  for (let gzip = typeof DecompressionStream === "function", lines = true; ; ) {
+  for (let gzip = typeof DecompressionStream === "function", lines = true; ;) {
     const download = new Download(connection, stream.url, { signal });
     let response: Response | undefined;
     try {
-      const url = withQuery(href, { ...(gzip && { bootstrap_format: "gzip" }), ...(lines && { bootstrap_messages: "lines" }) });
+      const url = withQuery(href, {
+        ...(gzip && { bootstrap_format: "gzip" }),
+        ...(lines && { bootstrap_messages: "lines" }),
+      });
       const result = await download.run(url, (cut) => complete(download, stream, cut, needsParts));
       if (!(result instanceof Response)) return result;
       response = result;
@@ -175,12 +220,18 @@ async function fetchBootstrap(connection: Connection, stream: Place, signal: Abo
 }
 
 /** Returns the result of `Stream.bootstrap`. Unless the caller `needsParts`, those may end anywhere. */
-export async function loadBootstrap<T>(connection: Connection, place: Place, signal: AbortSignal | undefined, needsParts: boolean): Promise<Bootstrap<T>> {
+export async function loadBootstrap<T>(
+  connection: Connection,
+  place: Place,
+  signal: AbortSignal | undefined,
+  needsParts: boolean,
+): Promise<Bootstrap<T>> {
   const [headers, { first, messages, parts }] = await fetchBootstrap(connection, place, signal, needsParts);
   const response = { headers };
   const at = header(response, "Stream-Snapshot-Offset");
   return {
-    snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
+    snapshot:
+      first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
     messages: messages as T[],
     parts,
     truncated: at === "-1" && !isStart(header(response, "Stream-Retained-Offset")),

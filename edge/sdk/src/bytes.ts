@@ -6,13 +6,21 @@ const decoder = /* @__PURE__ */ new TextDecoder();
 
 export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
-/** Returns a copy of the data. Untyped callers may also pass an `ArrayBuffer` or an array of bytes; anything else is a `TypeError`. */
+/**
+ * Returns a copy of the data. Untyped callers may also pass an `ArrayBuffer` or an array of bytes; anything else is a
+ * `TypeError`.
+ */
 export function toBytes(data: string | Uint8Array): Bytes {
   if (typeof data === "string") return encodeText(data);
   const given: unknown = data;
   if (given instanceof ArrayBuffer) return new Uint8Array(given.slice(0));
-  const isBytes = Array.isArray(given) ? given.every((n) => typeof n === "number" && n === (n & 0xff)) : ArrayBuffer.isView(given) && data.length === given.byteLength;
-  if (!isBytes) throw new TypeError("the data is a string or a Uint8Array: use JSON.stringify for other values, or a stream's append without a contentType");
+  const isBytes = Array.isArray(given)
+    ? given.every((n) => typeof n === "number" && n === (n & 0xff))
+    : ArrayBuffer.isView(given) && data.length === given.byteLength;
+  if (!isBytes)
+    throw new TypeError(
+      "the data is a string or a Uint8Array: use JSON.stringify for other values, or a stream's append without a contentType",
+    );
   return new Uint8Array(data);
 }
 
@@ -23,7 +31,8 @@ export function toBase64(bytes: Uint8Array): string {
   return btoa(text);
 }
 
-export const toBase64Url = (bytes: Uint8Array): string => toBase64(bytes).replace(/=+$/, "").replaceAll("+", "-").replaceAll("/", "_");
+export const toBase64Url = (bytes: Uint8Array): string =>
+  toBase64(bytes).replace(/=+$/, "").replaceAll("+", "-").replaceAll("/", "_");
 
 export function fromBase64(text: string): Bytes {
   const binary = atob(text);
@@ -49,7 +58,8 @@ export function hasAt(bytes: Uint8Array, pattern: Uint8Array, at: number): boole
 }
 
 /** Reports whether two arrays are equal. A missing one counts as empty. */
-export const sameBytes = (a?: Uint8Array | null, b?: Uint8Array | null): boolean => (a?.length ?? 0) === (b?.length ?? 0) && (!a || !b || hasAt(a, b, 0));
+export const sameBytes = (a?: Uint8Array | null, b?: Uint8Array | null): boolean =>
+  (a?.length ?? 0) === (b?.length ?? 0) && (!a || !b || hasAt(a, b, 0));
 
 /** Returns the first index of `pattern` in `bytes` from `from` on, or -1. */
 export function indexOf(bytes: Uint8Array, pattern: Uint8Array, from: number): number {

@@ -1,12 +1,19 @@
 // Makes every way of cancelling a read close its connection, also while the stream is silent.
-import { asAsyncIterableReadableStream, type ReadableStreamAsyncIterable, type StreamResponse } from "@durable-streams/client";
+import {
+  asAsyncIterableReadableStream,
+  type ReadableStreamAsyncIterable,
+  type StreamResponse,
+} from "@durable-streams/client";
 import { Scope } from "./wait.js";
 
 /**
- * Returns a generator whose `return` and `throw` abort the signal of `read`. Those of a plain generator wait for a pending `next`,
- * as when a relay cancels `ReadableStream.from(generator)`.
+ * Returns a generator whose `return` and `throw` abort the signal of `read`. Those of a plain generator wait for a
+ * pending `next`, as when a relay cancels `ReadableStream.from(generator)`.
  */
-export function interruptible<T>(signal: AbortSignal | undefined, read: (signal: AbortSignal) => AsyncGenerator<T>): AsyncGenerator<T> {
+export function interruptible<T>(
+  signal: AbortSignal | undefined,
+  read: (signal: AbortSignal) => AsyncGenerator<T>,
+): AsyncGenerator<T> {
   const left = new DOMException("the read was cancelled", "AbortError");
   let scope: Scope | undefined;
   async function* run(): AsyncGenerator<T> {
@@ -31,15 +38,26 @@ export function interruptible<T>(signal: AbortSignal | undefined, read: (signal:
 }
 
 /**
- * Starts a read of the official client, which `open` must give the signal and the `fetch` that it gets. By itself, that client reconnects
- * if it is cancelled between two SSE responses, and goes on reading when its stream of bytes or text is cancelled.
+ * Starts a read of the official client, which `open` must give the signal and the `fetch` that it gets. By itself, that
+ * client reconnects if it is cancelled between two SSE responses, and goes on reading when its stream of bytes or text
+ * is cancelled.
  */
-export async function officialRead<T>(send: typeof fetch, signal: AbortSignal | undefined, open: (send: typeof fetch) => Promise<StreamResponse<T>>): Promise<StreamResponse<T>> {
+export async function officialRead<T>(
+  send: typeof fetch,
+  signal: AbortSignal | undefined,
+  open: (send: typeof fetch) => Promise<StreamResponse<T>>,
+): Promise<StreamResponse<T>> {
   signal?.throwIfAborted();
   let cancelled = false;
   // The client would retry an error, but ends at a response without a body.
-  const response = await open(async (url, init) => ((cancelled || signal?.aborted) && !init?.signal?.aborted ? new Response(null, { status: 204 }) : send(url, init)));
-  const [cancel, bytes, text] = [response.cancel.bind(response), response.bodyStream.bind(response), response.textStream.bind(response)];
+  const response = await open(async (url, init) =>
+    (cancelled || signal?.aborted) && !init?.signal?.aborted ? new Response(null, { status: 204 }) : send(url, init),
+  );
+  const [cancel, bytes, text] = [
+    response.cancel.bind(response),
+    response.bodyStream.bind(response),
+    response.textStream.bind(response),
+  ];
   response.cancel = (reason) => {
     cancelled = true;
     cancel(reason);
@@ -49,17 +67,25 @@ export async function officialRead<T>(send: typeof fetch, signal: AbortSignal | 
   return response;
 }
 
-function cancelling<T>(response: Pick<StreamResponse, "cancel">, source: ReadableStream<T>): ReadableStreamAsyncIterable<T> {
+function cancelling<T>(
+  response: Pick<StreamResponse, "cancel">,
+  source: ReadableStream<T>,
+): ReadableStreamAsyncIterable<T> {
   const reader = source.getReader();
-  return asAsyncIterableReadableStream(new ReadableStream<T>({
-    async pull(controller) {
-      const next = await reader.read();
-      if (next.done) controller.close();
-      else controller.enqueue(next.value);
-    },
-    cancel(reason) {
-      response.cancel(reason);
-      return reader.cancel(reason);
-    },
-  }, { highWaterMark: 0 }));
+  return asAsyncIterableReadableStream(
+    new ReadableStream<T>(
+      {
+        async pull(controller) {
+          const next = await reader.read();
+          if (next.done) controller.close();
+          else controller.enqueue(next.value);
+        },
+        cancel(reason) {
+          response.cancel(reason);
+          return reader.cancel(reason);
+        },
+      },
+      { highWaterMark: 0 },
+    ),
+  );
 }

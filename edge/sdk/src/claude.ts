@@ -2,7 +2,15 @@
 import type { Bucket, ListedStream } from "./bucket.js";
 import { encodeText } from "./bytes.js";
 import { Appends, headOf } from "./claude/appends.js";
-import { entriesOf, idOf, initialAttrs, isObject, type SessionEntry, type SessionKey, type SessionMessage } from "./claude/format.js";
+import {
+  entriesOf,
+  idOf,
+  initialAttrs,
+  isObject,
+  type SessionEntry,
+  type SessionKey,
+  type SessionMessage,
+} from "./claude/format.js";
 import { Renewals } from "./claude/renewals.js";
 import { type Cache, cacheOf, refresh } from "./claude/summaries.js";
 import { hasCode, hasStatus } from "./errors.js";
@@ -16,11 +24,15 @@ export type { SessionEntry, SessionKey, SessionMessage };
 
 /** The options of a `SessionStore`. */
 export interface SessionStoreOptions {
-  /** The names of the store's streams begin with this prefix and a slash. It has at most 128 bytes. The default is `claude`. */
+  /**
+   * The names of the store's streams begin with this prefix and a slash. It has at most 128 bytes. The default is
+   * `claude`.
+   */
   prefix?: string;
   /**
-   * A new session expires after this many seconds without use. An append or a load renews all transcripts of the session, at most once
-   * in a quarter of this time. An existing session keeps its TTL, also for new subagents. If that differs, the store warns once.
+   * A new session expires after this many seconds without use. An append or a load renews all transcripts of the
+   * session, at most once in a quarter of this time. An existing session keeps its TTL, also for new subagents. If that
+   * differs, the store warns once.
    */
   ttlSeconds?: number;
 }
@@ -42,11 +54,11 @@ function unlessMissing(error: unknown): undefined {
 }
 
 /**
- * A session store for the Claude Agent SDK. Pass it as the option `sessionStore`. Each transcript is one JSON stream, in the same
- * format as the Python package's store uses.
+ * A session store for the Claude Agent SDK. Pass it as the option `sessionStore`. Each transcript is one JSON stream,
+ * in the same format as the Python package's store uses.
  *
- * If an append keeps failing, the framework drops its entries, and only emits a `mirror_error` message. docs/use/session-stores.md shows
- * the check and the repair.
+ * If an append keeps failing, the framework drops its entries, and only emits a `mirror_error` message.
+ * docs/use/session-stores.md shows the check and the repair.
  */
 export class SessionStore {
   readonly #bucket: Bucket;
@@ -63,17 +75,26 @@ export class SessionStore {
   /** The bucket's credential must permit reading, appending, creating and deleting below the prefix. */
   constructor(bucket: Bucket, { prefix = "claude", ttlSeconds }: SessionStoreOptions = {}) {
     escapeName(prefix);
-    if (encodeText(prefix).length > maxPrefixBytes) throw new TypeError(`the prefix has at most ${String(maxPrefixBytes)} bytes`);
-    if (ttlSeconds !== undefined && (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1)) throw new TypeError("ttlSeconds is a positive integer");
+    if (encodeText(prefix).length > maxPrefixBytes)
+      throw new TypeError(`the prefix has at most ${String(maxPrefixBytes)} bytes`);
+    if (ttlSeconds !== undefined && (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1))
+      throw new TypeError("ttlSeconds is a positive integer");
     [this.#bucket, this.#prefix, this.#ttlSeconds] = [bucket, prefix, ttlSeconds];
   }
 
-  /** Returns the name of a transcript's stream, for a signed URL or a live read. Its messages are of the type `SessionMessage`. */
+  /**
+   * Returns the name of a transcript's stream, for a signed URL or a live read. Its messages are of the type
+   * `SessionMessage`.
+   */
   async streamName(key: SessionKey): Promise<string> {
-    return key.subpath === undefined ? (await this.#sessions(key.projectKey)) + (await segmentOf(key.sessionId)) : (await this.#subpaths(key)) + (await segmentOf(key.subpath));
+    return key.subpath === undefined
+      ? (await this.#sessions(key.projectKey)) + (await segmentOf(key.sessionId))
+      : (await this.#subpaths(key)) + (await segmentOf(key.subpath));
   }
 
-  /** Stores the entries atomically, and exactly once. After a failure, a call with the same entries counts as a retry. */
+  /**
+   * Stores the entries atomically, and exactly once. After a failure, a call with the same entries counts as a retry.
+   */
   async append({ ...key }: SessionKey, entries: SessionEntry[]): Promise<void> {
     const attrs = initialAttrs(key);
     if (!entries.every(isObject)) throw new TypeError("the entries of a transcript are objects");
@@ -92,16 +113,23 @@ export class SessionStore {
       this.#warnOfTtl(main);
       await this.#renew(key, main);
       const once = withoutRetries(stream);
-      await once.attrs().then((current) => refresh(once, key, current, false)).catch(() => undefined); // the next listing repairs it
+      // The next listing repairs it.
+      await once
+        .attrs()
+        .then((current) => refresh(once, key, current, false))
+        .catch(() => undefined);
     });
   }
 
-  /** Returns a transcript's entries, or `null` if it has none. An entry replaces an earlier one with the same `uuid`. */
+  /**
+   * Returns a transcript's entries, or `null` if it has none. An entry replaces an earlier one with the same `uuid`.
+   */
   async load(key: SessionKey): Promise<SessionEntry[] | null> {
     const entries = new Map<unknown, SessionEntry>();
     try {
       for await (const { messages } of (await this.#stream(key)).read()) {
-        for (const entry of entriesOf(messages)) entries.set(typeof entry.uuid === "string" && entry.uuid ? entry.uuid : entry, entry);
+        for (const entry of entriesOf(messages))
+          entries.set(typeof entry.uuid === "string" && entry.uuid ? entry.uuid : entry, entry);
       }
     } catch (error) {
       unlessMissing(error);
@@ -121,9 +149,18 @@ export class SessionStore {
     return (await this.#caches(projectKey, false)).map(({ sessionId, time }) => ({ sessionId, mtime: time }));
   }
 
-  /** It takes one request for each page of sessions, and reads only the transcripts whose cached summary is outdated or too large. */
-  async listSessionSummaries(projectKey: string): Promise<{ sessionId: string; mtime: number; data: Record<string, unknown> }[]> {
-    return (await this.#caches(projectKey, true)).map(({ sessionId, time, data = {} }) => ({ sessionId, mtime: time, data }));
+  /**
+   * It takes one request for each page of sessions, and reads only the transcripts whose cached summary is outdated or
+   * too large.
+   */
+  async listSessionSummaries(
+    projectKey: string,
+  ): Promise<{ sessionId: string; mtime: number; data: Record<string, unknown> }[]> {
+    return (await this.#caches(projectKey, true)).map(({ sessionId, time, data = {} }) => ({
+      sessionId,
+      mtime: time,
+      data,
+    }));
   }
 
   async listSubkeys(key: Omit<SessionKey, "subpath">): Promise<string[]> {
@@ -139,7 +176,9 @@ export class SessionStore {
       return existed;
     };
     await this.#inTurn(key, async () => {
-      if (key.subpath === undefined) for await (const { name } of this.#bucket.list(await this.#subpaths(key))) await remove(this.#bucket.stream(name));
+      if (key.subpath === undefined)
+        for await (const { name } of this.#bucket.list(await this.#subpaths(key)))
+          await remove(this.#bucket.stream(name));
       const stream = await this.#stream(key);
       if (await remove(stream)) return;
       // Only a creation tells a missing stream from one that the credential may not see.
@@ -171,7 +210,9 @@ export class SessionStore {
     if (this.#trimmed.has(name) || !head?.firstRecord) return;
     if (this.#trimmed.size >= maxTrimmed) this.#trimmed.clear();
     this.#trimmed.add(name);
-    console.warn(`${name}: retention or a trim has deleted the beginning of the session. Use ttlSeconds instead of the bucket's keep_bytes or keep_days`);
+    console.warn(
+      `${name}: retention or a trim has deleted the beginning of the session. Use ttlSeconds instead of the bucket's keep_bytes or keep_days`,
+    );
   }
 
   /** Throws if the bucket is missing, which a listing reports but a read does not. */
@@ -213,7 +254,10 @@ export class SessionStore {
     return this.#bucket.stream(await this.streamName(key));
   }
 
-  /** Runs the writes of a session in the order of the calls. They share one queue, so that a deletion follows the appends to subpaths. */
+  /**
+   * Runs the writes of a session in the order of the calls. They share one queue, so that a deletion follows the
+   * appends to subpaths.
+   */
   async #inTurn({ projectKey, sessionId }: SessionKey, write: () => Promise<void>): Promise<void> {
     const session = JSON.stringify([projectKey, sessionId]);
     const result = (this.#writes.get(session) ?? Promise.resolve()).then(write, write);
@@ -239,12 +283,15 @@ export class SessionStore {
     const current = async ({ id: sessionId, name, offset, attrs = {} }: Transcript): Promise<Session[]> => {
       const stored = cacheOf(attrs);
       const usable = stored.offset === offset && (!needsData || stored.data);
-      const cache = usable ? stored : await refresh(this.#bucket.stream(name), { projectKey, sessionId }, attrs, needsData).catch(unlessMissing);
+      const cache = usable
+        ? stored
+        : await refresh(this.#bucket.stream(name), { projectKey, sessionId }, attrs, needsData).catch(unlessMissing);
       return cache ? [{ ...cache, sessionId }] : [];
     };
     const transcripts = await this.#transcripts(await this.#sessions(projectKey));
     const caches: Session[] = [];
-    while (transcripts.length > 0) caches.push(...(await Promise.all(transcripts.splice(0, parallelReads).map(current))).flat());
+    while (transcripts.length > 0)
+      caches.push(...(await Promise.all(transcripts.splice(0, parallelReads).map(current))).flat());
     return caches;
   }
 }

@@ -11,17 +11,23 @@ export class Client {
   readonly follower: Follower;
 
   /** `bucket` has the URLs of the bucket, if it is known. */
-  constructor(options: ConnectionOptions, readonly bucket?: BucketUrls) {
+  constructor(
+    options: ConnectionOptions,
+    readonly bucket?: BucketUrls,
+  ) {
     this.connection = new Connection(options);
     this.follower = new Follower(this.connection, bucket !== undefined);
   }
 
   /**
-   * Sends an append or a close, and returns its acknowledgement. Unless the request names a producer, it gets one if it has data.
-   * `send` makes one attempt.
+   * Sends an append or a close, and returns its acknowledgement. Unless the request names a producer, it gets one if it
+   * has data. `send` makes one attempt.
    */
   post(
-    url: string | URL, init: RequestInit, hasData: boolean, connection = this.connection,
+    url: string | URL,
+    init: RequestInit,
+    hasData: boolean,
+    connection = this.connection,
     send = (call: Call, delivery: Delivery): Promise<Response> => connection.once(url, call, delivery),
   ): Promise<Response> {
     const attempt: Attempt<Response> = ([producer], signal, delivery) => {
@@ -29,7 +35,8 @@ export class Client {
       if (producer) setProducer(headers, producer);
       return send({ ...init, headers, signal, proof: isAppended }, delivery);
     };
-    if (checkedHeaders(init.headers).has("Producer-Id")) return writeWithOwnProducers(connection, url, attempt, init.signal);
+    if (checkedHeaders(init.headers).has("Producer-Id"))
+      return writeWithOwnProducers(connection, url, attempt, init.signal);
     return this.appender.write(connection, url, hasData ? [String(url)] : [], attempt, init.signal);
   }
 }

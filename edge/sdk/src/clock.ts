@@ -12,8 +12,8 @@ let sleptMs = 0;
 let scannedAt = -Infinity;
 
 /**
- * Returns milliseconds that never go back, unlike `Date.now`, and include a sleep of the device, unlike `performance.now`.
- * A clock that is set forward counts as a sleep.
+ * Returns milliseconds that never go back, unlike `Date.now`, and include a sleep of the device, unlike
+ * `performance.now`. A clock that is set forward counts as a sleep.
  */
 export function now(): number {
   const running = performance.now();
@@ -24,17 +24,27 @@ export function now(): number {
 }
 
 /**
- * Is `setTimeout`, but also fires at the first `fireOverdue` after its time. A hidden page gets its timers once a minute and
- * network events at once, and `setTimeout` does not count a sleep.
+ * Is `setTimeout`, but also fires at the first `fireOverdue` after its time. A hidden page gets its timers once a
+ * minute and network events at once, and `setTimeout` does not count a sleep.
  */
 export class Timer {
   readonly due: number;
   readonly #handle: ReturnType<typeof setTimeout>;
 
   /** With `keepAlive`, it holds a Node process open. */
-  constructor(ms: number, private readonly callback: () => void, keepAlive = true) {
+  constructor(
+    ms: number,
+    private readonly callback: () => void,
+    keepAlive = true,
+  ) {
     this.due = now() + ms;
-    this.#handle = setTimeout(() => { this.fire(); fireOverdue(); }, Math.min(Math.max(ms, 0), 2 ** 31 - 1));
+    this.#handle = setTimeout(
+      () => {
+        this.fire();
+        fireOverdue();
+      },
+      Math.min(Math.max(ms, 0), 2 ** 31 - 1),
+    );
     if (!keepAlive) unref(this.#handle);
     timers.add(this);
   }
@@ -56,16 +66,22 @@ export function fireOverdue(): void {
   if (Math.abs(time - scannedAt) < scanEveryMs) return;
   scannedAt = time;
   const overdue = [...timers].filter(({ due }) => due <= time).sort((a, b) => a.due - b.due);
-  for (const timer of overdue) queueMicrotask(() => { timer.fire(); });
+  for (const timer of overdue)
+    queueMicrotask(() => {
+      timer.fire();
+    });
 }
 
 /**
- * Calls `expired` after `ms`, and returns a function that prevents it. After a freeze, overdue timers fire before the answers that
- * have arrived meanwhile are handled. So the last tenth of the time has a timer of its own, which starts only then.
+ * Calls `expired` after `ms`, and returns a function that prevents it. After a freeze, overdue timers fire before the
+ * answers that have arrived meanwhile are handled. So the last tenth of the time has a timer of its own, which starts
+ * only then.
  */
 export function watchdog(ms: number, expired: () => void): () => void {
   let timer = new Timer(ms * 0.9, () => (timer = new Timer(ms / 10, expired)));
-  return () => { timer.cancel(); };
+  return () => {
+    timer.cancel();
+  };
 }
 
 /** Keeps a timer or channel from holding a Node process open. */

@@ -19,46 +19,48 @@ export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
   token?: string;
   /**
-   * Returns a new token or signed URL. The SDK calls it when it has no credential yet, and after a 401, and then repeats the
-   * request. `timeoutMs` and the request's signal also cover this call.
+   * Returns a new token or signed URL. The SDK calls it when it has no credential yet, and after a 401, and then
+   * repeats the request. `timeoutMs` and the request's signal also cover this call.
    *
-   * If `renew` fails or times out, the request is retried. To fail the request instead, throw an `UrsulaError` with a status such as
-   * 401. If `renew` misuses `signUrl`, or returns something that is not a credential, a read fails after five retries.
+   * If `renew` fails or times out, the request is retried. To fail the request instead, throw an `UrsulaError` with a
+   * status such as 401. If `renew` misuses `signUrl`, or returns something that is not a credential, a read fails after
+   * five retries.
    */
   renew?: () => string | Promise<string>;
   /**
-   * How transient failures are retried. By default, the pauses grow from 100 ms to 5 s, appends are retried for a minute, and all
-   * other requests without a limit.
+   * How transient failures are retried. By default, the pauses grow from 100 ms to 5 s, appends are retried for a
+   * minute, and all other requests without a limit.
    *
-   * If a response breaks off, the SDK completes it with smaller requests, and each page that arrives resets the count of
-   * `maxRetries`. A snapshot, a JSON message, an append to a Yjs document and the initial listing of `watch` cannot be divided, and
-   * are retried until the link carries them whole. The same holds for one event of `follow`, of a provider's list request or of a
-   * handle's SSE, which has up to 128 KiB, or in a list a whole fold.
+   * If a response breaks off, the SDK completes it with smaller requests, and each page that arrives resets the count
+   * of `maxRetries`. A snapshot, a JSON message, an append to a Yjs document and the initial listing of `watch` cannot
+   * be divided, and are retried until the link carries them whole. The same holds for one event of `follow`, of a
+   * provider's list request or of a handle's SSE, which has up to 128 KiB, or in a list a whole fold.
    */
   backoff?: Partial<Omit<BackoffOptions, "onFailedAttempt">> & {
     /** Receives the cause of each failed attempt. Without this hook, a call that retries warns once on the console. */
     onFailedAttempt?: FailureHook;
   };
   /**
-   * How long the server or `renew` may be silent before the attempt fails. The default is 45 s, the time of three heartbeats. It
-   * limits the pauses of a response, and not its total duration.
+   * How long the server or `renew` may be silent before the attempt fails. The default is 45 s, the time of three
+   * heartbeats. It limits the pauses of a response, and not its total duration.
    *
-   * A request with a body gets another second for each 8 kB, because `fetch` does not show an upload's progress. After an upload of
-   * 8 KiB or more has timed out, that extra time doubles for later uploads of at least half its size on the same `Bucket` or
-   * `Stream`, until one of them is fast again. The server allows a request 10 minutes. A presence message gets 5 s, which double in
-   * the same way.
+   * A request with a body gets another second for each 8 kB, because `fetch` does not show an upload's progress. After
+   * an upload of 8 KiB or more has timed out, that extra time doubles for later uploads of at least half its size on
+   * the same `Bucket` or `Stream`, until one of them is fast again. The server allows a request 10 minutes. A presence
+   * message gets 5 s, which double in the same way.
    */
   timeoutMs?: number;
   /**
-   * Replaces the global `fetch`. Its pool needs one connection for each live read, and more for writes. If a small write gets no
-   * response for 5 s while live reads are open, the SDK warns that they may hold all connections. It warns from six live reads on,
-   * or from one with your own `fetch`.
+   * Replaces the global `fetch`. Its pool needs one connection for each live read, and more for writes. If a small
+   * write gets no response for 5 s while live reads are open, the SDK warns that they may hold all connections. It
+   * warns from six live reads on, or from one with your own `fetch`.
    *
-   * Browsers allow six connections to an `http://` server. Live reads use up to four of them, and further live reads poll every
-   * second. In a secure context, all tabs share those four. With `https://`, the SDK expects HTTP/2.
+   * Browsers allow six connections to an `http://` server. Live reads use up to four of them, and further live reads
+   * poll every second. In a secure context, all tabs share those four. With `https://`, the SDK expects HTTP/2.
    *
-   * Node's `fetch` ignores `HTTP_PROXY`, unless you set `NODE_USE_ENV_PROXY=1` in a version that supports it, such as Node 24. The
-   * proxy then also receives requests to loopback addresses, with their tokens, unless `NO_PROXY` names the host.
+   * Node's `fetch` ignores `HTTP_PROXY`, unless you set `NODE_USE_ENV_PROXY=1` in a version that supports it, such as
+   * Node 24. The proxy then also receives requests to loopback addresses, with their tokens, unless `NO_PROXY` names
+   * the host.
    */
   fetch?: typeof fetch;
 }
@@ -77,7 +79,10 @@ export interface Delivery {
   unrepeatable?: boolean;
 }
 
-/** The options of `fetch`, and what a successful response must show. The default is `isRead`, so every write needs its own proof. */
+/**
+ * The options of `fetch`, and what a successful response must show. The default is `isRead`, so every write needs its
+ * own proof.
+ */
 export interface Call extends RequestInit {
   proof?: Proof;
   /** Is called if the body of a successful response breaks off, before the request fails. */
@@ -113,20 +118,28 @@ const pollIdleMs = 500;
 const lineFeed = 10;
 
 /** Returns the length of the line that is unfinished after a chunk, given that length before it. */
-const unfinished = (chunk: Uint8Array, before: number): number => (chunk.includes(lineFeed) ? chunk.length - chunk.lastIndexOf(lineFeed) - 1 : before + chunk.length);
+const unfinished = (chunk: Uint8Array, before: number): number =>
+  chunk.includes(lineFeed) ? chunk.length - chunk.lastIndexOf(lineFeed) - 1 : before + chunk.length;
 
 /** Node 20 cannot send bytes again after a 307 or 308, but can send a `Blob`. */
 const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
-  fetch(url, "process" in globalThis && init.body instanceof Uint8Array ? { ...init, body: new Blob([init.body as BlobPart]) } : init);
+  fetch(
+    url,
+    "process" in globalThis && init.body instanceof Uint8Array
+      ? { ...init, body: new Blob([init.body as BlobPart]) }
+      : init,
+  );
 
 /**
- * Reports whether a read must bypass the browser's cache. That would keep what a credential has read after signing out, and Firefox makes
- * a request wait until an equal one has filled it, which SSE never does. Other reads are left alone, because a bypass also asks shared
- * caches to revalidate. So are writes, which are not cached, and for which Chromium would repeat the preflight each time.
+ * Reports whether a read must bypass the browser's cache. That would keep what a credential has read after signing out,
+ * and Firefox makes a request wait until an equal one has filled it, which SSE never does. Other reads are left alone,
+ * because a bypass also asks shared caches to revalidate. So are writes, which are not cached, and for which Chromium
+ * would repeat the preflight each time.
  */
 function bypassesCache(url: RequestInfo | URL, headers: Headers, method = "GET"): boolean {
   if (method !== "GET" && method !== "HEAD") return false;
-  // The SDK's reads have no headers of their own, so any may be a credential, such as a proxy's key in the options of a handle.
+  // The SDK's reads have no headers of their own, so any may be a credential, such as a proxy's key in the options of a
+  // handle.
   return !headers.keys().next().done || /[?&](token=|live=sse)/.test(url instanceof Request ? url.url : String(url));
 }
 
@@ -136,7 +149,10 @@ export function header(response: { headers: Headers }, name: string): string {
   return value;
 }
 
-/** Returns a copy of the headers. It throws a `TypeError` for control characters, which `Headers` accepts but no attempt could send. */
+/**
+ * Returns a copy of the headers. It throws a `TypeError` for control characters, which `Headers` accepts but no attempt
+ * could send.
+ */
 export function checkedHeaders(given: RequestInit["headers"]): Headers {
   const headers = new Headers(given);
   headers.forEach((value, name) => {
@@ -145,31 +161,48 @@ export function checkedHeaders(given: RequestInit["headers"]): Headers {
   return headers;
 }
 
-/** Returns an error if a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the stream's tail. */
+/**
+ * Returns an error if a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the
+ * stream's tail.
+ */
 async function redirectError(response: Response, method = "GET"): Promise<RedirectError | undefined> {
   const { redirected, status, headers, url } = response;
   if (!redirected || method === "GET" || method === "HEAD") return undefined;
   const refusal = UrsulaError.from({ status, headers, text: await response.clone().text(), url });
   const { code } = refusal;
-  const ofRead = status === 405 || (method !== "PUT" && code === "offset-not-retained") || (method === "POST" && code === "precondition-failed" && !headers.has("Stream-Next-Offset"));
+  const ofRead =
+    status === 405 ||
+    (method !== "PUT" && code === "offset-not-retained") ||
+    (method === "POST" && code === "precondition-failed" && !headers.has("Stream-Next-Offset"));
   return ofRead ? new RedirectError(refusal) : undefined;
 }
 
 const writeCodes = [
-  "invalid-json", "json-too-deep", "empty-array", "empty-body", "invalid-transaction", "producer-epoch-start", "producer-epoch-stale",
-  "bucket-full", "too-many-producers", "too-many-temporary-producers",
+  "invalid-json",
+  "json-too-deep",
+  "empty-array",
+  "empty-body",
+  "invalid-transaction",
+  "producer-epoch-start",
+  "producer-epoch-stale",
+  "bucket-full",
+  "too-many-producers",
+  "too-many-temporary-producers",
 ];
 
 /** Reports whether the server gives this refusal only to writes. */
-const refusesWrite = ({ status, code }: UrsulaError): boolean => writeCodes.includes(code) || (code !== "" && [409, 412, 413].includes(status));
+const refusesWrite = ({ status, code }: UrsulaError): boolean =>
+  writeCodes.includes(code) || (code !== "" && [409, 412, 413].includes(status));
 
 /**
- * A proxy may send its own answer after it has forwarded a request, unless it refuses the credential, the size or the rate.
- * After a redirect, a refusal may be that of the GET which followed the write.
+ * A proxy may send its own answer after it has forwarded a request, unless it refuses the credential, the size or the
+ * rate. After a redirect, a refusal may be that of the GET which followed the write.
  */
 function mayFollowDelivery({ redirected }: Response, error: UrsulaError): boolean {
   const { status, code } = error;
-  return redirected ? !refusesWrite(error) : status < 400 || status >= 500 || (code === "" && ![401, 413, 429].includes(status));
+  return redirected
+    ? !refusesWrite(error)
+    : status < 400 || status >= 500 || (code === "" && ![401, 413, 429].includes(status));
 }
 
 /** Sends requests with a credential, which it renews, and retries them. */
@@ -179,7 +212,11 @@ export class Connection {
   readonly credential: Credential;
   readonly #options: ConnectionOptions;
 
-  constructor(options: ConnectionOptions, credential?: Credential, private readonly shared = new Shared()) {
+  constructor(
+    options: ConnectionOptions,
+    credential?: Credential,
+    private readonly shared = new Shared(),
+  ) {
     this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
     this.#options = options;
     this.timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
@@ -191,7 +228,10 @@ export class Connection {
     return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential, this.shared);
   }
 
-  /** Returns a connection for a caller that retries by itself. A cut download still goes on, because that caller would start it again. */
+  /**
+   * Returns a connection for a caller that retries by itself. A cut download still goes on, because that caller would
+   * start it again.
+   */
   withoutRetries(): Connection {
     return this.with({ maxRetries: 0, maxRetriesAfterCut: 8 });
   }
@@ -213,7 +253,10 @@ export class Connection {
 
   /** Warns of a `ttlSeconds` that was probably meant as no TTL. */
   checkTtl(ttlSeconds: number | undefined): void {
-    if (ttlSeconds === 0) this.shared.reports.advise("ttlSeconds: 0 makes the stream expire at once. For a stream without a TTL, omit ttlSeconds.");
+    if (ttlSeconds === 0)
+      this.shared.reports.advise(
+        "ttlSeconds: 0 makes the stream expire at once. For a stream without a TTL, omit ttlSeconds.",
+      );
   }
 
   /** Warns of a likely mistake, once for each client. */
@@ -222,13 +265,19 @@ export class Connection {
   }
 
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
-  readonly fetch = async (url: string | URL | Request, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
+  readonly fetch = async (
+    url: string | URL | Request,
+    { proof = isRead, ...init }: Call = {},
+    delivery: Delivery = { possible: false },
+  ): Promise<Response> => {
     const send = async (token: string): Promise<Response> => {
       const headers = new Headers(init.headers);
       if (token) headers.set("Authorization", `Bearer ${token}`);
       if (bypassesCache(url, headers, init.method)) init.cache = "no-store";
       delivery.possible = true;
-      const answered = watchForStarvation(url, init, this.#options.fetch !== undefined, (text) => { this.shared.reports.advise(text); });
+      const answered = watchForStarvation(url, init, this.#options.fetch !== undefined, (text) => {
+        this.shared.reports.advise(text);
+      });
       let response: Response;
       try {
         response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
@@ -285,9 +334,17 @@ export class Connection {
     return this.retry(url, init.signal, () => this.once(url, init));
   }
 
-  /** Repeats an attempt after temporary failures, but only `mistakes` times after those that may be the application's mistake. */
-  async retry<T>(url: string | URL, signal: AbortSignal | null | undefined, attempt: () => Promise<T>, mistakes?: number): Promise<T> {
-    for (const retries = this.retries(url, signal, mistakes); ; ) {
+  /**
+   * Repeats an attempt after temporary failures, but only `mistakes` times after those that may be the application's
+   * mistake.
+   */
+  async retry<T>(
+    url: string | URL,
+    signal: AbortSignal | null | undefined,
+    attempt: () => Promise<T>,
+    mistakes?: number,
+  ): Promise<T> {
+    for (const retries = this.retries(url, signal, mistakes); ;) {
       try {
         return await attempt();
       } catch (error) {
@@ -297,8 +354,9 @@ export class Connection {
   }
 
   /**
-   * Yields `{event: "open"}` and the events of one SSE response. It throws if the connection breaks. An incomplete event is dropped.
-   * It calls `onWait` when it has yielded all that has arrived, and tells whether that ends inside an event.
+   * Yields `{event: "open"}` and the events of one SSE response. It throws if the connection breaks. An incomplete
+   * event is dropped. It calls `onWait` when it has yielded all that has arrived, and tells whether that ends inside an
+   * event.
    */
   async *response(url: URL, init: RequestInit, onWait?: (inside: boolean) => void): AsyncGenerator<EventSourceMessage> {
     const [scope, { eventSize }] = [new Scope(init.signal), this.shared];
@@ -319,7 +377,8 @@ export class Connection {
         [received, incomplete] = [received + chunk.length, unfinished(chunk, incomplete)];
         for (const event of events.splice(0)) {
           scope.signal.throwIfAborted();
-          if (init.method === "POST" && event.event === "listing") throw new PageError(response); // as a GET, a list follows the whole bucket
+          // As a GET, a list follows the whole bucket.
+          if (init.method === "POST" && event.event === "listing") throw new PageError(response);
           yield event;
         }
         onWait?.(chunk.at(-1) !== lineFeed);
@@ -359,14 +418,20 @@ export class Connection {
     }
   }
 
-  /** Is `response` while a connection is free for it. Otherwise it is a poll, which ends when the server has nothing more to send, or the caller takes no more. */
+  /**
+   * Is `response` while a connection is free for it. Otherwise it is a poll, which ends when the server has nothing
+   * more to send, or the caller takes no more.
+   */
   async *#withSlot(url: URL, init: RequestInit, signal?: AbortSignal): AsyncGenerator<EventSourceMessage> {
     const [release, scope, idle] = [await takeSlot(url.href), new Scope(signal), new Error("idle")];
     let timer: ReturnType<typeof setTimeout> | undefined;
     let begun = false;
     const restart = (inside: boolean): void => {
       clearTimeout(timer);
-      if (!release && begun && !inside) timer = setTimeout(() => { scope.abort(idle); }, pollIdleMs);
+      if (!release && begun && !inside)
+        timer = setTimeout(() => {
+          scope.abort(idle);
+        }, pollIdleMs);
     };
     try {
       for await (const event of this.response(url, { ...init, signal: scope.signal }, restart)) {
@@ -385,7 +450,12 @@ export class Connection {
     }
   }
 
-  async #begin(url: string | URL, { proof = isRead, onCut, ...init }: Call, scope: Scope, delivery?: Delivery): Promise<Response> {
+  async #begin(
+    url: string | URL,
+    { proof = isRead, onCut, ...init }: Call,
+    scope: Scope,
+    delivery?: Delivery,
+  ): Promise<Response> {
     scope.signal.throwIfAborted();
     // A body that the proof reads is timed by its pauses, as every other is.
     let onBody = (): void => undefined;
@@ -395,11 +465,14 @@ export class Connection {
     await this.#upload(init.body, Promise.race([sent, hasBody]), scope);
     const response = await abortable(sent, scope.signal);
     if (response.ok) return response;
-    const text = await this.whole(response, scope).then((whole) => whole.text(), (cut: unknown) => {
-      // Only the code of a conflict tells whether it settles a write, so the request is repeated.
-      if ([409, 412].includes(response.status) && isProblem(response.headers)) throw cut;
-      return "";
-    });
+    const text = await this.whole(response, scope).then(
+      (whole) => whole.text(),
+      (cut: unknown) => {
+        // Only the code of a conflict tells whether it settles a write, so the request is repeated.
+        if ([409, 412].includes(response.status) && isProblem(response.headers)) throw cut;
+        return "";
+      },
+    );
     const error = UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
     if (delivery) delivery.possible = delivery.redirected === true || mayFollowDelivery(response, error);
     throw error;
@@ -407,7 +480,14 @@ export class Connection {
 
   /** Waits for the beginning of a response, for as long as the request's body may take. */
   async #upload(body: Call["body"], answered: Promise<unknown>, scope: Scope): Promise<void> {
-    const size = typeof body === "string" ? body.length : ArrayBuffer.isView(body) || body instanceof ArrayBuffer ? body.byteLength : body instanceof Blob ? body.size : 0;
+    const size =
+      typeof body === "string"
+        ? body.length
+        : ArrayBuffer.isView(body) || body instanceof ArrayBuffer
+          ? body.byteLength
+          : body instanceof Blob
+            ? body.size
+            : 0;
     const [began, allowedMs] = [now(), this.shared.uploads.allow(size)];
     try {
       await scope.limit(this.timeoutMs + allowedMs, answered);
@@ -433,6 +513,6 @@ export class Connection {
   /** Yields a response's body, and aborts the scope if that pauses for `timeoutMs`. */
   async *chunks(response: Response, scope: Scope, timeoutMs = this.timeoutMs): AsyncGenerator<Uint8Array<ArrayBuffer>> {
     const reader = response.body?.getReader();
-    for (let chunk; reader && !(chunk = await scope.limit(timeoutMs, reader.read())).done; ) yield chunk.value;
+    for (let chunk; reader && !(chunk = await scope.limit(timeoutMs, reader.read())).done;) yield chunk.value;
   }
 }

@@ -19,7 +19,10 @@ function tokenOf(tokenOrUrl: string): string {
 }
 
 /** `fetch` reports a network error as a `TypeError`. An `UrsulaError` is judged by its status. */
-const mayBeOutage = (error: Error): boolean => error instanceof TypeError || error instanceof UrsulaError || ["AbortError", "NetworkError", "TimeoutError"].includes(error.name);
+const mayBeOutage = (error: Error): boolean =>
+  error instanceof TypeError ||
+  error instanceof UrsulaError ||
+  ["AbortError", "NetworkError", "TimeoutError"].includes(error.name);
 
 /** A bearer token that concurrent requests renew together. */
 export class Credential {

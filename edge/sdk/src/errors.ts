@@ -1,6 +1,7 @@
 import { FetchError } from "@durable-streams/client";
 
-// The official client's declarations name this type of the DOM library, which Node's types lack. Every entry point reaches this file.
+// The official client's declarations name this type of the DOM library, which Node's types lack. Every entry point
+// reaches this file.
 declare module "@durable-streams/client" {
   type BodyInit = NonNullable<RequestInit["body"]>;
 }
@@ -12,8 +13,8 @@ export class UrsulaError extends Error {
   constructor(
     readonly status: number,
     /**
-     * The error code, such as `precondition-failed`, as listed in docs/reference/errors.md. It is empty for a HEAD request and for a
-     * proxy's response.
+     * The error code, such as `precondition-failed`, as listed in docs/reference/errors.md. It is empty for a HEAD
+     * request and for a proxy's response.
      */
     readonly code: string,
     readonly detail: string,
@@ -23,7 +24,17 @@ export class UrsulaError extends Error {
   }
 
   /** Returns the error of a response that is not successful. `text` is its body. */
-  static from({ status, headers, text, url }: { status: number; headers: NonNullable<RequestInit["headers"]>; text?: string; url: string }): UrsulaError {
+  static from({
+    status,
+    headers,
+    text,
+    url,
+  }: {
+    status: number;
+    headers: NonNullable<RequestInit["headers"]>;
+    text?: string;
+    url: string;
+  }): UrsulaError {
     const all = new Headers(headers);
     let problem: { code?: string; detail?: string } | null = null;
     try {
@@ -36,20 +47,21 @@ export class UrsulaError extends Error {
 }
 
 /**
- * The retries of a write have ended, and the client cannot tell whether the write was stored. It is stored once or not at all, so
- * read the stream to find out.
+ * The retries of a write have ended, and the client cannot tell whether the write was stored. It is stored once or not
+ * at all, so read the stream to find out.
  *
- * `cause` is the last failure. If that is an `UrsulaError`, a handle's `FetchError` or the `TypeError` of `fetch`, this error is
- * also an instance of that class, and has its fields. Therefore, test for `UnknownOutcomeError` first.
+ * `cause` is the last failure. If that is an `UrsulaError`, a handle's `FetchError` or the `TypeError` of `fetch`, this
+ * error is also an instance of that class, and has its fields. Therefore, test for `UnknownOutcomeError` first.
  *
  * A write succeeds only when Ursula itself acknowledges it. Other responses have these results:
  *
  * - After a proxy's own 200 or 408, the write is retried.
  * - After a proxy's own 401, 413 or 429, the write is not stored. After a proxy's other 4xx, the outcome is unknown.
- * - A proxy must redirect writes with 307 or 308. If a 301, 302 or 303 turns the write into a GET, the write is retried. If a 303
- *   keeps `create` or `publishSnapshot` from reaching the server, the call throws the GET's 404.
- * - After any redirect, an error that a GET could also get, such as 401, 403, 404 or 429, leaves the outcome unknown. `fetch` hides
- *   the redirect's status, so the error may answer either the write, or a GET that followed a stored write.
+ * - A proxy must redirect writes with 307 or 308. If a 301, 302 or 303 turns the write into a GET, the write is
+ *   retried. If a 303 keeps `create` or `publishSnapshot` from reaching the server, the call throws the GET's 404.
+ * - After any redirect, an error that a GET could also get, such as 401, 403, 404 or 429, leaves the outcome unknown.
+ *   `fetch` hides the redirect's status, so the error may answer either the write, or a GET that followed a stored
+ *   write.
  */
 export class UnknownOutcomeError extends Error {
   override readonly name = "UnknownOutcomeError";
@@ -82,15 +94,24 @@ export class RedirectError extends UrsulaError {
 /** A response that does not answer the request, as from a proxy, a captive portal, a wrong URL or a redirect. */
 export class PageError extends Error {
   constructor({ redirected }: Response) {
-    super(`a web page or a proxy has answered in the place of the server${redirected ? ", or a redirect other than 307 and 308 has changed the request" : ""}`);
+    super(
+      `a web page or a proxy has answered in the place of the server${redirected ? ", or a redirect other than 307 and 308 has changed the request" : ""}`,
+    );
   }
 }
 
-/** Reports whether an error comes from a mistake of the application, unless a proxy or a captive portal is in the way. */
-export const mayBeMistake = (error: unknown): boolean => [PageError, RedirectError, CredentialError].some((kind) => error instanceof kind);
+/**
+ * Reports whether an error comes from a mistake of the application, unless a proxy or a captive portal is in the way.
+ */
+export const mayBeMistake = (error: unknown): boolean =>
+  [PageError, RedirectError, CredentialError].some((kind) => error instanceof kind);
 
-/** Reports whether an error is the answer to the request itself. Other instances of `UrsulaError` only have the status of some response. */
-export const isAnswer = (error: unknown): error is UrsulaError => error instanceof UrsulaError && ![UnknownOutcomeError, RedirectError].some((kind) => error instanceof kind);
+/**
+ * Reports whether an error is the answer to the request itself. Other instances of `UrsulaError` only have the status
+ * of some response.
+ */
+export const isAnswer = (error: unknown): error is UrsulaError =>
+  error instanceof UrsulaError && ![UnknownOutcomeError, RedirectError].some((kind) => error instanceof kind);
 
 export const isProblem = (headers: Headers): boolean => headers.get("Content-Type") === "application/problem+json";
 
@@ -100,9 +121,14 @@ export const isTimeout = (error: unknown): boolean => asError(error).name === "T
 
 /** Removes what may be a credential from a text: the user and query of URLs, and tokens. */
 export const withoutSecrets = (text: string): string =>
-  text.replace(/(\w:\/\/)[^\s/]*@/g, "$1").replace(/(\/[^\s?]*)\?\S+/g, "$1").replace(/(token=|Bearer )\S+/g, "$1...");
+  text
+    .replace(/(\w:\/\/)[^\s/]*@/g, "$1")
+    .replace(/(\/[^\s?]*)\?\S+/g, "$1")
+    .replace(/(token=|Bearer )\S+/g, "$1...");
 
-/** Returns one line with an error and its causes, without secrets. Node's `fetch` says only "fetch failed" by itself. */
+/**
+ * Returns one line with an error and its causes, without secrets. Node's `fetch` says only "fetch failed" by itself.
+ */
 export function describe(error: unknown): string {
   const parts: string[] = [];
   for (let next = error, depth = 0; next != null && depth < 5; depth++) {
@@ -114,7 +140,8 @@ export function describe(error: unknown): string {
   return parts.map(withoutSecrets).join(": ");
 }
 
-export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError => isAnswer(error) && statuses.includes(error.status);
+export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError =>
+  isAnswer(error) && statuses.includes(error.status);
 
 export const hasCode = (error: unknown, ...codes: string[]): boolean => isAnswer(error) && codes.includes(error.code);
 
@@ -122,11 +149,12 @@ export const hasCode = (error: unknown, ...codes: string[]): boolean => isAnswer
 const isFromServer = (error: UrsulaError): boolean => error.code !== "" || isProblem(error.headers);
 
 /** Reports whether a refusal is a proxy's error page, which says nothing about the stream. */
-export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && !isFromServer(error);
+export const isErrorPage = (error: UrsulaError): boolean =>
+  ![401, 403, 413].includes(error.status) && !isFromServer(error);
 
 /**
- * Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself.
- * All clients agree on this, by the cases in integration/contract/scenarios.json.
+ * Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by
+ * itself. All clients agree on this, by the cases in integration/contract/scenarios.json.
  */
 export function isTemporary(error: unknown): boolean {
   if (!isAnswer(error)) return true;

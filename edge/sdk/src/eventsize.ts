@@ -12,7 +12,13 @@ export class EventSize {
   /** Returns the URL with a lower `max_bytes`, if it reads one stream and needs that. */
   limited(url: URL): URL | undefined {
     const { searchParams } = url;
-    if (this.#refused || this.#limit === undefined || !searchParams.has("offset") || this.#limit >= Number(searchParams.get("max_bytes") ?? Infinity)) return undefined;
+    if (
+      this.#refused ||
+      this.#limit === undefined ||
+      !searchParams.has("offset") ||
+      this.#limit >= Number(searchParams.get("max_bytes") ?? Infinity)
+    )
+      return undefined;
     const smaller = new URL(url);
     smaller.searchParams.set("max_bytes", String(this.#limit));
     return smaller;
@@ -26,6 +32,7 @@ export class EventSize {
   /** Notes that a connection has ended after `received` bytes, of which `incomplete` are of an unfinished line. */
   ended(received: number, incomplete: number): void {
     if (received >= plentyBytes) this.#limit = undefined;
-    else if (incomplete > Math.max(received / 2, fewBytes)) this.#limit = Math.ceil(incomplete / 4); // base64 adds a third
+    // base64 adds a third.
+    else if (incomplete > Math.max(received / 2, fewBytes)) this.#limit = Math.ceil(incomplete / 4);
   }
 }

@@ -1,7 +1,15 @@
 import { now, Timer } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
-import { type Batch, type ChannelEvent, channelEvent, listRequest, listUpdate, readBatch, streamBatches } from "./live.js";
+import {
+  type Batch,
+  type ChannelEvent,
+  channelEvent,
+  listRequest,
+  listUpdate,
+  readBatch,
+  streamBatches,
+} from "./live.js";
 import { readWhole } from "./resume.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { type Place, withQuery } from "./urls.js";
@@ -26,7 +34,10 @@ export interface Followed {
   contentType: string;
   offset: string;
   receive: (batch: Batch) => void;
-  /** Called before the first batch of each response, with the number of streams that share it. The server may have restarted since the last. */
+  /**
+   * Called before the first batch of each response, with the number of streams that share it. The server may have
+   * restarted since the last.
+   */
   resumed?: (streams: number) => void;
   channel?: Channel;
 }
@@ -69,14 +80,21 @@ export class Follower {
     private readonly oneBucket: boolean,
   ) {}
 
-  /** Passes on batches, also empty ones. It resolves at the end of a closed stream, and rejects at a failure or when the signal aborts. */
+  /**
+   * Passes on batches, also empty ones. It resolves at the end of a closed stream, and rejects at a failure or when the
+   * signal aborts.
+   */
   follow(followed: Followed, signal: AbortSignal): Promise<void> {
     const { url } = followed.place;
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
-      const joined = this.oneBucket ? [...this.#groups].find((group) => !group.has(url) && group.size < maxList) : undefined;
+      const joined = this.oneBucket
+        ? [...this.#groups].find((group) => !group.has(url) && group.size < maxList)
+        : undefined;
       const group = joined ?? new Map<string, Reader>();
-      const abort = (): void => { reader.end(signal.reason); };
+      const abort = (): void => {
+        reader.end(signal.reason);
+      };
       const reader: Reader = {
         ...followed,
         end: (error) => {
@@ -104,18 +122,20 @@ export class Follower {
   async #run(group: Map<string, Reader>): Promise<void> {
     this.#groups.add(group);
     let release: (() => void) | undefined;
-    for (let first; (first = group.values().next().value); ) {
+    for (let first; (first = group.values().next().value);) {
       const [scope, readers, soonest] = [new Scope(), [...group.values()], now() + gatherMs];
       this.#responses.set(group, scope);
       for (const reader of readers) reader.begun = false;
       try {
         release ??= await takeSlot(first.place.url);
         const live = release !== undefined;
-        if (!(await this.#readWithChannels(group, readers, first, live, scope))) await this.#readAlone(group, readers, first, live, scope.signal);
+        if (!(await this.#readWithChannels(group, readers, first, live, scope)))
+          await this.#readAlone(group, readers, first, live, scope.signal);
       } catch (error) {
         if (!scope.signal.aborted) for (const reader of readers) reader.end(error);
       }
-      // Between two responses nothing drives the timers of a hidden page, so only a response that ended at once gets a pause.
+      // Between two responses nothing drives the timers of a hidden page, so only a response that ended at once gets a
+      // pause.
       const pause = scope.signal.aborted ? 0 : soonest - now();
       scope.abort();
       if (group.size > 0 && pause > 0) await sleep(pause);
@@ -125,36 +145,70 @@ export class Follower {
     release?.();
   }
 
-  /** Reports whether it got a response. If not, the streams must be read without their channels: presence never holds up a document. */
-  async #readWithChannels(group: Map<string, Reader>, readers: Reader[], { place: { list } }: Reader, live: boolean, scope: Scope): Promise<boolean> {
+  /**
+   * Reports whether it got a response. If not, the streams must be read without their channels: presence never holds up
+   * a document.
+   */
+  async #readWithChannels(
+    group: Map<string, Reader>,
+    readers: Reader[],
+    { place: { list } }: Reader,
+    live: boolean,
+    scope: Scope,
+  ): Promise<boolean> {
     const listeners = readers.filter((reader) => reader.channel);
     if (listeners.length === 0) return false;
     let failure: Error | undefined;
-    if (!list) failure = new UrsulaError(400, "presence-unsupported", "the stream's URL does not show its bucket: open the stream through a Bucket");
+    if (!list)
+      failure = new UrsulaError(
+        400,
+        "presence-unsupported",
+        "the stream's URL does not show its bucket: open the stream through a Bucket",
+      );
     else if (!live) failure = new Error("the browser has no connection to spare for presence");
     else failure = await this.#readList(group, readers, listeners, list.url, live, scope.signal);
     if (!failure) return true;
-    if (hasCode(failure, "invalid-stream-list")) failure = new UrsulaError(400, "presence-unsupported", `the server refuses presence, and may need an upgrade (${failure.message})`);
+    if (hasCode(failure, "invalid-stream-list"))
+      failure = new UrsulaError(
+        400,
+        "presence-unsupported",
+        `the server refuses presence, and may need an upgrade (${failure.message})`,
+      );
     for (const { place, channel } of listeners) if (group.get(place.url)?.channel === channel) channel?.lost(failure);
     for (const reader of readers) reader.current = false;
-    // The next response tries again. After a temporary failure it comes early, but not so early that a large update never arrives.
-    if (live && isTemporary(failure)) abortAfter(retryChannelsMs, scope, () => readers.every((reader) => reader.current === true || group.get(reader.place.url) !== reader));
+    // The next response tries again. After a temporary failure it comes early, but not so early that a large update
+    // never arrives.
+    if (live && isTemporary(failure))
+      abortAfter(retryChannelsMs, scope, () =>
+        readers.every((reader) => reader.current === true || group.get(reader.place.url) !== reader),
+      );
     return false;
   }
 
-  async #readAlone(group: Map<string, Reader>, readers: Reader[], first: Reader, live: boolean, signal: AbortSignal): Promise<void> {
+  async #readAlone(
+    group: Map<string, Reader>,
+    readers: Reader[],
+    first: Reader,
+    live: boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { list } = first.place;
-    if (readers.length === 1 || !list) return live ? this.#readStream(group, first, signal) : this.#readByPolls(group, readers, signal);
+    if (readers.length === 1 || !list)
+      return live ? this.#readStream(group, first, signal) : this.#readByPolls(group, readers, signal);
     const failure = await this.#readList(group, readers, [], list.url, live, signal);
     if (!failure) return;
     if (!hasStatus(failure, 400, 403, 404, 405, 413)) throw failure;
-    // The refusal is about the list, not its streams. It may come from a proxy, so the next response tries a list again.
+    // The refusal is about the list, not its streams. It may come from a proxy, so the next response tries a list
+    // again.
     await this.#readByPolls(group, readers, signal);
   }
 
   async #readStream(group: Map<string, Reader>, reader: Reader, signal: AbortSignal): Promise<void> {
     let silent = true;
-    for await (const batch of streamBatches(this.connection.response(withQuery(reader.place.url, { offset: reader.offset, live: "sse" }), { signal }), reader.contentType)) {
+    for await (const batch of streamBatches(
+      this.connection.response(withQuery(reader.place.url, { offset: reader.offset, live: "sse" }), { signal }),
+      reader.contentType,
+    )) {
       silent = false;
       deliver(group, reader, batch);
     }
@@ -162,13 +216,25 @@ export class Follower {
   }
 
   /**
-   * Unless it is `live`, it is a poll: it disconnects when all streams are up to date. It carries the channels of the `listeners`.
-   * If the request fails before its response begins, it returns the error.
+   * Unless it is `live`, it is a poll: it disconnects when all streams are up to date. It carries the channels of the
+   * `listeners`. If the request fails before its response begins, it returns the error.
    */
-  async #readList(group: Map<string, Reader>, readers: Reader[], listeners: Reader[], listing: string, live: boolean, signal: AbortSignal): Promise<Error | undefined> {
+  async #readList(
+    group: Map<string, Reader>,
+    readers: Reader[],
+    listeners: Reader[],
+    listing: string,
+    live: boolean,
+    signal: AbortSignal,
+  ): Promise<Error | undefined> {
     const named = new Map(readers.map((reader) => [nameOf(reader), reader]));
-    const channels = listeners.flatMap((reader) => (reader.channel ? [{ name: nameOf(reader), offset: reader.channel.offset, channel: reader.channel.name }] : []));
-    const [url, init] = listRequest(listing, [...Array.from(named, ([name, { offset }]) => ({ name, offset })), ...channels]);
+    const channels = listeners.flatMap((reader) =>
+      reader.channel ? [{ name: nameOf(reader), offset: reader.channel.offset, channel: reader.channel.name }] : [],
+    );
+    const [url, init] = listRequest(listing, [
+      ...Array.from(named, ([name, { offset }]) => ({ name, offset })),
+      ...channels,
+    ]);
     const [behind, due] = [new Set(readers), live ? undefined : this.#poll.wait(signal, pollMs)];
     let [opened, silent] = [false, true];
     try {
@@ -197,16 +263,22 @@ export class Follower {
 
   async #readByPolls(group: Map<string, Reader>, readers: Reader[], signal: AbortSignal): Promise<void> {
     const due = this.#poll.wait(signal, Math.max(pollMs, pollMsPerReader * readers.length));
-    const current = await Promise.all(readers.map(async (reader) => {
-      try {
-        const batch = await readBatch(await readWhole(this.connection.withoutRetries(), withQuery(reader.place.url, { offset: reader.offset }), { signal }));
-        deliver(group, reader, batch);
-        return batch.upToDate;
-      } catch (error) {
-        if (!signal.aborted) reader.end(error);
-        return true;
-      }
-    }));
+    const current = await Promise.all(
+      readers.map(async (reader) => {
+        try {
+          const batch = await readBatch(
+            await readWhole(this.connection.withoutRetries(), withQuery(reader.place.url, { offset: reader.offset }), {
+              signal,
+            }),
+          );
+          deliver(group, reader, batch);
+          return batch.upToDate;
+        } catch (error) {
+          if (!signal.aborted) reader.end(error);
+          return true;
+        }
+      }),
+    );
     if (current.every(Boolean)) await due;
   }
 }
@@ -214,10 +286,14 @@ export class Follower {
 /** Aborts after the first period of `ms` at whose end that is `allowed`. */
 function abortAfter(ms: number, scope: Scope | undefined, allowed = (): boolean => true): void {
   if (!scope || scope.signal.aborted) return;
-  new Timer(ms, () => {
-    if (allowed()) scope.abort();
-    else abortAfter(ms, scope, allowed);
-  }, false);
+  new Timer(
+    ms,
+    () => {
+      if (allowed()) scope.abort();
+      else abortAfter(ms, scope, allowed);
+    },
+    false,
+  );
 }
 
 function deliver(group: Map<string, Reader>, reader: Reader, batch: Batch): void {
@@ -240,5 +316,6 @@ function deliverPresence(group: Map<string, Reader>, reader: Reader | undefined,
   if (event.type === "open" || event.type === "message") channel.offset = event.offset;
   if (event.type === "open") channel.opened();
   if (event.type === "message") channel.receive(event.message, event.ageMs);
-  if (event.type === "error") channel.lost(hasStatus(event.error, 401, 403, 404, 410) ? undefined : event.error); // the stream gets those too
+  // The stream gets those too.
+  if (event.type === "error") channel.lost(hasStatus(event.error, 401, 403, 404, 410) ? undefined : event.error);
 }

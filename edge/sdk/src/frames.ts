@@ -8,7 +8,8 @@ export function varUint(value: number): Bytes {
   return Uint8Array.of(...bytes, value);
 }
 
-export const toFrames = (parts: readonly Uint8Array[]): Bytes => concat(parts.flatMap((part) => [varUint(part.length), part]));
+export const toFrames = (parts: readonly Uint8Array[]): Bytes =>
+  concat(parts.flatMap((part) => [varUint(part.length), part]));
 
 /** Reads integers and frames. It throws if the bytes end within one. */
 export class FrameReader {
@@ -41,7 +42,7 @@ export class FrameReader {
 export function fromFrames(bytes: Uint8Array): Uint8Array[] | undefined {
   const frames = [];
   try {
-    for (const reader = new FrameReader(bytes); !reader.done; ) frames.push(reader.frame());
+    for (const reader = new FrameReader(bytes); !reader.done;) frames.push(reader.frame());
   } catch {
     return undefined;
   }

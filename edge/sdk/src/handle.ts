@@ -1,4 +1,14 @@
-import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, stream as officialStream, type StreamOptions, type StreamResponse } from "@durable-streams/client";
+import {
+  type AppendOptions,
+  type CloseOptions,
+  type CloseResult,
+  DurableStream,
+  type DurableStreamOptions,
+  FetchError,
+  stream as officialStream,
+  type StreamOptions,
+  type StreamResponse,
+} from "@durable-streams/client";
 import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import { officialRead } from "./cancel.js";
@@ -19,10 +29,19 @@ export type HandleOptions = Omit<DurableStreamOptions, "url" | "fetch">;
 
 type WriteOptions = AppendOptions & { producer?: Producer };
 
-/** Returns the caller's producer, in the official client's form or in the SDK's. The official client declares its form, but ignores it. */
-function producerOf({ producer, producerId: id, producerEpoch: epoch, producerSeq: seq }: WriteOptions): Producer | undefined {
+/**
+ * Returns the caller's producer, in the official client's form or in the SDK's. The official client declares its form,
+ * but ignores it.
+ */
+function producerOf({
+  producer,
+  producerId: id,
+  producerEpoch: epoch,
+  producerSeq: seq,
+}: WriteOptions): Producer | undefined {
   if ((id ?? epoch ?? seq) === undefined) return producer;
-  if (producer || id === undefined || epoch === undefined || seq === undefined) throw new TypeError("pass either producer, or all of producerId, producerEpoch and producerSeq");
+  if (producer || id === undefined || epoch === undefined || seq === undefined)
+    throw new TypeError("pass either producer, or all of producerId, producerEpoch and producerSeq");
   return { id, epoch, seq };
 }
 
@@ -53,21 +72,31 @@ const fullBucketMs = 15_000;
 /** Returns the server's refusal in an error of the official client, if the bucket is full. */
 function fullBucketIn(error: unknown): UrsulaError | undefined {
   if (!(error instanceof FetchError)) return undefined;
-  const refusal = UrsulaError.from({ status: error.status, headers: error.headers, text: error.text ?? JSON.stringify(error.json), url: error.url });
+  const refusal = UrsulaError.from({
+    status: error.status,
+    headers: error.headers,
+    text: error.text ?? JSON.stringify(error.json),
+    url: error.url,
+  });
   return refusal.code === "bucket-full" ? refusal : undefined;
 }
 
-/** Returns a body that every attempt can send: a copy of a buffer, the content of a stream, or the JSON of another value as it is now. */
+/**
+ * Returns a body that every attempt can send: a copy of a buffer, the content of a stream, or the JSON of another value
+ * as it is now.
+ */
 function repeatable(body: unknown): unknown {
   if (ArrayBuffer.isView(body)) return toBytes(new Uint8Array(body.buffer, body.byteOffset, body.byteLength));
   if (body instanceof ArrayBuffer) return body.slice(0);
   if (body instanceof ReadableStream) return new Response(body).arrayBuffer();
-  return body === undefined || typeof body === "string" || body instanceof Blob || body instanceof FormData ? body : JSON.stringify(body);
+  return body === undefined || typeof body === "string" || body instanceof Blob || body instanceof FormData
+    ? body
+    : JSON.stringify(body);
 }
 
 /**
- * The official client's handle, whose writes go through the `Client`. It batches appends itself, because the official one
- * fails all waiting appends together, and retries them without a producer.
+ * The official client's handle, whose writes go through the `Client`. It batches appends itself, because the official
+ * one fails all waiting appends together, and retries them without a producer.
  */
 export class Handle extends DurableStream {
   readonly #client: Client;
@@ -79,7 +108,9 @@ export class Handle extends DurableStream {
 
   constructor(url: string, client: Client, options: HandleOptions) {
     const connection = withBackoff(client.connection, options.backoffOptions);
-    const send = withRetries(connection, (to, init) => connection.exchange(to, { ...init, proof: proofs[init?.method ?? "GET"] }));
+    const send = withRetries(connection, (to, init) =>
+      connection.exchange(to, { ...init, proof: proofs[init?.method ?? "GET"] }),
+    );
     super({ ...options, url, fetch: send, backoffOptions: noBackoff });
     this.#client = client;
     this.#connection = connection;
@@ -93,7 +124,8 @@ export class Handle extends DurableStream {
         if (!(error instanceof UrsulaError)) throw error;
         const { status, code, detail, headers } = error;
         const response = new Response(JSON.stringify({ status, code, detail }), { status, headers });
-        if (error instanceof UnknownOutcomeError) throw new UnknownOutcomeError(Object.assign(await FetchError.fromResponse(response, url), { code }));
+        if (error instanceof UnknownOutcomeError)
+          throw new UnknownOutcomeError(Object.assign(await FetchError.fromResponse(response, url), { code }));
         return response;
       }
     };
@@ -104,7 +136,13 @@ export class Handle extends DurableStream {
     const [connection, { signal }, began] = [this.#connection, this.#options, now()];
     const { backoff } = connection;
     connection.checkTtl(options.ttlSeconds);
-    const copy = { ...options, body: (await abortable(Promise.resolve(repeatable(options.body)), options.body instanceof ReadableStream ? signal : undefined)) as typeof options.body };
+    const copy = {
+      ...options,
+      body: (await abortable(
+        Promise.resolve(repeatable(options.body)),
+        options.body instanceof ReadableStream ? signal : undefined,
+      )) as typeof options.body,
+    };
     const outage = connection.outage(this.url);
     let refused: FetchError | undefined;
     for (let failures = 0; ; failures++) {
@@ -124,8 +162,8 @@ export class Handle extends DurableStream {
   }
 
   /**
-   * The official client parses its first response as SSE if the content type contains `text/event-stream`, whatever it has asked for.
-   * Only that search is case-sensitive, so stored events pass it under the same type in capitals.
+   * The official client parses its first response as SSE if the content type contains `text/event-stream`, whatever it
+   * has asked for. Only that search is case-sensitive, so stored events pass it under the same type in capitals.
    */
   override async stream<T = unknown>(options?: Omit<StreamOptions, "url">): Promise<StreamResponse<T>> {
     const connection = this.#connection;
@@ -144,33 +182,55 @@ export class Handle extends DurableStream {
     const own = this.#options;
     const signal = options?.signal ?? own.signal;
     // The official handle's `stream` does not pass `sseResilience` on.
-    const response = await officialRead(reframed(read, () => piped), signal, (send) => officialStream<T>({
-      ...options, url: this.url, signal, sseResilience, fetch: withRetries(connection, send), backoffOptions: noBackoff,
-      headers: { ...own.headers, ...options?.headers }, params: { ...own.params, ...options?.params },
-      onError: options?.onError ?? own.onError, warnOnHttp: options?.warnOnHttp ?? own.warnOnHttp,
-    }));
-    const piping = <S>(start: () => S) => (): S => {
-      const stream = start();
-      piped = true;
-      return stream;
-    };
+    const response = await officialRead(
+      reframed(read, () => piped),
+      signal,
+      (send) =>
+        officialStream<T>({
+          ...options,
+          url: this.url,
+          signal,
+          sseResilience,
+          fetch: withRetries(connection, send),
+          backoffOptions: noBackoff,
+          headers: { ...own.headers, ...options?.headers },
+          params: { ...own.params, ...options?.params },
+          onError: options?.onError ?? own.onError,
+          warnOnHttp: options?.warnOnHttp ?? own.warnOnHttp,
+        }),
+    );
+    const piping =
+      <S>(start: () => S) =>
+      (): S => {
+        const stream = start();
+        piped = true;
+        return stream;
+      };
     response.bodyStream = piping(response.bodyStream.bind(response));
     response.textStream = piping(response.textStream.bind(response));
     return storedType === undefined ? response : Object.assign(response, { contentType: storedType });
   }
 
-  override async append(body: Uint8Array | string | Promise<Uint8Array | string>, options: AppendOptions = {}): Promise<void> {
+  override async append(
+    body: Uint8Array | string | Promise<Uint8Array | string>,
+    options: AppendOptions = {},
+  ): Promise<void> {
     const given = typeof body === "string" || body instanceof Uint8Array ? body : await body;
     const data = typeof given === "string" ? given : toBytes(given); // the caller may reuse its buffer
     const checked = this.#checked(options);
     if (this.#options.batching === false) return this.#writer(checked).append(data, checked);
-    const appended = new Promise<void>((resolve, reject) => this.#queue.push({ data, options: checked, resolve, reject }));
+    const appended = new Promise<void>((resolve, reject) =>
+      this.#queue.push({ data, options: checked, resolve, reject }),
+    );
     this.#draining ??= this.#drain();
     return abortable(appended, options.signal);
   }
 
   /** The source is read into memory first, so that the append can be repeated. */
-  override async appendStream(source: Parameters<DurableStream["appendStream"]>[0], options: AppendOptions = {}): Promise<void> {
+  override async appendStream(
+    source: Parameters<DurableStream["appendStream"]>[0],
+    options: AppendOptions = {},
+  ): Promise<void> {
     const checked = this.#checked(options);
     await this.#draining;
     return abortable(this.#writer(checked).appendStream(source, checked), options.signal);
@@ -188,16 +248,27 @@ export class Handle extends DurableStream {
 
   /** An `IdempotentProducer` takes the credential from here, because it does not use the handle's `fetch`. */
   override async resolveHeaders(): Promise<Record<string, string>> {
-    const [headers, token] = await Promise.all([super.resolveHeaders(), this.#client.connection.credential.token(this.#options.signal)]);
+    const [headers, token] = await Promise.all([
+      super.resolveHeaders(),
+      this.#client.connection.credential.token(this.#options.signal),
+    ]);
     const own = Object.keys(headers).some((name) => name.toLowerCase() === "authorization");
     return token && !own ? { ...headers, Authorization: `Bearer ${token}` } : headers;
   }
 
   /** Returns the options with their content type and producer. It throws if one would be ignored. */
   #checked(options: WriteOptions): WriteOptions {
-    refuseOptions(options, ["ifMatch", "recordMatch", "identityMatch", "lastSeq", "close"], "use the stream's append instead of the handle's");
+    refuseOptions(
+      options,
+      ["ifMatch", "recordMatch", "identityMatch", "lastSeq", "close"],
+      "use the stream's append instead of the handle's",
+    );
     const producer = producerOf(options);
-    return { ...options, contentType: options.contentType ?? this.#options.contentType ?? this.contentType, producer: producer && { ...producer } };
+    return {
+      ...options,
+      contentType: options.contentType ?? this.#options.contentType ?? this.contentType,
+      producer: producer && { ...producer },
+    };
   }
 
   /** Returns an official handle that builds the request of a write, and leaves the retries to the client. */
@@ -207,15 +278,28 @@ export class Handle extends DurableStream {
       if (producer) setProducer(headers, producer);
       return this.#post(to, { ...init, headers });
     };
-    return new DurableStream({ ...this.#options, url: this.url, fetch: send, backoffOptions: noBackoff, batching: false, warnOnHttp: false });
+    return new DurableStream({
+      ...this.#options,
+      url: this.url,
+      fetch: send,
+      backoffOptions: noBackoff,
+      batching: false,
+      warnOnHttp: false,
+    });
   }
 
   async #drain(): Promise<void> {
-    for (let first; (first = this.#queue[0]); ) {
+    for (let first; (first = this.#queue[0]);) {
       const { contentType, signal, seq, producer } = first.options;
       let size = first.data.length;
-      const end = this.#queue.findIndex(({ data, options }, i) =>
-        i > 0 && (options.contentType !== contentType || options.signal !== signal || (options.seq ?? seq ?? options.producer ?? producer) !== undefined || (size += data.length) > batchBytes));
+      const end = this.#queue.findIndex(
+        ({ data, options }, i) =>
+          i > 0 &&
+          (options.contentType !== contentType ||
+            options.signal !== signal ||
+            (options.seq ?? seq ?? options.producer ?? producer) !== undefined ||
+            (size += data.length) > batchBytes),
+      );
       await this.#send(this.#queue.splice(0, end < 0 ? Infinity : end), first.options);
     }
     this.#draining = undefined;
@@ -224,12 +308,19 @@ export class Handle extends DurableStream {
   async #send(batch: Queued[], options: WriteOptions): Promise<void> {
     const parts = batch.map(({ data }) => data);
     try {
-      const body = isJson(options.contentType ?? "") ? parts.map((part) => (typeof part === "string" ? part : decodeText(part))).join(",") : concat(parts.map(toBytes));
+      const body = isJson(options.contentType ?? "")
+        ? parts.map((part) => (typeof part === "string" ? part : decodeText(part))).join(",")
+        : concat(parts.map(toBytes));
       await this.#writer(options).append(body, options);
       for (const { resolve } of batch) resolve();
     } catch (error) {
       // Nothing is stored, and the cause may be one of the appends, or their total size.
-      if (batch.length > 1 && error instanceof FetchError && [400, 413].includes(error.status) && !(error instanceof UnknownOutcomeError)) {
+      if (
+        batch.length > 1 &&
+        error instanceof FetchError &&
+        [400, 413].includes(error.status) &&
+        !(error instanceof UnknownOutcomeError)
+      ) {
         const half = batch.length >> 1;
         await this.#send(batch.slice(0, half), options);
         await this.#send(batch.slice(half), options);

@@ -4,9 +4,13 @@ import { hasStatus, UrsulaError } from "./errors.js";
 import type { Head, Origin } from "./results.js";
 import { withQuery } from "./urls.js";
 
-export const originOf = ({ headers }: { headers: Headers }): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
+export const originOf = ({ headers }: { headers: Headers }): Origin => ({
+  identity: headers.get("Stream-Identity") ?? undefined,
+  createdAt: headers.get("Stream-Created-At") ?? undefined,
+});
 
-export const numberIn = ({ headers }: Response, name: string): number | undefined => (headers.has(name) ? Number(headers.get(name)) : undefined);
+export const numberIn = ({ headers }: Response, name: string): number | undefined =>
+  headers.has(name) ? Number(headers.get(name)) : undefined;
 
 export async function fetchHead(connection: Connection, url: string, signal: AbortSignal | undefined): Promise<Head> {
   const response = await connection.request(url, { method: "HEAD", signal }).catch(async (error: unknown) => {
@@ -33,9 +37,16 @@ export async function fetchHead(connection: Connection, url: string, signal: Abo
 }
 
 /** The refusal of a HEAD has no body, so this asks for its reason with a GET, and with the same token. */
-async function explain(connection: Connection, url: string, refusal: UrsulaError, signal?: AbortSignal): Promise<UrsulaError> {
+async function explain(
+  connection: Connection,
+  url: string,
+  refusal: UrsulaError,
+  signal?: AbortSignal,
+): Promise<UrsulaError> {
   const { credential, timeoutMs } = connection;
   const read = connection.as(credential.current, timeoutMs).once(withQuery(url, { offset: "now" }), { signal });
   const error = await read.catch((thrown: unknown) => thrown);
-  return hasStatus(error, refusal.status) ? new UrsulaError(refusal.status, refusal.code, error.detail, refusal.headers) : refusal;
+  return hasStatus(error, refusal.status)
+    ? new UrsulaError(refusal.status, refusal.code, error.detail, refusal.headers)
+    : refusal;
 }

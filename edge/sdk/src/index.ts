@@ -13,7 +13,17 @@ export { signToken, signUrl } from "./sign.js";
 export type { Permission } from "./sign.js";
 export type { Pending, Storage, Stored } from "./storage.js";
 export { Stream } from "./stream.js";
-export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, ForkOptions, Head, Origin, Snapshot } from "./stream.js";
+export type {
+  AppendOptions,
+  Appended,
+  Attrs,
+  CreateOptions,
+  DocumentEvent,
+  ForkOptions,
+  Head,
+  Origin,
+  Snapshot,
+} from "./stream.js";
 export type { SubscribedStream } from "./subscription.js";
 export type { WebhookNotification } from "./webhook.js";
 export type { Work, Working, WorkOptions } from "./worker/options.js";

@@ -2,12 +2,16 @@ import { sameBytes } from "./bytes.js";
 import { documentLength } from "./provider/mirror.js";
 import type { Pending, Storage, Stored } from "./storage.js";
 
-// The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the writes of other tabs.
-// The time of the last call is for providers that connected before it, but had not read the generation yet.
+// The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the
+// writes of other tabs. The time of the last call is for providers that connected before it, but had not read the
+// generation yet.
 const [stateKey, generationKey, clearedAtKey, probeKey] = [0, 1, 2, 3];
 const fenceKey = (generation: number): IDBValidKey => [generationKey, generation];
 
-/** Whether a failed request aborts a transaction after `commit()`. In Firefox only the last request does, and the others are stored without it. */
+/**
+ * Whether a failed request aborts a transaction after `commit()`. In Firefox only the last request does, and the others
+ * are stored without it.
+ */
 let commitIsAtomic: boolean | undefined;
 
 /** Sets `commitIsAtomic` by a transaction that changes nothing, however it ends. */
@@ -18,7 +22,9 @@ function probeCommit(database: IDBDatabase): void {
   state.add(0, probeKey);
   state.delete(probeKey);
   transaction.oncomplete = () => (commitIsAtomic = false);
-  transaction.onabort = () => { if (transaction.error?.name === "ConstraintError") commitIsAtomic = true; };
+  transaction.onabort = () => {
+    if (transaction.error?.name === "ConstraintError") commitIsAtomic = true;
+  };
   transaction.commit();
 }
 
@@ -27,7 +33,8 @@ let lastTime = 0;
 /** Is `Date.now`, but later at each call, so that it also orders the calls of a page within one millisecond. */
 const now = (): number => (lastTime = Math.max(Date.now(), lastTime + 0.001));
 
-// The state is stored as a view of its document, which a page with release 0.3 can still load. IndexedDB keeps the whole buffer.
+// The state is stored as a view of its document, which a page with release 0.3 can still load. IndexedDB keeps the
+// whole buffer.
 const narrow = (state: Uint8Array): Uint8Array => new Uint8Array(state).subarray(0, documentLength(state));
 
 function widen(view: Uint8Array): Uint8Array {
@@ -37,7 +44,10 @@ function widen(view: Uint8Array): Uint8Array {
 
 /** Starts to read both stores. The result can be called once later requests of the transaction have succeeded. */
 function read(state: IDBObjectStore, pending: IDBObjectStore): () => Stored {
-  const [view, updates] = [state.get(stateKey) as IDBRequest<Uint8Array | undefined>, pending.getAll() as IDBRequest<Pending[]>];
+  const [view, updates] = [
+    state.get(stateKey) as IDBRequest<Uint8Array | undefined>,
+    pending.getAll() as IDBRequest<Pending[]>,
+  ];
   return () => ({ state: view.result && widen(view.result), pending: updates.result });
 }
 
@@ -47,14 +57,15 @@ function write(state: IDBObjectStore, pending: IDBObjectStore, data: Uint8Array,
 }
 
 /** Reports whether an error means that this page has no IndexedDB, or may not use it. */
-const isUnavailable = (error: unknown): boolean => !("indexedDB" in globalThis) || (error instanceof DOMException && error.name === "SecurityError");
+const isUnavailable = (error: unknown): boolean =>
+  !("indexedDB" in globalThis) || (error instanceof DOMException && error.name === "SecurityError");
 
 /**
- * Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. Where IndexedDB is
- * absent or throws a `SecurityError`, the storage counts as empty, and only its writes fail.
+ * Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. Where
+ * IndexedDB is absent or throws a `SecurityError`, the storage counts as empty, and only its writes fail.
  *
- * The storage's `clear()`, and `indexedDB.deleteDatabase`, erase a document without opening it, so its unsent edits are not
- * uploaded.
+ * The storage's `clear()`, and `indexedDB.deleteDatabase`, erase a document without opening it, so its unsent edits are
+ * not uploaded.
  */
 export function indexedDbStorage(name: string): Storage & Required<Omit<Storage, "saveIf">> {
   const listeners = new Set<() => void>();
@@ -67,28 +78,38 @@ export function indexedDbStorage(name: string): Storage & Required<Omit<Storage,
   }
 
   // The version stays 1, because an open tab of release 0.3 would block an upgrade.
-  const open = (): Promise<IDBDatabase> => new Promise((resolve, reject) => {
-    const request = indexedDB.open(name, 1);
-    request.onupgradeneeded = () => {
-      request.result.createObjectStore("state");
-      request.result.createObjectStore("pending", { keyPath: ["producer", "seq"] });
-    };
-    request.onerror = () => { reject(request.error ?? new Error("IndexedDB failed")); };
-    request.onsuccess = () => {
-      const database = request.result;
-      database.onclose = () => (opening = undefined);
-      database.onversionchange = ({ newVersion }) => {
-        database.close();
-        opening = undefined;
-        if (newVersion === null) cleared(); // deleteDatabase
+  const open = (): Promise<IDBDatabase> =>
+    new Promise((resolve, reject) => {
+      const request = indexedDB.open(name, 1);
+      request.onupgradeneeded = () => {
+        request.result.createObjectStore("state");
+        request.result.createObjectStore("pending", { keyPath: ["producer", "seq"] });
       };
-      resolve(database);
-      if (commitIsAtomic === undefined) probeCommit(database);
-    };
-  });
+      request.onerror = () => {
+        reject(request.error ?? new Error("IndexedDB failed"));
+      };
+      request.onsuccess = () => {
+        const database = request.result;
+        database.onclose = () => (opening = undefined);
+        database.onversionchange = ({ newVersion }) => {
+          database.close();
+          opening = undefined;
+          if (newVersion === null) cleared(); // deleteDatabase
+        };
+        resolve(database);
+        if (commitIsAtomic === undefined) probeCommit(database);
+      };
+    });
 
-  /** Runs a transaction, and then erases the storage if `erases` says so. Without `erases`, it fails if the storage was erased after this object last used it. */
-  async function transact<T>(mode: IDBTransactionMode, work: (state: IDBObjectStore, pending: IDBObjectStore) => T, erases?: (requests: T) => boolean): Promise<T> {
+  /**
+   * Runs a transaction, and then erases the storage if `erases` says so. Without `erases`, it fails if the storage was
+   * erased after this object last used it.
+   */
+  async function transact<T>(
+    mode: IDBTransactionMode,
+    work: (state: IDBObjectStore, pending: IDBObjectStore) => T,
+    erases?: (requests: T) => boolean,
+  ): Promise<T> {
     const [expected, calledAt] = [seen, now()];
     let transaction: IDBTransaction;
     try {
@@ -98,9 +119,12 @@ export function indexedDbStorage(name: string): Storage & Required<Omit<Storage,
       throw error;
     }
     const [state, pending] = [transaction.objectStore("state"), transaction.objectStore("pending")];
-    // The database itself checks the fence, so a write commits even if the page is unloaded before it hears of it again.
-    // Where that is not atomic, the write waits for `check`, and a failed request aborts it.
-    const fence = commitIsAtomic && mode === "readwrite" && !erases && expected.generation !== undefined ? fenceKey(expected.generation) : undefined;
+    // The database itself checks the fence, so a write commits even if the page is unloaded before it hears of it
+    // again. Where that is not atomic, the write waits for `check`, and a failed request aborts it.
+    const fence =
+      commitIsAtomic && mode === "readwrite" && !erases && expected.generation !== undefined
+        ? fenceKey(expected.generation)
+        : undefined;
     if (fence) state.add(0, fence);
     if (fence) state.delete(fence);
     const requests = work(state, pending);
@@ -127,7 +151,9 @@ export function indexedDbStorage(name: string): Storage & Required<Omit<Storage,
           if (!fence) transaction.abort();
         }
       };
-      transaction.oncomplete = () => { resolve(requests); };
+      transaction.oncomplete = () => {
+        resolve(requests);
+      };
       transaction.onabort = () => {
         if (transaction.error?.name === "ConstraintError") erased();
         else reject(transaction.error ?? new Error("IndexedDB aborted a transaction"));
@@ -135,22 +161,33 @@ export function indexedDbStorage(name: string): Storage & Required<Omit<Storage,
     });
   }
 
-  async function saveIf(expected: Uint8Array | undefined, data: Uint8Array, uploaded: readonly Pending[]): Promise<boolean> {
+  async function saveIf(
+    expected: Uint8Array | undefined,
+    data: Uint8Array,
+    uploaded: readonly Pending[],
+  ): Promise<boolean> {
     let same = false;
     let failure: unknown;
-    await transact("readwrite", (state, pending) => {
-      const view = state.get(stateKey) as IDBRequest<Uint8Array | undefined>;
-      view.onsuccess = () => {
-        same = sameBytes(view.result && widen(view.result), expected);
-        try {
-          if (same) write(state, pending, data, uploaded);
-        } catch (error) { // it would be an uncaught error of the page
-          failure = error;
-          state.transaction.abort();
-        }
-      };
-    }, () => false) // so that the transaction is not committed before the comparison
-      .catch((error: unknown) => { throw failure ?? error; });
+    await transact(
+      "readwrite",
+      (state, pending) => {
+        const view = state.get(stateKey) as IDBRequest<Uint8Array | undefined>;
+        view.onsuccess = () => {
+          same = sameBytes(view.result && widen(view.result), expected);
+          try {
+            if (same) write(state, pending, data, uploaded);
+          } catch (error) {
+            // it would be an uncaught error of the page
+            failure = error;
+            state.transaction.abort();
+          }
+        };
+      },
+      () => false,
+    ) // so that the transaction is not committed before the comparison
+      .catch((error: unknown) => {
+        throw failure ?? error;
+      });
     return same;
   }
 
@@ -167,24 +204,32 @@ export function indexedDbStorage(name: string): Storage & Required<Omit<Storage,
       await transact("readwrite", (_, pending) => pending.put(update));
     },
     async save(data, uploaded) {
-      await transact("readwrite", (state, pending) => { write(state, pending, data, uploaded); });
+      await transact("readwrite", (state, pending) => {
+        write(state, pending, data, uploaded);
+      });
     },
     async clear() {
       cleared();
-      await transact("readwrite", () => undefined, () => true);
+      await transact(
+        "readwrite",
+        () => undefined,
+        () => true,
+      );
     },
     async clearIf(test) {
       // Providers that start after this call use the storage as it is afterwards, so only the earlier ones are told.
       const [earlier, before, after] = [[...listeners], seen, (seen = {}) as typeof seen];
       const outcome = { erased: false };
       await transact("readwrite", read, (stored) => (outcome.erased = test(stored())));
-      if (outcome.erased || (before.generation ?? after.generation) !== after.generation) for (const listener of earlier) if (listeners.has(listener)) listener();
+      if (outcome.erased || (before.generation ?? after.generation) !== after.generation)
+        for (const listener of earlier) if (listeners.has(listener)) listener();
       return outcome.erased;
     },
     onCleared(listener) {
       listeners.add(listener);
       seen.connectedAt ??= now();
-      // Opens the database at once, so that a `deleteDatabase` from now on is noticed. The provider's own load reports a failure.
+      // Opens the database at once, so that a `deleteDatabase` from now on is noticed. The provider's own load reports
+      // a failure.
       transact("readonly", () => undefined).catch(() => undefined);
       return () => listeners.delete(listener);
     },

@@ -11,22 +11,25 @@ import { Stream } from "./stream.js";
 /** The options of `connectLoro`. */
 export interface LoroOptions extends ProviderOptions {
   /**
-   * A store whose contents are shared with the document's other clients as presence. The keys that this client has set last do not
-   * time out. Destroy the store yourself.
+   * A store whose contents are shared with the document's other clients as presence. The keys that this client has set
+   * last do not time out. Destroy the store yourself.
    */
   ephemeral?: EphemeralStore;
 }
 
-/** Loro has no event for an edit that is not committed, or an import without a visible change, so the document is polled. */
+/**
+ * Loro has no event for an edit that is not committed, or an import without a visible change, so the document is
+ * polled.
+ */
 const pollMs = 1000;
 
 /**
- * Keeps a Loro document in a stream, and creates the stream if it is missing. The provider commits uncommitted edits within a
- * second, and in `flush` and `destroy`. Loro's objects may come from any copy or build of the library.
+ * Keeps a Loro document in a stream, and creates the stream if it is missing. The provider commits uncommitted edits
+ * within a second, and in `flush` and `destroy`. Loro's objects may come from any copy or build of the library.
  *
- * A shallow snapshot causes a `writeError`, unless the stream has the history before it, and edits that are concurrent with that
- * history cause a `readError`. Open an empty document instead. Never publish a shallow snapshot, because clients that start from it
- * cannot merge such edits.
+ * A shallow snapshot causes a `writeError`, unless the stream has the history before it, and edits that are concurrent
+ * with that history cause a `readError`. Open an empty document instead. Never publish a shallow snapshot, because
+ * clients that start from it cannot merge such edits.
  */
 export function connectLoro(doc: LoroDoc, stream: Stream | string, options: LoroOptions = {}): Provider<LoroDoc> {
   // Loro has one build for each kind of bundler, so the class comes from the application's document.
@@ -60,7 +63,11 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
     waiting: (given) => splitByVersion(doc, given)[1],
     export: (ranges) => exportRanges(doc, ranges),
     inspect: (update) => inspect(new Doc(), update),
-    unobserved: { uncommitted: () => doc.getPendingTxnLength() > 0, count: () => doc.opCount(), version: () => rangesOf(doc.oplogVersion()) },
+    unobserved: {
+      uncommitted: () => doc.getPendingTxnLength() > 0,
+      count: () => doc.opCount(),
+      version: () => rangesOf(doc.oplogVersion()),
+    },
     async draft(fill) {
       const draft = new Doc();
       await fill(draft);
@@ -92,7 +99,12 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
       };
     },
   };
-  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.ephemeral && new LoroRoster(options.ephemeral));
+  return new Provider(
+    local,
+    typeof stream === "string" ? new Stream(stream) : stream,
+    options,
+    options.ephemeral && new LoroRoster(options.ephemeral),
+  );
 }
 
 function rangesOf(version: VersionVector): Ranges {
@@ -113,7 +125,10 @@ function splitByVersion(doc: LoroDoc, ranges: Ranges): [Ranges, Ranges] {
 function exportRanges(doc: LoroDoc, ranges: Ranges): Uint8Array {
   if (doc.isShallow() && ranges.overlaps(rangesOf(doc.shallowSinceVV()))) return doc.export({ mode: "snapshot" });
   // One span for each peer: Loro 1.8 panics at more.
-  const spans = Array.from(ranges.authors, ([peer, counters]) => ({ id: { peer: peer as PeerID, counter: hull(counters)[0] }, len: hull(counters)[1] - hull(counters)[0] }));
+  const spans = Array.from(ranges.authors, ([peer, counters]) => ({
+    id: { peer: peer as PeerID, counter: hull(counters)[0] },
+    len: hull(counters)[1] - hull(counters)[0],
+  }));
   return doc.export({ mode: "updates-in-range", spans });
 }
 
@@ -126,14 +141,19 @@ function imported(...spans: ImportStatus["pending"][]): Ranges {
 function inspect(empty: LoroDoc, update: Uint8Array): Contents {
   try {
     const { success, pending } = empty.import(update);
-    const flaw = empty.isShallow() ? new Error("the document comes from a shallow snapshot, and the stream lacks the history before it") : undefined;
+    const flaw = empty.isShallow()
+      ? new Error("the document comes from a shallow snapshot, and the stream lacks the history before it")
+      : undefined;
     return { ranges: imported(success, pending), flaw };
   } finally {
     empty.free();
   }
 }
 
-/** Imports into a detached document only extend its history. But only an attached one takes over a snapshot without decoding all of it. */
+/**
+ * Imports into a detached document only extend its history. But only an attached one takes over a snapshot without
+ * decoding all of it.
+ */
 function replicaOf(Doc: new () => LoroDoc, completed: WeakSet<Uint8Array>): Replica {
   let [doc, empty] = [new Doc(), true];
   let waiting: { update: Uint8Array; ranges: Ranges }[] = [];
@@ -161,7 +181,10 @@ function replicaOf(Doc: new () => LoroDoc, completed: WeakSet<Uint8Array>): Repl
       const ranges = imported(pending);
       if (!awaited.covers(ranges)) waiting.push({ update, ranges });
       awaited.addAll(ranges);
-      if (shallow && !waiting.some((each) => each.update === shallow && !rangesOf(doc.oplogVersion()).covers(each.ranges))) {
+      if (
+        shallow &&
+        !waiting.some((each) => each.update === shallow && !rangesOf(doc.oplogVersion()).covers(each.ranges))
+      ) {
         completed.add(shallow);
         shallow = undefined;
       }

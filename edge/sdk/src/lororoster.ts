@@ -1,15 +1,19 @@
 import type { EphemeralStore, Value } from "loro-crdt";
 import { greeting, type Message, type Roster } from "./provider/presence.js";
 
-/** For each store that has had a provider, the keys that other clients set last. A later provider must not take them for its own. */
+/**
+ * For each store that has had a provider, the keys that other clients set last. A later provider must not take them for
+ * its own.
+ */
 const imported = new WeakMap<EphemeralStore, Set<string>>();
 
 /** Loro's default. */
 const defaultTimeoutMs = 30_000;
 
 /**
- * A client's state in an ephemeral store is the keys that it has set last. Loro times out every key, also those, so the roster
- * sets them again. The keys of others cannot be forgotten sooner: a deletion would outrank their values when these arrive again.
+ * A client's state in an ephemeral store is the keys that it has set last. Loro times out every key, also those, so the
+ * roster sets them again. The keys of others cannot be forgotten sooner: a deletion would outrank their values when
+ * these arrive again.
  */
 export class LoroRoster implements Roster {
   readonly channel = "loro";
@@ -33,7 +37,8 @@ export class LoroRoster implements Roster {
     const unsubscribe = this.store.subscribe(({ by, added, updated, removed }) => {
       for (const key of removed) this.#imported.delete(key);
       if (by === "timeout") return;
-      for (const key of [...added, ...updated, ...removed]) for (const keys of [this.#own, this.#deleted, this.#imported, this.#unsent]) keys.delete(key);
+      for (const key of [...added, ...updated, ...removed])
+        for (const keys of [this.#own, this.#deleted, this.#imported, this.#unsent]) keys.delete(key);
       if (by === "import") {
         for (const key of [...added, ...updated]) this.#imported.add(key);
         return;
@@ -53,8 +58,8 @@ export class LoroRoster implements Roster {
   }
 
   /**
-   * Gives changes the time at which they are sent. Loro ignores an update with the millisecond of the previous one, and Loro 1.8
-   * also one that was made before the previous one arrived.
+   * Gives changes the time at which they are sent. Loro ignores an update with the millisecond of the previous one, and
+   * Loro 1.8 also one that was made before the previous one arrived.
    */
   #restamp(): void {
     const keys = [...this.#unsent];
@@ -90,7 +95,10 @@ export class LoroRoster implements Roster {
     return updates;
   }
 
-  /** Updates have their own times. A farewell may be that of this client's previous provider, so it takes no key from this one. */
+  /**
+   * Updates have their own times. A farewell may be that of this client's previous provider, so it takes no key from
+   * this one.
+   */
   apply(update: Uint8Array, { farewell }: Message): boolean {
     const own = farewell ? [...this.#own] : [];
     this.store.apply(update);

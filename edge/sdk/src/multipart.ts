@@ -19,7 +19,7 @@ export function* parseMultipart(body: Bytes): Generator<Part> {
   const blankLine = encodeText("\r\n\r\n");
   let [headers, contentType, hasLines]: [Uint8Array, string, boolean] = [blankLine, "", false];
   // The first delimiter has no line break before it, and the last one has two dashes after it.
-  for (let at = delimiter.length - 2; body[at] !== dash || body[at + 1] !== dash; ) {
+  for (let at = delimiter.length - 2; body[at] !== dash || body[at + 1] !== dash;) {
     const headersEnd = indexOf(body, blankLine, at);
     const end = headersEnd < 0 ? -1 : indexOf(body, delimiter, headersEnd + blankLine.length);
     if (end < 0) throw new Error("a bootstrap is incomplete");

@@ -2,7 +2,10 @@
 import { now } from "./clock.js";
 import { describe, withoutSecrets } from "./errors.js";
 
-/** Gets the cause of a failed attempt. The parameter is optional so that the hook also fits the official client's options. */
+/**
+ * Gets the cause of a failed attempt. The parameter is optional so that the hook also fits the official client's
+ * options.
+ */
 export type FailureHook = (error?: unknown) => void;
 
 /** A loop that has worked, and has not failed for this long, is over its last outage. */
@@ -33,7 +36,9 @@ export class Reports {
     const key = cause.replace(/\w+:\/\/\S+/g, ""); // a proxy's refusal is described by its URL
     if (this.#warnedAt.has(key) || this.#warnedAt.size >= maxCauses) return;
     this.#warnedAt.set(key, now());
-    console.warn(`ursula: retrying ${withoutSecrets(url)} after a failure: ${cause}. To handle this yourself, set backoff.onFailedAttempt.`);
+    console.warn(
+      `ursula: retrying ${withoutSecrets(url)} after a failure: ${cause}. To handle this yourself, set backoff.onFailedAttempt.`,
+    );
   }
 }
 
@@ -71,7 +76,10 @@ export class Outage {
     this.#warned = !routine;
   }
 
-  /** Notes that a loop which goes on has had a success. Connections break routinely, so it warns only if the next two attempts fail. */
+  /**
+   * Notes that a loop which goes on has had a success. Connections break routinely, so it warns only if the next two
+   * attempts fail.
+   */
   worked(): void {
     this.#working = true;
   }

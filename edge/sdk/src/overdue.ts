@@ -1,10 +1,11 @@
-// Lets a handle's request succeed after its attempt has timed out. A `timeoutMs` that is meant for appends may be shorter than every response takes.
+// Lets a handle's request succeed after its attempt has timed out. A `timeoutMs` that is meant for appends may be
+// shorter than every response takes.
 import { now } from "./clock.js";
 import { abortable } from "./wait.js";
 
 /**
- * A failed attempt aborts the overdue request once that is this old, because it may hold a dead connection of a small pool. The age
- * doubles with each such request, so that a server which is even slower is still heard.
+ * A failed attempt aborts the overdue request once that is this old, because it may hold a dead connection of a small
+ * pool. The age doubles with each such request, so that a server which is even slower is still heard.
  */
 const [firstMaxAgeMs, lastMaxAgeMs] = [30_000, 480_000];
 
@@ -20,7 +21,14 @@ class Sent {
 
   constructor(send: Send) {
     this.response = send(this.controller.signal);
-    this.response.then(({ ok }) => { [this.state, this.succeeded] = ["answered", ok]; }, () => { this.state = "failed"; });
+    this.response.then(
+      ({ ok }) => {
+        [this.state, this.succeeded] = ["answered", ok];
+      },
+      () => {
+        this.state = "failed";
+      },
+    );
   }
 
   async whenAnswered(): Promise<this> {
@@ -35,8 +43,8 @@ function answerToRead(oldest: Sent, newest: Sent): Promise<Sent> {
 }
 
 /**
- * Waits for the attempt's own request. An abort does not recall a write, which could then undo what the caller does next: a repeated
- * delete would remove a new stream of the same name.
+ * Waits for the attempt's own request. An abort does not recall a write, which could then undo what the caller does
+ * next: a repeated delete would remove a new stream of the same name.
  */
 async function answerToWrite(oldest: Sent, newest: Sent): Promise<Sent> {
   await newest.response;
@@ -44,8 +52,8 @@ async function answerToWrite(oldest: Sent, newest: Sent): Promise<Sent> {
 }
 
 /**
- * Keeps the oldest unanswered request of one retry loop open beside the later attempts, so that its late response still counts.
- * Attempts time out and are counted as they would be without it, so a silent server fails the call no later.
+ * Keeps the oldest unanswered request of one retry loop open beside the later attempts, so that its late response still
+ * counts. Attempts time out and are counted as they would be without it, so a silent server fails the call no later.
  */
 export class Overdue {
   #oldest: Sent | undefined;
@@ -53,7 +61,9 @@ export class Overdue {
 
   constructor(private readonly isWrite: boolean) {}
 
-  /** Reports whether the overdue request has succeeded. The next attempt then returns its response, and sends nothing. */
+  /**
+   * Reports whether the overdue request has succeeded. The next attempt then returns its response, and sends nothing.
+   */
   get succeeded(): boolean {
     return this.#oldest?.succeeded ?? false;
   }
@@ -77,7 +87,9 @@ export class Overdue {
     }
     this.#oldest = undefined;
     for (const request of [oldest, newest]) if (request !== first) request.controller.abort();
-    signal.addEventListener("abort", () => { first.controller.abort(signal.reason); });
+    signal.addEventListener("abort", () => {
+      first.controller.abort(signal.reason);
+    });
     return first.response;
   }
 

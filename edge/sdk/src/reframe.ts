@@ -25,9 +25,11 @@ export function reframed(send: typeof fetch, closureApart: () => boolean): typeo
 }
 
 /** Reports whether a request of the official client asks for SSE. */
-export const isSse = (to: RequestInfo | URL): boolean => new URLSearchParams((to as string).split("?")[1]).get("live") === "sse";
+export const isSse = (to: RequestInfo | URL): boolean =>
+  new URLSearchParams((to as string).split("?")[1]).get("live") === "sse";
 
-const frame = (event: string, data: string): string => `event: ${event}\ndata: ${data.replaceAll("\n", "\ndata: ")}\n\n`;
+const frame = (event: string, data: string): string =>
+  `event: ${event}\ndata: ${data.replaceAll("\n", "\ndata: ")}\n\n`;
 
 function closingEvent(headers: Headers): Response {
   const control = { streamNextOffset: headers.get("Stream-Next-Offset"), upToDate: true, streamClosed: true };

@@ -10,8 +10,8 @@ export interface Snapshot {
 }
 
 /**
- * A batch from `Stream.open`. If `reset` is set, discard your state, and rebuild it from `snapshot`, if there is one, and this
- * batch.
+ * A batch from `Stream.open`. If `reset` is set, discard your state, and rebuild it from `snapshot`, if there is one,
+ * and this batch.
  */
 export interface DocumentEvent<T = unknown> extends Batch<T> {
   reset: boolean;
@@ -23,8 +23,8 @@ export interface DocumentEvent<T = unknown> extends Batch<T> {
 /** The fields that distinguish a stream from others with the same name. */
 export interface Origin {
   /**
-   * The stream's identity. It stays the same through a restore and in a copy, but a stream that is deleted and created again gets a
-   * new one.
+   * The stream's identity. It stays the same through a restore and in a copy, but a stream that is deleted and created
+   * again gets a new one.
    */
   identity?: string;
   /** When the stream was created. It differs in a copy, which also has its own offsets. */
@@ -59,4 +59,5 @@ export interface Head extends Origin {
   ttlSeconds?: number;
 }
 
-export type Bootstrap<T> = Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string };
+export type Bootstrap<T> = Batch<T> &
+  Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string };

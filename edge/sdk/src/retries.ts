@@ -11,13 +11,23 @@ export interface Backoff extends BackoffOptions {
   maxRetriesAfterCut?: number;
 }
 
-/** How often a request is repeated after an error that may be the application's mistake, unless it has worked before. A wrong URL should fail. */
+/**
+ * How often a request is repeated after an error that may be the application's mistake, unless it has worked before. A
+ * wrong URL should fail.
+ */
 export const mistakeRetries = 5;
 
 /** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
-export function pauseAfter(failures: number, { initialDelay, multiplier, maxDelay, maxRetryAfter = 3600 }: Backoff, error?: unknown): number {
+export function pauseAfter(
+  failures: number,
+  { initialDelay, multiplier, maxDelay, maxRetryAfter = 3600 }: Backoff,
+  error?: unknown,
+): number {
   const asked = error instanceof UrsulaError ? Number(error.headers.get("Retry-After")) : 0;
-  return Math.max(Math.random() * Math.min(initialDelay * multiplier ** failures, maxDelay), Math.min(asked || 0, maxRetryAfter) * 1000);
+  return Math.max(
+    Math.random() * Math.min(initialDelay * multiplier ** failures, maxDelay),
+    Math.min(asked || 0, maxRetryAfter) * 1000,
+  );
 }
 
 /** The failed attempts of one call. */
@@ -39,7 +49,11 @@ export class Retries {
   async failed(error: unknown): Promise<void> {
     this.signal?.throwIfAborted();
     this.outage.failed(error);
-    if (!isTemporary(error) || this.failures >= Math.min(this.maxRetries, mayBeMistake(error) ? this.mistakes : Infinity)) throw error;
+    if (
+      !isTemporary(error) ||
+      this.failures >= Math.min(this.maxRetries, mayBeMistake(error) ? this.mistakes : Infinity)
+    )
+      throw error;
     this.outage.retrying(error);
     await sleep(pauseAfter(this.failures++, this.backoff, error), this.signal);
   }

@@ -23,4 +23,10 @@ export interface Wake {
 
 /** @internal */
 export const streamsOf = ({ streams }: Wake): SubscribedStream[] =>
-  streams.map((s) => ({ name: s.path, ackedOffset: s.acked_offset, tailOffset: s.tail_offset, pending: s.has_pending, skippedBytes: s.skipped_bytes ?? 0 }));
+  streams.map((s) => ({
+    name: s.path,
+    ackedOffset: s.acked_offset,
+    tailOffset: s.tail_offset,
+    pending: s.has_pending,
+    skippedBytes: s.skipped_bytes ?? 0,
+  }));

@@ -7,10 +7,15 @@ const largeBytes = 8 << 10;
 /** The server itself refuses an upload that takes longer. */
 const longestMs = 600_000;
 
-/** Decides how long uploads may take. `fetch` does not show their progress, so the time for a size doubles whenever it was too short. */
+/**
+ * Decides how long uploads may take. `fetch` does not show their progress, so the time for a size doubles whenever it
+ * was too short.
+ */
 export class Uploads {
   #slowdown = 1;
-  /** The slowdown is for uploads of this size or more: half of the one that timed out, because its sender may divide it. */
+  /**
+   * The slowdown is for uploads of this size or more: half of the one that timed out, because its sender may divide it.
+   */
   #from = Infinity;
 
   /** Returns the milliseconds for so many bytes. */

@@ -4,31 +4,44 @@ import { withoutSecrets } from "./errors.js";
 /** The bucket that every server has. */
 export const builtIn = "v1";
 
-/** A root of the protocol: that of the built-in bucket, its alias, or that of any bucket. Before the first of these, the alias is a proxy's path. */
+/**
+ * A root of the protocol: that of the built-in bucket, its alias, or that of any bucket. Before the first of these, the
+ * alias is a proxy's path.
+ */
 const root = /\/v1\/(?:stream|streams(?!.*\/v1\/stream\/)|buckets\/[a-z0-9_-]+\/stream)\//;
 
 /** The most bytes of a bucket's name, a slash and a stream's name in a short URL. */
 const maxShortBytes = 122;
 
-/** Percent-encodes a stream's name. URLs resolve dot segments, which would lead to another stream, so they are refused. */
+/**
+ * Percent-encodes a stream's name. URLs resolve dot segments, which would lead to another stream, so they are refused.
+ */
 export function escapeName(name: string): string {
   const segments = name.split("/");
-  if (segments.some((segment) => ["", ".", ".."].includes(segment))) throw new TypeError(`no stream can have the name ${JSON.stringify(name)}`);
+  if (segments.some((segment) => ["", ".", ".."].includes(segment)))
+    throw new TypeError(`no stream can have the name ${JSON.stringify(name)}`);
   return segments.map(encodeURIComponent).join("/");
 }
 
 /** Reports whether a name in a bucket's short URLs is that of its listing, or of an extension of another stream. */
-const isRoute = (name: string): boolean => /^streams$|^[^/]+\/(attrs|snapshot|retention|bootstrap|append-batch|\$transaction)$/.test(name);
+const isRoute = (name: string): boolean =>
+  /^streams$|^[^/]+\/(attrs|snapshot|retention|bootstrap|append-batch|\$transaction)$/.test(name);
 
-const hasShortUrl = (bucket: string, name: string): boolean => name.split("/").length <= 2 && !name.includes("..") && encodeText(`${bucket}/${name}`).length <= maxShortBytes;
+const hasShortUrl = (bucket: string, name: string): boolean =>
+  name.split("/").length <= 2 && !name.includes("..") && encodeText(`${bucket}/${name}`).length <= maxShortBytes;
 
-/** Warns if the URL of a server, without a final slash, is that of a root. Programs may rely on the result, so it is no error. */
+/**
+ * Warns if the URL of a server, without a final slash, is that of a root. Programs may rely on the result, so it is no
+ * error.
+ */
 export function warnOfRoot(server: string): void {
   const found = /\/v1\/(?:streams?|buckets\/([a-z0-9_-]+)\/stream)$/.exec(server);
   if (!found) return;
   const [given, right] = [withoutSecrets(server), withoutSecrets(server.slice(0, found.index))];
   const option = found[1] === undefined || found[1] === builtIn ? "" : `, { bucket: "${found[1]}" }`;
-  console.warn(`ursula: ${given} is a protocol root, not the URL of a server, so requests will not reach the streams directly below it. Use new Bucket("${right}"${option}).`);
+  console.warn(
+    `ursula: ${given} is a protocol root, not the URL of a server, so requests will not reach the streams directly below it. Use new Bucket("${right}"${option}).`,
+  );
 }
 
 /** The URLs of one bucket on a server. */
@@ -40,7 +53,10 @@ export class BucketUrls {
   /** The root of the protocol, without a final slash. */
   readonly root: string;
 
-  constructor(server: string, private readonly name: string) {
+  constructor(
+    server: string,
+    private readonly name: string,
+  ) {
     if (/[?#]/.test(server)) throw new TypeError("the URL of a server has no query or fragment");
     if (!/^[a-z0-9_-]+$/.test(name)) throw new TypeError(`no bucket can have the name ${JSON.stringify(name)}`);
     this.server = server.replace(/\/$/, "");
@@ -54,7 +70,8 @@ export class BucketUrls {
     const path = escapeName(name);
     if (this.name === builtIn) return `${this.root}/${path}`;
     const short = hasShortUrl(this.name, name);
-    if (isRoute(name) || (!short && name.startsWith("__ds/"))) throw new TypeError(`no stream of a bucket can have the name ${JSON.stringify(name)}, which is a route`);
+    if (isRoute(name) || (!short && name.startsWith("__ds/")))
+      throw new TypeError(`no stream of a bucket can have the name ${JSON.stringify(name)}, which is a route`);
     return `${short ? this.bucket : this.root}/${path}`;
   }
 }
@@ -68,7 +85,9 @@ export interface Place {
   list?: { url: string; name: string };
 }
 
-/** Without the `bucket`, a short URL is taken to begin with the bucket's name: nothing in it shows the path of a proxy. */
+/**
+ * Without the `bucket`, a short URL is taken to begin with the bucket's name: nothing in it shows the path of a proxy.
+ */
 export function locate(url: URL, bucket?: BucketUrls): Place {
   const { href, origin, pathname } = url;
   const start = bucket ? new URL(`${bucket.server}/`).pathname.length - 1 : 0;
@@ -76,13 +95,26 @@ export function locate(url: URL, bucket?: BucketUrls): Place {
   if (found) {
     const end = start + found.index + found[0].length;
     const path = pathname.slice(0, end);
-    return { url: href, root: path, list: { url: bucket?.listing ?? `${origin}${path}__ds/streams`, name: pathname.slice(end) } };
+    return {
+      url: href,
+      root: path,
+      list: { url: bucket?.listing ?? `${origin}${path}__ds/streams`, name: pathname.slice(end) },
+    };
   }
   const [, first = "", ...name] = pathname.slice(start).split("/");
-  return { url: href, list: name.length === 1 || name.length === 2 ? { url: bucket?.listing ?? `${origin}/${first}/streams`, name: name.join("/") } : undefined };
+  return {
+    url: href,
+    list:
+      name.length === 1 || name.length === 2
+        ? { url: bucket?.listing ?? `${origin}/${first}/streams`, name: name.join("/") }
+        : undefined,
+  };
 }
 
-/** Splits a stream's URL into that of its server, which may include the path of a proxy, and the path that the server knows. */
+/**
+ * Splits a stream's URL into that of its server, which may include the path of a proxy, and the path that the server
+ * knows.
+ */
 export function splitAtServer(stream: Place, bucket?: BucketUrls): { server: string; path: string } {
   const { origin, pathname } = new URL(stream.url);
   const start = bucket ? new URL(`${bucket.server}/`).pathname.length - 1 : (root.exec(pathname)?.index ?? 0);

@@ -18,22 +18,36 @@ export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
 export function abortable<T>(work: Promise<T>, signal?: AbortSignal | null): Promise<T> {
   if (!signal) return work;
   return new Promise((resolve, reject) => {
-    const abort = (): void => { reject(signal.reason as Error); };
+    const abort = (): void => {
+      reject(signal.reason as Error);
+    };
     if (signal.aborted) abort();
     signal.addEventListener("abort", abort);
-    void work.then(resolve, reject).finally(() => { signal.removeEventListener("abort", abort); });
+    void work.then(resolve, reject).finally(() => {
+      signal.removeEventListener("abort", abort);
+    });
   });
 }
 
 /** `failure` is the last one of the retries that have run out of time. */
 export const timeoutError = (what: string, failure?: unknown): Error =>
-  new DOMException(`${what} timed out${failure === undefined ? "" : ` after a failure: ${describe(failure)}`}`, "TimeoutError");
+  new DOMException(
+    `${what} timed out${failure === undefined ? "" : ` after a failure: ${describe(failure)}`}`,
+    "TimeoutError",
+  );
 
 /** Settles as `work` does, or rejects after `ms`. The work itself goes on. */
 export function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const cancel = watchdog(ms, () => { reject(timeoutError(what)); });
-    void work.finally(() => { cancel(); fireOverdue(); }).then(resolve, reject);
+    const cancel = watchdog(ms, () => {
+      reject(timeoutError(what));
+    });
+    void work
+      .finally(() => {
+        cancel();
+        fireOverdue();
+      })
+      .then(resolve, reject);
   });
 }
 
@@ -41,7 +55,9 @@ export function within<T>(ms: number, what: string, work: Promise<T>): Promise<T
 export class Scope {
   readonly #controller = new AbortController();
   readonly signal = this.#controller.signal;
-  readonly #inherit = (): void => { this.abort(this.parent?.reason); };
+  readonly #inherit = (): void => {
+    this.abort(this.parent?.reason);
+  };
 
   constructor(private readonly parent?: AbortSignal | null) {
     parent?.addEventListener("abort", this.#inherit);
@@ -53,9 +69,14 @@ export class Scope {
     this.#controller.abort(reason);
   }
 
-  /** Aborts if `work` takes longer than `ms`. Every response and chunk passes here, so this is where the network drives timers. */
+  /**
+   * Aborts if `work` takes longer than `ms`. Every response and chunk passes here, so this is where the network drives
+   * timers.
+   */
   async limit<T>(ms: number, work: Promise<T>): Promise<T> {
-    const cancel = watchdog(ms, () => { this.abort(timeoutError("the request")); });
+    const cancel = watchdog(ms, () => {
+      this.abort(timeoutError("the request"));
+    });
     try {
       return await abortable(work, this.signal);
     } finally {
@@ -73,7 +94,10 @@ export class Condition {
     for (const wake of [...this.#waiters]) wake();
   }
 
-  /** Returns at the next `notify`, when the signal aborts, or after `ms`. With `keepAlive`, that time holds a Node process open. */
+  /**
+   * Returns at the next `notify`, when the signal aborts, or after `ms`. With `keepAlive`, that time holds a Node
+   * process open.
+   */
   wait(signal?: AbortSignal, ms?: number, keepAlive = true): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {

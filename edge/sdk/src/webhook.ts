@@ -7,13 +7,18 @@ import { sleep } from "./wait.js";
 
 /** The request of a webhook subscription. */
 export interface WebhookNotification {
-  /** The subscription that sent the request. All subscriptions of a bucket have the same keys, so check that this one is yours. */
+  /**
+   * The subscription that sent the request. All subscriptions of a bucket have the same keys, so check that this one is
+   * yours.
+   */
   subscriptionId: string;
   /** Identifies this wake. Send it as `wake_id` in each callback. */
   wakeId: string;
   /** The generation of this wake. Send it in each callback. */
   generation: number;
-  /** The pending streams, followed by the idle ones that the subscription names, as far as they fit into the request. */
+  /**
+   * The pending streams, followed by the idle ones that the subscription names, as far as they fit into the request.
+   */
   streams: SubscribedStream[];
   /** The URL for acknowledgements, if the receiver responds before it has done the work. */
   callbackUrl: string;
@@ -37,27 +42,44 @@ export class WebhookVerifier {
   #lastDownload = -Infinity;
   #download: Promise<void> | undefined;
 
-  constructor(private readonly connection: Connection, private readonly url: string) {}
+  constructor(
+    private readonly connection: Connection,
+    private readonly url: string,
+  ) {}
 
   async verify(body: string | Uint8Array, header: unknown): Promise<WebhookNotification> {
     const bytes = toBytes(body);
-    const field = (pattern: string): string | undefined => (typeof header === "string" ? new RegExp(`(?:^|,) *${pattern} *(?:,|$)`).exec(header)?.[1] : undefined);
+    const field = (pattern: string): string | undefined =>
+      typeof header === "string" ? new RegExp(`(?:^|,) *${pattern} *(?:,|$)`).exec(header)?.[1] : undefined;
     const [time, id, signature] = [field("t=(\\d+)"), field("kid=([^, ]+)"), field("ed25519=([\\w-]{86})")];
     if (!time || !id || !signature) throw new Error("the Webhook-Signature header is missing or malformed");
-    if (Math.abs(Date.now() - Number(time) * 1000) > replayWindowMs) throw new Error("the webhook's timestamp is more than five minutes from this clock");
+    if (Math.abs(Date.now() - Number(time) * 1000) > replayWindowMs)
+      throw new Error("the webhook's timestamp is more than five minutes from this clock");
     const key = await this.#key(id);
     if (!key) throw new Error(`the webhook's key is not in ${this.url}`);
     const decoded = fromBase64(signature.replaceAll("-", "+").replaceAll("_", "/"));
-    if (!(await crypto.subtle.verify("Ed25519", key, decoded, concat([encodeText(`${time}.`), bytes])))) throw new Error("the webhook's signature does not match its body");
-    const wake = JSON.parse(decodeText(bytes)) as Wake & { subscription_id: string; callback_url: string; callback_token: string };
+    if (!(await crypto.subtle.verify("Ed25519", key, decoded, concat([encodeText(`${time}.`), bytes]))))
+      throw new Error("the webhook's signature does not match its body");
+    const wake = JSON.parse(decodeText(bytes)) as Wake & {
+      subscription_id: string;
+      callback_url: string;
+      callback_token: string;
+    };
     return {
-      subscriptionId: wake.subscription_id, wakeId: wake.wake_id, generation: wake.generation, streams: streamsOf(wake),
-      callbackUrl: wake.callback_url, callbackToken: wake.callback_token,
+      subscriptionId: wake.subscription_id,
+      wakeId: wake.wake_id,
+      generation: wake.generation,
+      streams: streamsOf(wake),
+      callbackUrl: wake.callback_url,
+      callbackToken: wake.callback_token,
     };
   }
 
   async #key(id: string): Promise<CryptoKey | undefined> {
-    if (!this.#keys.has(id) || now() >= this.#expires) await (this.#download ??= this.#load().finally(() => { this.#download = undefined; }));
+    if (!this.#keys.has(id) || now() >= this.#expires)
+      await (this.#download ??= this.#load().finally(() => {
+        this.#download = undefined;
+      }));
     return this.#keys.get(id);
   }
 
@@ -65,8 +87,15 @@ export class WebhookVerifier {
   async #load(): Promise<void> {
     await sleep(Math.max(0, this.#lastDownload + downloadEveryMs - performance.now()));
     this.#lastDownload = performance.now();
-    const { keys } = (await (await this.connection.once(this.url, { proof: bodyHas("keys") })).json()) as { keys: (JsonWebKey & { kid?: string })[] };
-    const imported = keys.filter(({ crv }) => crv === "Ed25519").map(async ({ kid, kty, crv, x }) => [kid, await crypto.subtle.importKey("jwk", { kty, crv, x }, "Ed25519", false, ["verify"])] as const);
+    const { keys } = (await (await this.connection.once(this.url, { proof: bodyHas("keys") })).json()) as {
+      keys: (JsonWebKey & { kid?: string })[];
+    };
+    const imported = keys
+      .filter(({ crv }) => crv === "Ed25519")
+      .map(
+        async ({ kid, kty, crv, x }) =>
+          [kid, await crypto.subtle.importKey("jwk", { kty, crv, x }, "Ed25519", false, ["verify"])] as const,
+      );
     this.#keys = new Map(await Promise.all(imported));
     this.#expires = now() + keysTtlMs;
   }

@@ -1,4 +1,5 @@
-// A handle's `writable`. The official one would use the global `fetch`, take any 200 for an acknowledgement, and hide failures.
+// A handle's `writable`. The official one would use the global `fetch`, take any 200 for an acknowledgement, and hide
+// failures.
 import { type DurableStream, FetchError, IdempotentProducer } from "@durable-streams/client";
 import { toBytes } from "./bytes.js";
 import { Timer } from "./clock.js";
@@ -24,7 +25,10 @@ interface Process {
 
 const { process } = globalThis as { process?: Process };
 
-/** The producers of this process that have had a write since they were last idle, with their URLs. They share one listener. */
+/**
+ * The producers of this process that have had a write since they were last idle, with their URLs. They share one
+ * listener.
+ */
 const busy = new Map<IdempotentProducer, string>();
 
 const isIdle = (producer: IdempotentProducer): boolean => producer.pendingCount + producer.inFlightCount === 0;
@@ -32,7 +36,10 @@ const isIdle = (producer: IdempotentProducer): boolean => producer.pendingCount 
 /** Pending writes keep Node running, but nothing can delay `process.exit`. */
 function warnAtExit(): void {
   for (const [producer, url] of busy) {
-    if (!isIdle(producer)) console.warn(`ursula: the process exits before the writes to ${withoutSecrets(url)} are acknowledged, so they may be lost. Await the writer's close() first.`);
+    if (!isIdle(producer))
+      console.warn(
+        `ursula: the process exits before the writes to ${withoutSecrets(url)} are acknowledged, so they may be lost. Await the writer's close() first.`,
+      );
   }
 }
 
@@ -43,20 +50,32 @@ function watch(producer: IdempotentProducer, url: string): void {
 
 /** The producer counts a request until some time after its response. */
 function unwatchIfIdle(producer: IdempotentProducer): void {
-  new Timer(0, () => {
-    if (isIdle(producer) && busy.delete(producer) && busy.size === 0) process?.off?.("exit", warnAtExit);
-  }, false);
+  new Timer(
+    0,
+    () => {
+      if (isIdle(producer) && busy.delete(producer) && busy.size === 0) process?.off?.("exit", warnAtExit);
+    },
+    false,
+  );
 }
 
-/** Returns a stream whose writes `post` sends. The first failure errors it, because the server accepts no later sequence number. */
-export function writableOf(handle: DurableStream, post: typeof fetch, { producerId, onError, ...options }: WritableOptions): WritableStream<Uint8Array | string> {
+/**
+ * Returns a stream whose writes `post` sends. The first failure errors it, because the server accepts no later sequence
+ * number.
+ */
+export function writableOf(
+  handle: DurableStream,
+  post: typeof fetch,
+  { producerId, onError, ...options }: WritableOptions,
+): WritableStream<Uint8Array | string> {
   let failure: Error | undefined;
   let controller: WritableStreamDefaultController | undefined;
   let acknowledged = { epoch: -1, seq: -1 };
   let warned = false;
   let half = ""; // of a surrogate pair, which the next write completes
   const changed = new Condition();
-  // The producer gets no 409. It takes each for a request that has overtaken another, and may then wait for one whose end it has forgotten.
+  // The producer gets no 409. It takes each for a request that has overtaken another, and may then wait for one whose
+  // end it has forgotten.
   const send: typeof fetch = async (to, init) => {
     const sent = new Headers(init?.headers);
     const [epoch, seq] = [Number(sent.get("Producer-Epoch")), Number(sent.get("Producer-Seq"))];
@@ -73,42 +92,59 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
         }
         if (status === 204 && producerId !== undefined && !sent.has("Stream-Closed") && !warned) {
           warned = true;
-          console.warn(`ursula: ${withoutSecrets(handle.url)} already had a request of this producerId. Unless that was a retry, an earlier writer has used the ID, and these writes are dropped as duplicates. Give each writable() a new producerId, or none.`);
+          console.warn(
+            `ursula: ${withoutSecrets(handle.url)} already had a request of this producerId. Unless that was a retry, an earlier writer has used the ID, and these writes are dropped as duplicates. Give each writable() a new producerId, or none.`,
+          );
         }
         const expected = Number(headers.get("Producer-Expected-Seq") ?? -1);
-        if (status === 409 && before < expected && expected < seq) await turn(() => acknowledged.epoch > epoch || lastSeq() >= seq - 1);
-        else if (status === 409 || (status === 403 && !mayClaim(epoch, headers))) throw await FetchError.fromResponse(response, handle.url);
+        if (status === 409 && before < expected && expected < seq)
+          await turn(() => acknowledged.epoch > epoch || lastSeq() >= seq - 1);
+        else if (status === 409 || (status === 403 && !mayClaim(epoch, headers)))
+          throw await FetchError.fromResponse(response, handle.url);
         else return response;
       }
     } finally {
       unwatchIfIdle(producer);
     }
   };
-  // After any 403, the producer sends that request again as the first of a new epoch. If several requests did so, the server would drop
-  // all but one as duplicates, or store them in another order. And without a stale epoch, the producer would claim new ones without end.
-  const mayClaim = (epoch: number, refusal: Headers): boolean => refusal.has("Producer-Epoch") && producer.inFlightCount <= 1 && epoch === producer.epoch;
+  // After any 403, the producer sends that request again as the first of a new epoch. If several requests did so, the
+  // server would drop all but one as duplicates, or store them in another order. And without a stale epoch, the
+  // producer would claim new ones without end.
+  const mayClaim = (epoch: number, refusal: Headers): boolean =>
+    refusal.has("Producer-Epoch") && producer.inFlightCount <= 1 && epoch === producer.epoch;
   const turn = async (hasCome: () => boolean): Promise<void> => {
     while (!failure && !hasCome()) await changed.wait();
   };
-  const producer: IdempotentProducer = new IdempotentProducer(handle, producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`, {
-    ...options, autoClaim: true, fetch: send,
-    onError: (error) => {
-      // The writes have resolved already, and the application may never write again or close.
-      if (!failure && !onError) console.warn(`ursula: writes to ${withoutSecrets(handle.url)} are dropped after a failure: ${describe(error)}. To handle this yourself, pass onError to writable().`);
-      failure ??= error;
-      changed.notify();
-      controller?.error(failure);
-      unwatchIfIdle(producer);
-      onError?.(error);
+  const producer: IdempotentProducer = new IdempotentProducer(
+    handle,
+    producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`,
+    {
+      ...options,
+      autoClaim: true,
+      fetch: send,
+      onError: (error) => {
+        // The writes have resolved already, and the application may never write again or close.
+        if (!failure && !onError)
+          console.warn(
+            `ursula: writes to ${withoutSecrets(handle.url)} are dropped after a failure: ${describe(error)}. To handle this yourself, pass onError to writable().`,
+          );
+        failure ??= error;
+        changed.notify();
+        controller?.error(failure);
+        unwatchIfIdle(producer);
+        onError?.(error);
+      },
     },
-  });
+  );
   const append = (chunk: Uint8Array | string): void => {
     if (chunk.length === 0) return; // the server refuses an empty append
     producer.append(chunk);
     watch(producer, handle.url);
   };
   return new Writable({
-    start: (started) => { controller = started; },
+    start: (started) => {
+      controller = started;
+    },
     write: (chunk) => {
       const text = typeof chunk === "string" ? half + chunk : half;
       const end = typeof chunk === "string" && /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;
@@ -120,6 +156,8 @@ export function writableOf(handle: DurableStream, post: typeof fetch, { producer
       append(half);
       await producer.close(); // after a failure, `send` throws it, and the stream stays open
     },
-    abort: () => { producer.detach().catch((error: unknown) => onError?.(asError(error))); },
+    abort: () => {
+      producer.detach().catch((error: unknown) => onError?.(asError(error)));
+    },
   });
 }

@@ -1,4 +1,5 @@
-// What `require` gets in place of yjs.ts. Yjs has a separate copy for `require`; the rest of the SDK is loaded only once.
+// What `require` gets in place of yjs.ts. Yjs has a separate copy for `require`; the rest of the SDK is loaded only
+// once.
 import Y = require("yjs");
 import provider = require("./yjsprovider.js");
 import type * as Imported from "./yjs.js";
@@ -7,6 +8,8 @@ declare const require: (path: "./yjs.js") => typeof Imported;
 
 // A program may also import Yjs. That copy is loaded only then, because Yjs warns of a second one.
 const connectYjs: typeof Imported.connectYjs = (doc, stream, options) =>
-  doc instanceof Y.Doc ? provider.connect(Y, doc, stream, options) : require("./yjs.js").connectYjs(doc, stream, options);
+  doc instanceof Y.Doc
+    ? provider.connect(Y, doc, stream, options)
+    : require("./yjs.js").connectYjs(doc, stream, options);
 
 export = { connectYjs };

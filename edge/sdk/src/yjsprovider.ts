@@ -1,4 +1,5 @@
-// The Yjs provider. Each entry point passes its own copy of Yjs, because one copy cannot work on the documents of another.
+// The Yjs provider. Each entry point passes its own copy of Yjs, because one copy cannot work on the documents of
+// another.
 import type * as Y from "yjs";
 import type { Local } from "./provider/crdt.js";
 import { framedFormat, jsonFormat } from "./provider/format.js";
@@ -12,18 +13,21 @@ import { type Awareness, YjsRoster } from "./yjsroster.js";
 
 /** The options of `connectYjs`. */
 export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOptions {
-  /** An `Awareness` of `y-protocols`, whose state is shared with the document's other clients as presence. Destroy it yourself. */
+  /**
+   * An `Awareness` of `y-protocols`, whose state is shared with the document's other clients as presence. Destroy it
+   * yourself.
+   */
   awareness?: A;
   /**
-   * Permanently marks the document as one that keeps deleted content, which versions from `Y.snapshot` need. Every provider that
-   * sees the mark sets its document's `gc` to false. Each subdocument needs its own mark.
+   * Permanently marks the document as one that keeps deleted content, which versions from `Y.snapshot` need. Every
+   * provider that sees the mark sets its document's `gc` to false. Each subdocument needs its own mark.
    *
-   * `flush` also waits for the mark, but the mark never counts as `pending`. If the server refuses the mark, for example from a
-   * reader or in a closed stream, a client without edits warns once and is `synced`. It tries again when it reconnects, and before
-   * its first edit.
+   * `flush` also waits for the mark, but the mark never counts as `pending`. If the server refuses the mark, for
+   * example from a reader or in a closed stream, a client without edits warns once and is `synced`. It tries again when
+   * it reconnects, and before its first edit.
    *
-   * If a document has `gc: false` but no mark, the provider warns once on the console. `keepHistory: false` silences that warning,
-   * and does not remove a mark.
+   * If a document has `gc: false` but no mark, the provider warns once on the console. `keepHistory: false` silences
+   * that warning, and does not remove a mark.
    */
   keepHistory?: boolean;
 }
@@ -33,8 +37,8 @@ export interface YjsProvider<A extends Awareness = Awareness> extends Provider<Y
   /** The option `awareness`, where editor bindings such as Tiptap's carets look for it. */
   awareness: A | undefined;
   /**
-   * Reports whether the document still has all content that a version shows. Otherwise `Y.createDocFromSnapshot` throws or gives
-   * wrong content, so ask before you restore one. It walks the whole document.
+   * Reports whether the document still has all content that a version shows. Otherwise `Y.createDocFromSnapshot` throws
+   * or gives wrong content, so ask before you restore one. It walks the whole document.
    */
   hasHistory(version: Y.Snapshot): boolean;
 }
@@ -52,13 +56,21 @@ const unmarked =
   "the document has gc: false, but does not keep its history, so a snapshot by another client can erase its versions. " +
   "Pass keepHistory: true, or false if it needs no versions";
 
-export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: YjsOptions<A> = {}): YjsProvider<A> {
-  // Yjs tells its structures apart by their classes. With another copy's, text reads as empty and is exported as deleted.
+export function connect<A extends Awareness>(
+  Y: Yjs,
+  doc: Y.Doc,
+  stream: Stream | string,
+  options: YjsOptions<A> = {},
+): YjsProvider<A> {
+  // Yjs tells its structures apart by their classes. With another copy's, text reads as empty and is exported as
+  // deleted.
   if (!(doc instanceof Y.Doc)) throw new TypeError(anotherCopy);
   const { awareness, keepHistory } = options;
   if (keepHistory) doc.gc = false;
   const origin = Symbol("ursula");
-  const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
+  const unsynced = new Error(
+    "a subdocument has content and no provider: call connectYjs for it, with a stream of its own",
+  );
   const held = (): number => (doc.store.pendingStructs?.update.length ?? 0) + (doc.store.pendingDs?.length ?? 0);
   let onRelease: (() => void) | undefined;
   const local: Local<Y.Doc> = {
@@ -66,8 +78,16 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     formats: [jsonFormat, framedFormat],
     apply(updates) {
       const before = held();
-      Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
-      if (onRelease && held() < before) queueMicrotask(onRelease); // imports of the application may have waited for these
+      Y.transact(
+        doc,
+        () => {
+          for (const update of updates) Y.applyUpdate(doc, update, origin);
+        },
+        origin,
+        false,
+      );
+      // Imports of the application may have waited for these.
+      if (onRelease && held() < before) queueMicrotask(onRelease);
     },
     version: () => versionOf(Y, doc),
     waiting: (given) => given.split((author) => Y.getState(doc.store, Math.abs(Number(author))))[1],
@@ -92,7 +112,9 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
       const onUpdate = (update: Uint8Array, from: unknown): void => {
         if (from !== origin) edited(update);
       };
-      const listen = (): void => { doc.on("update", onUpdate); };
+      const listen = (): void => {
+        doc.on("update", onUpdate);
+      };
       // Yjs encodes an update for each transaction, right after this event, if anybody listens. For a whole document,
       // that takes almost half as long as loading it. Beside other listeners, leaving would only change their order.
       const onCleanup = (transaction: Y.Transaction): void => {
@@ -124,6 +146,11 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
       };
     },
   };
-  const provider = new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, awareness && new YjsRoster(awareness, origin));
+  const provider = new Provider(
+    local,
+    typeof stream === "string" ? new Stream(stream) : stream,
+    options,
+    awareness && new YjsRoster(awareness, origin),
+  );
   return Object.assign(provider, { awareness, hasHistory: (version: Y.Snapshot) => canRestore(Y, doc, version) });
 }

@@ -1,4 +1,5 @@
-// Yjs updates as ranges. A deletion is no operation in Yjs, so the deleted clocks of client 7 count as those of the author "-7".
+// Yjs updates as ranges. A deletion is no operation in Yjs, so the deleted clocks of client 7 count as those of the
+// author "-7".
 import type * as Y from "yjs";
 import { hull, Ranges } from "./provider/ranges.js";
 
@@ -37,18 +38,27 @@ export function rangesOf(Y: Yjs, { structs, ds }: Update): Ranges {
   return addDeletions(ranges.add(String(client), start, end), ds);
 }
 
-/** Writes an update in Yjs's version 1 encoding. Yjs itself exports only up to the end, and always with all deletions. */
+/**
+ * Writes an update in Yjs's version 1 encoding. Yjs itself exports only up to the end, and always with all deletions.
+ */
 export function exportRanges(Y: Yjs, { store }: Y.Doc, ranges: Ranges): Uint8Array {
   const encoder = new Y.UpdateEncoderV1();
   const authors = [...ranges.authors].sort(([a], [b]) => Math.abs(Number(b)) - Math.abs(Number(a)));
-  const [insertions, deletions] = [authors.filter(([author]) => !author.startsWith("-")), authors.filter(([author]) => author.startsWith("-"))];
+  const [insertions, deletions] = [
+    authors.filter(([author]) => !author.startsWith("-")),
+    authors.filter(([author]) => author.startsWith("-")),
+  ];
   encoder.writeLen(insertions.length);
   for (const [author, clocks] of insertions) {
     const all = store.clients.get(Number(author)) ?? [];
-    const [start, end] = [hull(clocks)[0] - splitsPair(Y, all, hull(clocks)[0]), hull(clocks)[1] + splitsPair(Y, all, hull(clocks)[1])];
+    const [start, end] = [
+      hull(clocks)[0] - splitsPair(Y, all, hull(clocks)[0]),
+      hull(clocks)[1] + splitsPair(Y, all, hull(clocks)[1]),
+    ];
     const structs = all.slice(Y.findIndexSS(all, start), Y.findIndexSS(all, end - 1) + 1);
     for (const number of [structs.length, Number(author), start]) encoder.writeLen(number);
-    for (const struct of structs) truncated(Y, struct, end - struct.id.clock).write(encoder, Math.max(start - struct.id.clock, 0));
+    for (const struct of structs)
+      truncated(Y, struct, end - struct.id.clock).write(encoder, Math.max(start - struct.id.clock, 0));
   }
   encoder.writeLen(deletions.length);
   for (const [author, clocks] of deletions) {
@@ -60,7 +70,9 @@ export function exportRanges(Y: Yjs, { store }: Y.Doc, ranges: Ranges): Uint8Arr
 
 /** Is `exportRanges` for operations that may still wait for others. */
 export function exportReceived(Y: Yjs, doc: Y.Doc, ranges: Ranges): Uint8Array {
-  const [applied, rest] = ranges.split((author) => (author.startsWith("-") ? Infinity : Y.getState(doc.store, Number(author))));
+  const [applied, rest] = ranges.split((author) =>
+    author.startsWith("-") ? Infinity : Y.getState(doc.store, Number(author)),
+  );
   const [update, waiting] = [exportRanges(Y, doc, applied), doc.store.pendingStructs?.update];
   return waiting && !rest.empty ? Y.mergeUpdates([update, Y.convertUpdateFormatV2ToV1(waiting)]) : update;
 }

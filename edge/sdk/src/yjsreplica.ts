@@ -1,4 +1,5 @@
-// The mirror's document for Yjs. Most clients only read, and of the mirror they need no more than the operations that it has.
+// The mirror's document for Yjs. Most clients only read, and of the mirror they need no more than the operations that
+// it has.
 import type * as Y from "yjs";
 import type { Replica } from "./provider/crdt.js";
 import { discardedOf, includesMark } from "./yjshistory.js";
@@ -18,7 +19,8 @@ export function replicaOf(Y: Yjs, original: Y.Doc): Replica {
   const doc = new Y.Doc({ gc: original.gc, gcFilter: original.gcFilter });
   let [marked, collected] = [false, false];
   doc.on("beforeObserverCalls", (transaction: Y.Transaction) => {
-    // After a remote transaction, Yjs deletes the format marks that it finds redundant. The mirror must make no edits of its own.
+    // After a remote transaction, Yjs deletes the format marks that it finds redundant. The mirror must make no edits
+    // of its own.
     transaction.local = true;
     collected ||= doc.gc && transaction.deleteSet.clients.size > 0;
   });
@@ -30,7 +32,17 @@ export function replicaOf(Y: Yjs, original: Y.Doc): Replica {
     size = 0;
     if (deferred.length === 0) return doc;
     ignoreFailure(() => {
-      Y.transact(doc, () => { for (const update of deferred.splice(0)) ignoreFailure(() => { Y.applyUpdate(doc, update); }); }, undefined, false);
+      Y.transact(
+        doc,
+        () => {
+          for (const update of deferred.splice(0))
+            ignoreFailure(() => {
+              Y.applyUpdate(doc, update);
+            });
+        },
+        undefined,
+        false,
+      );
     });
     return doc;
   };
@@ -42,7 +54,8 @@ export function replicaOf(Y: Yjs, original: Y.Doc): Replica {
       wary ||= !isSound(Y, decoded, ends);
       if (wary || !deferrable) Y.applyUpdate(current(), update);
       // A copy, because bytes in the application's values can be views of the update, and it may transfer their buffer.
-      else if (deferred.push(new Uint8Array(update)) > 1 && (size += update.length + arrayBytes) > deferredBytes) current();
+      else if (deferred.push(new Uint8Array(update)) > 1 && (size += update.length + arrayBytes) > deferredBytes)
+        current();
       return ranges;
     },
     history: () => (marked ? (collected ? "partial" : "whole") : undefined),
@@ -51,7 +64,10 @@ export function replicaOf(Y: Yjs, original: Y.Doc): Replica {
     export: (ranges) => [exportReceived(Y, current(), ranges)],
     mayBeEdited() {
       const structs = [...current().store.clients.values()].flat();
-      return structs.some((struct) => struct.deleted) && structs.some((struct) => struct instanceof Y.Item && struct.content instanceof Y.ContentFormat);
+      return (
+        structs.some((struct) => struct.deleted) &&
+        structs.some((struct) => struct instanceof Y.Item && struct.content instanceof Y.ContentFormat)
+      );
     },
     encode: () => Y.encodeStateAsUpdate(current()),
     waiting: () => [], // an encoded state includes them
@@ -68,9 +84,10 @@ function ignoreFailure(apply: () => void): void {
 }
 
 /**
- * Reports whether an update has the form that Yjs takes for granted: one run of structs for each client, nothing empty, and no
- * reference to a later operation of the same client. Yjs waits for those of other clients, but throws at these. It can also throw at
- * an update that overlaps earlier ones. So `ends` has each client's clock after those, and is advanced.
+ * Reports whether an update has the form that Yjs takes for granted: one run of structs for each client, nothing empty,
+ * and no reference to a later operation of the same client. Yjs waits for those of other clients, but throws at these.
+ * It can also throw at an update that overlaps earlier ones. So `ends` has each client's clock after those, and is
+ * advanced.
  */
 function isSound(Y: Yjs, { structs, ds }: Update, ends: Map<number, number>): boolean {
   const clients = new Set<number>();
@@ -82,7 +99,11 @@ function isSound(Y: Yjs, { structs, ds }: Update, ends: Map<number, number>): bo
       ({ client, clock } = struct.id);
       clients.add(client);
     }
-    if (struct.length === 0 || (struct instanceof Y.Item && (isLater(struct.origin) || isLater(struct.rightOrigin) || isLater(struct.parent)))) return false;
+    if (
+      struct.length === 0 ||
+      (struct instanceof Y.Item && (isLater(struct.origin) || isLater(struct.rightOrigin) || isLater(struct.parent)))
+    )
+      return false;
     ends.set(client, (clock += struct.length));
   }
   return [...ds.clients.values()].every((items) => items.every(({ len }) => len > 0));

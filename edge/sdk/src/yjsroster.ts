@@ -1,4 +1,5 @@
-// The awareness protocol of Yjs. It works on the public fields of an `Awareness`, so the SDK does not depend on y-protocols.
+// The awareness protocol of Yjs. It works on the public fields of an `Awareness`, so the SDK does not depend on
+// y-protocols.
 import { concat, decodeText, encodeText } from "./bytes.js";
 import { FrameReader, toFrames, varUint } from "./frames.js";
 import type { Message, Roster } from "./provider/presence.js";
@@ -30,13 +31,18 @@ interface Entry {
   state: State | null;
 }
 
-const encode = ({ client, clock, state }: Entry): Uint8Array => concat([varUint(1), varUint(client), varUint(clock), toFrames([encodeText(JSON.stringify(state))])]);
+const encode = ({ client, clock, state }: Entry): Uint8Array =>
+  concat([varUint(1), varUint(client), varUint(clock), toFrames([encodeText(JSON.stringify(state))])]);
 
 function decode(update: Uint8Array): Entry[] {
   const [reader, entries] = [new FrameReader(update), [] as Entry[]];
   try {
     for (let count = reader.varUint(); count > 0; count--) {
-      entries.push({ client: reader.varUint(), clock: reader.varUint(), state: JSON.parse(decodeText(reader.frame())) as State | null });
+      entries.push({
+        client: reader.varUint(),
+        clock: reader.varUint(),
+        state: JSON.parse(decodeText(reader.frame())) as State | null,
+      });
     }
   } catch (cause) {
     throw new TypeError("skipped a presence message that is no awareness update", { cause });
@@ -74,7 +80,8 @@ export class YjsRoster implements Roster {
   }
 
   renew(): void {
-    for (const meta of this.awareness.meta.values()) meta.lastUpdated = Math.min(meta.lastUpdated, Date.now()); // the clock may have been set back
+    // The clock may have been set back.
+    for (const meta of this.awareness.meta.values()) meta.lastUpdated = Math.min(meta.lastUpdated, Date.now());
     const state = this.awareness.getLocalState();
     if (state) this.awareness.setLocalState(state);
   }
@@ -123,7 +130,9 @@ export class YjsRoster implements Roster {
     const { states, meta } = this.awareness;
     const [clients, providers] = [[...this.#others], [...(heard.get(this.awareness) ?? [])]];
     this.#others.clear();
-    const removed = clients.filter((client) => !providers.some((others) => others.has(client)) && states.delete(client));
+    const removed = clients.filter(
+      (client) => !providers.some((others) => others.has(client)) && states.delete(client),
+    );
     try {
       this.#announce({ added: [], updated: [], removed }, []); // other providers encode the clocks
     } finally {
@@ -146,6 +155,7 @@ export class YjsRoster implements Roster {
   }
 
   #emit(event: "change" | "update", changes: Changes): void {
-    if (changes.added.length + changes.updated.length + changes.removed.length > 0) this.awareness.emit(event, [changes, this.origin]);
+    if (changes.added.length + changes.updated.length + changes.removed.length > 0)
+      this.awareness.emit(event, [changes, this.origin]);
   }
 }

@@ -24,7 +24,9 @@ export class Answer {
     while (!this.end && !enough()) await this.#read();
   }
 
-  /** Reads all that is stored. With another transport, which does not tell, that is all that arrives without a pause. */
+  /**
+   * Reads all that is stored. With another transport, which does not tell, that is all that arrives without a pause.
+   */
   async catchUp(): Promise<void> {
     await this.until(() => this.#reads > 0);
     for (let tasks = 0, seen = 0; !this.end && seen < this.#reads && tasks < maxTasks; tasks++) {
@@ -44,13 +46,18 @@ export class Answer {
   }
 
   #read(): Promise<void> {
-    return (this.#reading ??= this.reader.take().then((chunk) => {
-      this.#reading = undefined;
-      this.#reads++;
-      if (chunk?.type === markType && chunk.position) this.#behind = !chunk.position.upToDate;
-      else if (chunk?.type === markType) ({ answer: this.id, continues: this.continues } = chunk.data as Mark);
-      else if (chunk) this.chunks.push(chunk as Fields);
-      else this.end = "complete";
-    }, (error: unknown) => { this.end = { error }; }));
+    return (this.#reading ??= this.reader.take().then(
+      (chunk) => {
+        this.#reading = undefined;
+        this.#reads++;
+        if (chunk?.type === markType && chunk.position) this.#behind = !chunk.position.upToDate;
+        else if (chunk?.type === markType) ({ answer: this.id, continues: this.continues } = chunk.data as Mark);
+        else if (chunk) this.chunks.push(chunk as Fields);
+        else this.end = "complete";
+      },
+      (error: unknown) => {
+        this.end = { error };
+      },
+    ));
   }
 }

@@ -6,15 +6,21 @@ import { chunksOf, chunksOfTool, isCall, isResult, lastStep, resultOf, silent, u
 import { hasFailed } from "./progress.js";
 
 /**
- * What the page has of the message. After `resume` it starts from nothing. With `send` and `join` it has all that precedes the answer,
- * which it has started itself, or which another page has. `history` is a resume that passes no call to `onToolCall`.
+ * What the page has of the message. After `resume` it starts from nothing. With `send` and `join` it has all that
+ * precedes the answer, which it has started itself, or which another page has. `history` is a resume that passes no
+ * call to `onToolCall`.
  */
 export type Entry = "resume" | "history" | "send" | "join";
 
-/** Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure but a timeout may count as a no. */
+/**
+ * Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure but a timeout
+ * may count as a no.
+ */
 export type Find = (id: string, needed: boolean) => Promise<Answer | undefined>;
 
-/** Returns each call among the chunks, with its result if they have that. Models may use an ID again in a later step. */
+/**
+ * Returns each call among the chunks, with its result if they have that. Models may use an ID again in a later step.
+ */
 function callsIn(chunks: readonly Fields[]): Map<Fields, Fields | undefined> {
   const [calls, latest] = [new Map<Fields, Fields | undefined>(), new Map<unknown, Fields>()];
   for (const chunk of chunks) {
@@ -25,9 +31,13 @@ function callsIn(chunks: readonly Fields[]): Map<Fields, Fields | undefined> {
   return calls;
 }
 
-const openCallsIn = (chunks: readonly Fields[]): Fields[] => [...callsIn(chunks)].flatMap(([call, result]) => (result ? [] : [call]));
+const openCallsIn = (chunks: readonly Fields[]): Fields[] =>
+  [...callsIn(chunks)].flatMap(([call, result]) => (result ? [] : [call]));
 
-/** Keeps `all` calls, or those that have their result among the chunks, from `onToolCall`. Only an output clears the raw input that `silent` leaves in a part. */
+/**
+ * Keeps `all` calls, or those that have their result among the chunks, from `onToolCall`. Only an output clears the raw
+ * input that `silent` leaves in a part.
+ */
 function muted(chunks: readonly Fields[], all: boolean): Fields[] {
   const [calls, inputs] = [callsIn(chunks), new Map<unknown, number[]>()];
   const result = chunks.map((chunk) => [chunk]);
@@ -38,14 +48,20 @@ function muted(chunks: readonly Fields[], all: boolean): Fields[] {
     places.push(index);
     inputs.set(chunk.toolCallId, places);
     if (outcome === "tool-output-available") result[index] = silent(chunk);
-    else if (outcome !== undefined || (all && isCall(chunk))) for (const place of places) result[place] = place === places[0] ? [unannounced(Object.assign({}, chunks[place], chunk))] : [];
+    else if (outcome !== undefined || (all && isCall(chunk)))
+      for (const place of places)
+        result[place] = place === places[0] ? [unannounced(Object.assign({}, chunks[place], chunk))] : [];
   }
   return result.flat();
 }
 
-const refersToCall = ({ type }: Fields): boolean => type.startsWith("tool-output-") || type === "tool-approval-response";
+const refersToCall = ({ type }: Fields): boolean =>
+  type.startsWith("tool-output-") || type === "tool-approval-response";
 
-/** Reads a message from one of its answers on, through the follow-ups that exist. It holds a call back until it knows that none answers it. */
+/**
+ * Reads a message from one of its answers on, through the follow-ups that exist. It holds a call back until it knows
+ * that none answers it.
+ */
 export class Chain {
   #ready: Fields[] = [];
   #taken = 0;
@@ -59,7 +75,14 @@ export class Chain {
   #started = false;
 
   /** `message` is what the page has, and `sent` what it has posted in its place. */
-  constructor(private answer: Answer, private readonly entry: Entry, private readonly find: Find, private readonly chatId: string, private readonly message?: Message, private readonly sent = message) {
+  constructor(
+    private answer: Answer,
+    private readonly entry: Entry,
+    private readonly find: Find,
+    private readonly chatId: string,
+    private readonly message?: Message,
+    private readonly sent = message,
+  ) {
     this.#calls = new Calls(chatId, message);
     this.#keyBefore = this.#calls.key;
   }
@@ -80,7 +103,11 @@ export class Chain {
         return undefined;
       }
       if (this.entry === "history" && isCall(chunk)) {
-        this.#ready.splice(this.#taken, 1, ...(this.#begun.has(chunk.toolCallId) ? silent(chunk) : [unannounced(chunk)]));
+        this.#ready.splice(
+          this.#taken,
+          1,
+          ...(this.#begun.has(chunk.toolCallId) ? silent(chunk) : [unannounced(chunk)]),
+        );
         continue;
       }
       this.#taken++;
@@ -125,8 +152,8 @@ export class Chain {
     await answer.until(() => answer.id !== undefined);
     if (!this.#resumes || answer.continues === null) return [];
     if (answer.continues) return chunksOf(this.#enter(answer.continues));
-    // A follow-up that was stored without its message may begin with results, whose calls are lost. Without its `start`, the AI SDK
-    // keeps the text that the page has loaded.
+    // A follow-up that was stored without its message may begin with results, whose calls are lost. Without its
+    // `start`, the AI SDK keeps the text that the page has loaded.
     await answer.until(() => answer.chunks.some(({ type }) => type !== "start"));
     const [first, second] = answer.chunks;
     if (first?.type !== "start" || !second || !refersToCall(second)) return [];
@@ -147,7 +174,10 @@ export class Chain {
     return chunks;
   }
 
-  /** Returns `chunks`, and after them all that is stored of the current answer and its follow-ups. With `replay`, none of that is live. */
+  /**
+   * Returns `chunks`, and after them all that is stored of the current answer and its follow-ups. With `replay`, none
+   * of that is live.
+   */
   async #follow(chunks: Fields[], replay: boolean): Promise<Fields[]> {
     const whole = replay && this.#resumes;
     for (; ; replay = true) {
@@ -164,7 +194,13 @@ export class Chain {
       answer.close();
       [this.answer, this.#keyBefore] = [next, this.#calls.key];
       if (next.continues) this.#enter(next.continues);
-      chunks = whole && next.continues ? chunksOf(next.continues) : this.#answered(chunks.filter(({ type }) => type !== "error"), next.continues);
+      chunks =
+        whole && next.continues
+          ? chunksOf(next.continues)
+          : this.#answered(
+              chunks.filter(({ type }) => type !== "error"),
+              next.continues,
+            );
     }
   }
 
@@ -183,16 +219,22 @@ export class Chain {
 
   /** Gives the open calls among the chunks what the message of their follow-up has for them. */
   #answered(chunks: Fields[], message?: Message | null): Fields[] {
-    const [step, parts] = [lastStep(chunks), new Map(lastStep(message?.parts ?? []).map((part) => [part.toolCallId, part]))];
+    const [step, parts] = [
+      lastStep(chunks),
+      new Map(lastStep(message?.parts ?? []).map((part) => [part.toolCallId, part])),
+    ];
     const open = new Set(openCallsIn(step).map(({ toolCallId }) => toolCallId));
     const replaced = new Set<unknown>();
-    return chunks.slice(0, chunks.length - step.length).concat(step.flatMap((chunk) => {
-      const [id, part] = [chunk.toolCallId, parts.get(chunk.toolCallId)];
-      if (!open.has(id) || part?.state === "input-available") return chunk;
-      if (!part || this.#begun.has(id)) return isCall(chunk) ? [...silent(chunk), ...(part ? resultOf(part) : [])] : chunk;
-      if (replaced.has(id)) return [];
-      replaced.add(id);
-      return chunksOfTool(part);
-    }));
+    return chunks.slice(0, chunks.length - step.length).concat(
+      step.flatMap((chunk) => {
+        const [id, part] = [chunk.toolCallId, parts.get(chunk.toolCallId)];
+        if (!open.has(id) || part?.state === "input-available") return chunk;
+        if (!part || this.#begun.has(id))
+          return isCall(chunk) ? [...silent(chunk), ...(part ? resultOf(part) : [])] : chunk;
+        if (replaced.has(id)) return [];
+        replaced.add(id);
+        return chunksOfTool(part);
+      }),
+    );
   }
 }

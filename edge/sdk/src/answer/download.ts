@@ -8,9 +8,19 @@ import { withQuery } from "../urls.js";
 import { Scope } from "../wait.js";
 import { markType, type Position, type Stored } from "./format.js";
 
-/** Yields the batch of a catch-up read. If the link cuts that, it yields pages as they arrive, so that each counts as progress and outlasts the URL. */
-async function* catchUp(connection: Connection, url: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch> {
-  const resuming = new Download(connection.withoutRetries().with({ onFailedAttempt: () => undefined }), url, { signal });
+/**
+ * Yields the batch of a catch-up read. If the link cuts that, it yields pages as they arrive, so that each counts as
+ * progress and outlasts the URL.
+ */
+async function* catchUp(
+  connection: Connection,
+  url: string,
+  offset: string,
+  signal: AbortSignal,
+): AsyncGenerator<Batch> {
+  const resuming = new Download(connection.withoutRetries().with({ onFailedAttempt: () => undefined }), url, {
+    signal,
+  });
   const result = await resuming.run(withQuery(url, { offset }), (cut) => Promise.resolve(cut));
   if (result instanceof Response) {
     yield await readBatch(result);
@@ -18,40 +28,59 @@ async function* catchUp(connection: Connection, url: string, offset: string, sig
   }
   const end = result.headers.get("Stream-Next-Offset");
   if (end === null) throw new Restart();
-  for await (const { headers, body } of resuming.eachPage(offset, end)) yield await readBatch(new Response(body, { headers }));
+  for await (const { headers, body } of resuming.eachPage(offset, end))
+    yield await readBatch(new Response(body, { headers }));
 }
 
-/** Yields the chunks after an offset, with a `Position` after each batch that changes it. It ends with the stream, and throws at the first failure other than a cut download. */
+/**
+ * Yields the chunks after an offset, with a `Position` after each batch that changes it. It ends with the stream, and
+ * throws at the first failure other than a cut download.
+ */
 async function* read(connection: Connection, url: string, offset: string, signal: AbortSignal): AsyncGenerator<Stored> {
   const path = new URL(url).pathname;
   let caughtUp = false;
   function* chunksIn({ messages, upToDate, closed, offset: next }: Batch): Generator<Stored> {
-    // The server repeats its position on an idle connection. That must not end a silence, or nobody asks the backend about a dead writer.
+    // The server repeats its position on an idle connection. That must not end a silence, or nobody asks the backend
+    // about a dead writer.
     if (caughtUp && upToDate && !closed && next === offset && messages.length === 0) return;
     caughtUp = upToDate;
     yield* messages as Stored[];
     offset = next;
     yield { type: markType, position: { path, offset, upToDate, closed } };
   }
-  for (let upToDate = false; !upToDate; ) {
+  for (let upToDate = false; !upToDate;) {
     for await (const batch of catchUp(connection, url, offset, signal)) {
       yield* chunksIn(batch);
       if (batch.closed) return;
       upToDate = batch.upToDate;
     }
   }
-  for await (const batch of streamBatches(connection.events(() => [withQuery(url, { offset, live: "sse" }), {}], { signal }), json)) {
+  for await (const batch of streamBatches(
+    connection.events(() => [withQuery(url, { offset, live: "sse" }), {}], { signal }),
+    json,
+  )) {
     yield* chunksIn(batch);
     if (batch.closed) return;
   }
 }
 
-/** Returns when the server has begun to respond. It starts over if the stream lacks the position, as after a restore. */
-export async function download(url: string, from: Position | undefined, signal?: AbortSignal): Promise<ReadableStream<Stored>> {
+/**
+ * Returns when the server has begun to respond. It starts over if the stream lacks the position, as after a restore.
+ */
+export async function download(
+  url: string,
+  from: Position | undefined,
+  signal?: AbortSignal,
+): Promise<ReadableStream<Stored>> {
   let accept = (): void => undefined;
   const accepted = new Promise<void>((resolve) => (accept = resolve));
   const connection = new Connection({
-    backoff: { maxRetries: 0, onFailedAttempt: (error) => { throw error; } }, // the caller retries, with a new URL
+    backoff: {
+      maxRetries: 0,
+      onFailedAttempt: (error) => {
+        throw error;
+      },
+    }, // the caller retries, with a new URL
     async fetch(target, init) {
       const response = await fetch(target, init);
       if (response.ok) accept();

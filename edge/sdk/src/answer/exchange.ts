@@ -15,31 +15,49 @@ import { isLasting, isTimeout, refusalIn } from "./refusal.js";
 import { answerOf, type ChatRequest, isEarlier, withAnswer } from "./request.js";
 import { timedOut, within } from "./within.js";
 
-/** How long a message waits for the first chunk of a follow-up. Its backend may have died after it created the stream. */
+/**
+ * How long a message waits for the first chunk of a follow-up. Its backend may have died after it created the stream.
+ */
 const writerMs = 2 * heartbeatMs;
 
 const unverifiedJoin =
   "ursula: another page has already answered these tool calls, so the results of this page are not sent, although they may differ. To get that page's results, pass messages to writeAnswer in the backend.";
 
 /** Pages without HTTPS have no `crypto.randomUUID`. */
-const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+const randomId = (): string =>
+  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 /** Returns the message that a request continues. */
-function continuedBy({ messages = [], messageId, trigger }: ChatRequest & { messageId?: string; trigger?: string }): Message | undefined {
+function continuedBy({
+  messages = [],
+  messageId,
+  trigger,
+}: ChatRequest & { messageId?: string; trigger?: string }): Message | undefined {
   if (trigger === "regenerate-message") return undefined;
-  return asContinued(messages.find((message) => messageId !== undefined && (message as Message).id === messageId) ?? messages.at(-1));
+  return asContinued(
+    messages.find((message) => messageId !== undefined && (message as Message).id === messageId) ?? messages.at(-1),
+  );
 }
 
 /** Reports whether a request regenerates an answer or edits a question. */
-function replaces({ messages = [], messageId, trigger }: ChatRequest & { messageId?: string; trigger?: string }): boolean {
+function replaces({
+  messages = [],
+  messageId,
+  trigger,
+}: ChatRequest & { messageId?: string; trigger?: string }): boolean {
   const last = messages.at(-1) as Message | undefined;
-  return trigger === "regenerate-message" || (messageId !== undefined && last?.role === "user" && last.id === messageId);
+  return (
+    trigger === "regenerate-message" || (messageId !== undefined && last?.role === "user" && last.id === messageId)
+  );
 }
 
 /** Throws if the backend has taken the request for a repeat of the one that started `old`. */
 async function checkIsNew(answer: Answer, old: Answer): Promise<void> {
   await answer.catchUp();
-  if (old.chunks.length > 0 && JSON.stringify(old.chunks) === JSON.stringify(answer.chunks.slice(0, old.chunks.length))) {
+  if (
+    old.chunks.length > 0 &&
+    JSON.stringify(old.chunks) === JSON.stringify(answer.chunks.slice(0, old.chunks.length))
+  ) {
     throw new Error("The backend returned the old answer. To regenerate or edit, pass a new Answer-Id or none.");
   }
 }
@@ -65,32 +83,45 @@ export interface Recent {
 export class Exchange<R extends ChatRequest> {
   readonly #scope: Scope;
 
-  constructor(private readonly reconnect: Reconnect, private readonly request: R, private readonly options: ResumeOptions, private readonly recent: Recent) {
+  constructor(
+    private readonly reconnect: Reconnect,
+    private readonly request: R,
+    private readonly options: ResumeOptions,
+    private readonly recent: Recent,
+  ) {
     this.#scope = new Scope(request.abortSignal);
   }
 
   resume(): Promise<ReadableStream<Chunk> | null> {
     return this.#deliver(async () => {
       const reader = this.#reader(answerOf(this.request));
-      return (await reader.open()) ? this.#chain(new Answer(reader), isEarlier(this.request) ? "history" : "resume") : undefined;
+      return (await reader.open())
+        ? this.#chain(new Answer(reader), isEarlier(this.request) ? "history" : "resume")
+        : undefined;
     });
   }
 
   /** Starts an answer, unless that would repeat a follow-up. */
   send(post: (request: R) => Promise<ReadableStream<Chunk>>): Promise<ReadableStream<Chunk> | null> {
     const { recent } = this;
-    // `sendAutomaticallyWhen` repeats the metadata of the resume. After an abort, the AI SDK is ready and does not ask again.
-    if (isEarlier(this.request) && continuedBy(this.request)) return this.#deliver(() => Promise.reject(new DOMException("An earlier message gets no follow-up.", "AbortError")));
+    // `sendAutomaticallyWhen` repeats the metadata of the resume. After an abort, the AI SDK is ready and does not ask
+    // again.
+    if (isEarlier(this.request) && continuedBy(this.request))
+      return this.#deliver(() =>
+        Promise.reject(new DOMException("An earlier message gets no follow-up.", "AbortError")),
+      );
     const used = answerOf(this.request) === recent.named;
     recent.named = answerOf(this.request);
     return this.#deliver(async () => {
       const message = continuedBy(this.request);
-      const named = used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
+      const named =
+        used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
       // Another page may post between two lookups. A second pass finds its follow-up, and joins it.
-      const choose = (of: Message): Promise<[string | Answer, Message]> => this.#choose(of, named).catch((error: unknown) => {
-        if (!isOutdated(error)) throw error;
-        return this.#choose(of, named);
-      });
+      const choose = (of: Message): Promise<[string | Answer, Message]> =>
+        this.#choose(of, named).catch((error: unknown) => {
+          if (!isOutdated(error)) throw error;
+          return this.#choose(of, named);
+        });
       const [chosen, sent] = message ? await choose(message) : [named ?? randomId(), message];
       if (chosen instanceof Answer) {
         if (!chosen.continues && !recent.posts.has(chosen.id)) console.warn(unverifiedJoin);
@@ -98,7 +129,10 @@ export class Exchange<R extends ChatRequest> {
       }
       const old = named !== null && replaces(this.request) ? await this.#find(named) : undefined;
       old?.close();
-      const request = sent === message ? this.request : { ...this.request, messages: this.request.messages?.map((each) => (each === message ? sent : each)) };
+      const request =
+        sent === message
+          ? this.request
+          : { ...this.request, messages: this.request.messages?.map((each) => (each === message ? sent : each)) };
       const reader = this.#reader(chosen);
       const posted = sent && recent.posts.add(new Calls(this.request.chatId, sent).key, chosen, sent);
       await reader.open((abortSignal) => post({ ...withAnswer(request, chosen), abortSignal }));
@@ -143,16 +177,23 @@ export class Exchange<R extends ChatRequest> {
       newest = found;
       if (found.continues) checkApprovals(message, found.continues);
       if (hasFailed(found)) await found.until(() => false); // the page gets an error before the stream is closed
-      if (found.continues ? canJoin(message, found) : !posts.rulesOut(key, attempt, message) && repeats(message, found)) return [found, sent];
+      if (found.continues ? canJoin(message, found) : !posts.rulesOut(key, attempt, message) && repeats(message, found))
+        return [found, sent];
       sent = withoutUsedApprovals(sent, found.continues ?? presumedMessage(sent, found.chunks));
     }
     newest ??= await this.#origin(message);
-    if (newest?.continues !== undefined) await checkIsCurrent(message, newest).finally(() => { newest.close(); });
+    if (newest?.continues !== undefined)
+      await checkIsCurrent(message, newest).finally(() => {
+        newest.close();
+      });
     newest?.close();
     return [free ?? randomId(), newest && hasFailed(newest) ? withoutOpenCalls(sent) : sent];
   }
 
-  /** Returns the newest answer of a message whose latest calls have no follow-up. The first answer has no derived ID, so it is found only as the chat's latest. */
+  /**
+   * Returns the newest answer of a message whose latest calls have no follow-up. The first answer has no derived ID, so
+   * it is found only as the chat's latest.
+   */
   async #origin(message: Message): Promise<Answer | undefined> {
     for (const key of earlierKeys(this.request.chatId, message)) {
       let newest: Answer | undefined;
@@ -165,12 +206,16 @@ export class Exchange<R extends ChatRequest> {
       if (newest) return newest;
     }
     const latest = await this.#find(null);
-    if ((latest?.continues?.id ?? latest?.chunks.find(({ type }) => type === "start")?.messageId) === message.id) return latest;
+    if ((latest?.continues?.id ?? latest?.chunks.find(({ type }) => type === "start")?.messageId) === message.id)
+      return latest;
     latest?.close();
     return undefined;
   }
 
-  /** Returns an answer with what is stored of it, if it exists. The lookup is `lenient` unless the answer is `needed`, or the backend stores messages. */
+  /**
+   * Returns an answer with what is stored of it, if it exists. The lookup is `lenient` unless the answer is `needed`,
+   * or the backend stores messages.
+   */
   async #find(id: string | null, needed = false, strict = beforePost): Promise<Answer | undefined> {
     const lookup = needed || this.recent.storesMessages ? strict : lenient;
     const reader = this.#reader(id, lookup);
@@ -188,13 +233,26 @@ export class Exchange<R extends ChatRequest> {
   }
 
   #reader(id: string | null, lookup?: Lookup): Reader {
-    return new Reader(this.reconnect, { ...withAnswer(this.request, id), abortSignal: this.#scope.signal }, this.options, lookup);
+    return new Reader(
+      this.reconnect,
+      { ...withAnswer(this.request, id), abortSignal: this.#scope.signal },
+      this.options,
+      lookup,
+    );
   }
 
   #chain(answer: Answer, entry: Entry, message?: Message, sent?: Message): Chain {
     const find = async (id: string, needed: boolean): Promise<Answer | undefined> => {
       const found = await this.#find(id, needed, midMessage);
-      if (!found || (await within(writerMs, found.until(() => found.id !== undefined), this.#scope.signal)) !== timedOut) return found;
+      if (
+        !found ||
+        (await within(
+          writerMs,
+          found.until(() => found.id !== undefined),
+          this.#scope.signal,
+        )) !== timedOut
+      )
+        return found;
       found.close();
       return undefined;
     };

@@ -1,4 +1,5 @@
-// Names the follow-ups of a message. A page computes the same names from the message as from its chunks, before it knows any result.
+// Names the follow-ups of a message. A page computes the same names from the message as from its chunks, before it
+// knows any result.
 import { encodeText } from "../bytes.js";
 import type { Answer } from "./answer.js";
 import type { Fields, Message } from "./format.js";
@@ -21,7 +22,10 @@ export class Calls {
   readonly #firsts: unknown[] = [];
   #stepHasCalls = false;
 
-  constructor(private readonly chatId: string, message?: Message) {
+  constructor(
+    private readonly chatId: string,
+    message?: Message,
+  ) {
     this.#messageId = message?.id;
     for (const part of message?.parts ?? []) this.add(part);
   }
@@ -30,7 +34,8 @@ export class Calls {
     if (type === "start") this.#messageId = messageId ?? this.#messageId;
     if (type === "reset-step" && this.#stepHasCalls) this.#firsts.pop();
     if (["step-start", "start-step", "reset-step"].includes(type)) this.#stepHasCalls = false;
-    if (toolCallId === undefined || this.#stepHasCalls || (state === undefined && !type.startsWith("tool-input-"))) return;
+    if (toolCallId === undefined || this.#stepHasCalls || (state === undefined && !type.startsWith("tool-input-")))
+      return;
     this.#firsts.push(toolCallId);
     this.#stepHasCalls = true;
   }
@@ -39,7 +44,9 @@ export class Calls {
     return this.#firsts.length === 0;
   }
 
-  /** The ID of the first follow-up to the latest calls, or to a message without calls. A message without an ID has none. */
+  /**
+   * The ID of the first follow-up to the latest calls, or to a message without calls. A message without an ID has none.
+   */
   get key(): string | undefined {
     if (!this.#messageId) return undefined;
     return hash(JSON.stringify([this.chatId, this.#messageId, this.#firsts.length, this.#firsts.at(-1)]));
@@ -67,15 +74,26 @@ export function attemptOf(id: string | undefined, key: string): number | undefin
 
 const isContent = ({ type }: Fields): boolean => !/^(start|finish|error$|abort$|message-metadata$|data-)/.test(type);
 
-/** Guesses whether sending a message would repeat a follow-up that was stored without its message. If not, the page has seen that one, or there is nothing to see. */
+/**
+ * Guesses whether sending a message would repeat a follow-up that was stored without its message. If not, the page has
+ * seen that one, or there is nothing to see.
+ */
 export function repeats({ parts }: Message, { chunks, end }: Answer): boolean {
   const firstStep = chunks.findIndex(({ type }) => type === "start-step" || type.startsWith("tool-input-"));
-  const results = new Set(chunks.slice(0, firstStep < 0 ? undefined : firstStep).filter(isResult).map(({ toolCallId }) => toolCallId));
+  const results = new Set(
+    chunks
+      .slice(0, firstStep < 0 ? undefined : firstStep)
+      .filter(isResult)
+      .map(({ toolCallId }) => toolCallId),
+  );
   const upToCalls = parts.slice(0, parts.map(({ toolCallId }) => toolCallId !== undefined).lastIndexOf(true) + 1);
   const calls = lastStep(upToCalls);
-  if (calls.some(({ state, toolCallId }) => state === "approval-responded" && (!end || results.has(toolCallId)))) return true;
-  if (calls.some((call) => hasResult(call) && results.has(call.toolCallId)) || (end && !chunks.some(isContent))) return false;
+  if (calls.some(({ state, toolCallId }) => state === "approval-responded" && (!end || results.has(toolCallId))))
+    return true;
+  if (calls.some((call) => hasResult(call) && results.has(call.toolCallId)) || (end && !chunks.some(isContent)))
+    return false;
   const later = parts.slice(upToCalls.length).map(({ type }) => type === "step-start");
-  if (parts.some(({ type }) => type === "step-start")) return !later.includes(true) || later.slice(later.indexOf(true)).every(Boolean);
+  if (parts.some(({ type }) => type === "step-start"))
+    return !later.includes(true) || later.slice(later.indexOf(true)).every(Boolean);
   return parts.length === 0;
 }

@@ -40,12 +40,21 @@ export interface Position {
 /** The `data` of the writer's own chunks. */
 export interface Mark {
   answer: string;
-  /** Counts the heartbeats that were sent beside an upload. Each is a copy of the first chunk, because the next `seq` is taken. */
+  /**
+   * Counts the heartbeats that were sent beside an upload. Each is a copy of the first chunk, because the next `seq` is
+   * taken.
+   */
   beat?: number;
-  /** In the first chunk, if the writer was given the chat's messages: the one that the answer continues, or null if it begins one. */
+  /**
+   * In the first chunk, if the writer was given the chat's messages: the one that the answer continues, or null if it
+   * begins one.
+   */
   continues?: Message | null;
 }
 
-/** The type of the first chunk, of heartbeats and of a regular end. Being transient data, they are no part of the message. */
+/**
+ * The type of the first chunk, of heartbeats and of a regular end. Being transient data, they are no part of the
+ * message.
+ */
 export const markType = "data-ursula";
 export const heartbeatMs = 2000;

@@ -11,22 +11,28 @@ const maxBatch = 256 * 1024;
 /** An append of this many characters may take longer than a heartbeat although nothing is wrong. */
 const largeAppend = 8 * 1024;
 
-/** In seconds. A maintenance page may ask for a pause that outlasts the outage, and after which the writer is taken for dead. */
+/**
+ * In seconds. A maintenance page may ask for a pause that outlasts the outage, and after which the writer is taken for
+ * dead.
+ */
 const maxRetryAfter = 30;
 
 const contentType = "application/json";
 
 /**
- * Reports whether an append was refused for what it contains, so that other messages may be accepted. Its sequence number is still
- * free: had an earlier attempt been stored, the outcome would be unknown, and a browser's own repeat has the same body.
+ * Reports whether an append was refused for what it contains, so that other messages may be accepted. Its sequence
+ * number is still free: had an earlier attempt been stored, the outcome would be unknown, and a browser's own repeat
+ * has the same body.
  */
-const refusesContent = (error: unknown): boolean => hasStatus(error, 413) || hasCode(error, "json-too-deep", "invalid-json");
+const refusesContent = (error: unknown): boolean =>
+  hasStatus(error, 413) || hasCode(error, "json-too-deep", "invalid-json");
 
 /**
- * Appends JSON messages to an empty stream in order, each once, with one append at a time. Messages wait and share an append until
- * the previous one has ended and `intervalMs` have passed since it began. Urgent messages, the last one and a full batch skip the interval.
- * If the server refuses a message, those before it are stored, and `failure` takes its place and closes the stream.
- * While a large append is on its way, messages from `beat` overtake it, to show that the writer lives.
+ * Appends JSON messages to an empty stream in order, each once, with one append at a time. Messages wait and share an
+ * append until the previous one has ended and `intervalMs` have passed since it began. Urgent messages, the last one
+ * and a full batch skip the interval. If the server refuses a message, those before it are stored, and `failure` takes
+ * its place and closes the stream. While a large append is on its way, messages from `beat` overtake it, to show that
+ * the writer lives.
  */
 export class Gatherer {
   /** Every request carries it, and it only has to differ from that of a second writer of this stream. */
@@ -86,7 +92,13 @@ export class Gatherer {
   }
 
   #sendIfDue(): void {
-    if (this.#batch.length === 0 || this.#sending || this.stopped.aborted || (this.#interval !== undefined && !this.#urgent)) return;
+    if (
+      this.#batch.length === 0 ||
+      this.#sending ||
+      this.stopped.aborted ||
+      (this.#interval !== undefined && !this.#urgent)
+    )
+      return;
     [this.#size, this.#urgent] = [0, false];
     if (this.intervalMs > 0) this.#startInterval();
     this.#sending = this.#append(this.#batch.splice(0), this.#closing)
@@ -98,17 +110,21 @@ export class Gatherer {
   }
 
   async #fail(error: unknown): Promise<void> {
-    // A full bucket may have room for this. Its batch is not divided, because that refusal can answer the repeat of a stored request.
-    if (refusesContent(error) || hasCode(error, "bucket-full")) await this.#append([this.failure], true).catch(() => undefined);
+    // A full bucket may have room for this. Its batch is not divided, because that refusal can answer the repeat of a
+    // stored request.
+    if (refusesContent(error) || hasCode(error, "bucket-full"))
+      await this.#append([this.failure], true).catch(() => undefined);
     this.#scope.abort(error);
   }
 
   #startInterval(): void {
     clearTimeout(this.#interval);
-    this.#interval = unref(setTimeout(() => {
-      this.#interval = undefined;
-      this.#sendIfDue();
-    }, this.intervalMs));
+    this.#interval = unref(
+      setTimeout(() => {
+        this.#interval = undefined;
+        this.#sendIfDue();
+      }, this.intervalMs),
+    );
   }
 
   async #append(messages: string[], close: boolean): Promise<void> {
@@ -118,7 +134,11 @@ export class Gatherer {
     const [body, upload] = [`[${messages.join()}]`, new Scope()];
     if (seq > 0 && body.length >= largeAppend) void this.#beatDuring(upload.signal, close);
     try {
-      await this.stream.append(body, { contentType, producer, recordMatch, close, maxRetryAfter, signal: this.stopped }).finally(() => { upload.abort(); });
+      await this.stream
+        .append(body, { contentType, producer, recordMatch, close, maxRetryAfter, signal: this.stopped })
+        .finally(() => {
+          upload.abort();
+        });
       this.#appends++;
     } catch (error) {
       if (messages.length === 1 || !refusesContent(error)) throw error;
@@ -128,7 +148,10 @@ export class Gatherer {
     }
   }
 
-  /** A beat that finds the stream closed ends the upload, unless that may have closed it. Other failures are left to the upload. */
+  /**
+   * A beat that finds the stream closed ends the upload, unless that may have closed it. Other failures are left to the
+   * upload.
+   */
   async #beatDuring(signal: AbortSignal, closing: boolean): Promise<void> {
     for (;;) {
       await sleep(heartbeatMs, signal);

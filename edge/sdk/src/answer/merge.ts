@@ -4,16 +4,23 @@ import type { Chunk, Fields } from "./format.js";
 /** The most characters of a merged delta. */
 const maxDelta = 64 * 1024;
 
-const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);
+const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Returns the keys of nested objects, without their values. */
-const shapeOf = (value: unknown): string => JSON.stringify(value ?? null, (_, inner: unknown) => (isObject(inner) ? inner : inner === null));
+const shapeOf = (value: unknown): string =>
+  JSON.stringify(value ?? null, (_, inner: unknown) => (isObject(inner) ? inner : inner === null));
 
 /** Reports whether two chunks differ only in the given fields. An application may have added its own. */
 const alike = (a: Fields, b: Fields, ...except: string[]): boolean =>
-  [...Object.keys(a), ...Object.keys(b)].every((key) => except.includes(key) || a[key] === b[key] || JSON.stringify(a[key]) === JSON.stringify(b[key]));
+  [...Object.keys(a), ...Object.keys(b)].every(
+    (key) => except.includes(key) || a[key] === b[key] || JSON.stringify(a[key]) === JSON.stringify(b[key]),
+  );
 
-/** Names what a chunk changes in the message. It returns nothing if that may be any part, as with a step's end or an error. */
+/**
+ * Names what a chunk changes in the message. It returns nothing if that may be any part, as with a step's end or an
+ * error.
+ */
 function partOf({ type, id, toolCallId }: Fields): string | undefined {
   const kind = /^(text-|reasoning-|tool-|source-|data-.*|file$|message-metadata$)/.exec(type)?.[0];
   return kind && JSON.stringify([kind, kind === "tool-" ? toolCallId : id]);
@@ -21,7 +28,13 @@ function partOf({ type, id, toolCallId }: Fields): string | undefined {
 
 function joinDeltas(earlier: Fields, later: Fields, field: string): Fields | undefined {
   const [head, tail] = [earlier[field], later[field]];
-  if (typeof head !== "string" || typeof tail !== "string" || head.length + tail.length > maxDelta || !alike(earlier, later, field, "providerMetadata")) return undefined;
+  if (
+    typeof head !== "string" ||
+    typeof tail !== "string" ||
+    head.length + tail.length > maxDelta ||
+    !alike(earlier, later, field, "providerMetadata")
+  )
+    return undefined;
   const providerMetadata = later.providerMetadata ?? earlier.providerMetadata;
   return { ...later, [field]: head + tail, ...(providerMetadata !== undefined && { providerMetadata }) };
 }
@@ -37,15 +50,20 @@ function join(earlier: Fields, later: Fields): Fields | undefined {
     case "tool-output-available":
       return earlier.preliminary && alike(earlier, later, "output") ? later : undefined;
     case "message-metadata":
-      return isObject(later.messageMetadata) && alike(earlier, later, "messageMetadata") && shapeOf(earlier.messageMetadata) === shapeOf(later.messageMetadata) ? later : undefined;
+      return isObject(later.messageMetadata) &&
+        alike(earlier, later, "messageMetadata") &&
+        shapeOf(earlier.messageMetadata) === shapeOf(later.messageMetadata)
+        ? later
+        : undefined;
     default:
       return undefined;
   }
 }
 
 /**
- * A joined chunk takes the later place, so that the chunks between are rendered without its text. No data chunk is dropped, because `onData`
- * gets each. The versions of a data part between its first, which gives it its place, and its last become transient, which costs no render.
+ * A joined chunk takes the later place, so that the chunks between are rendered without its text. No data chunk is
+ * dropped, because `onData` gets each. The versions of a data part between its first, which gives it its place, and its
+ * last become transient, which costs no render.
  */
 export function merge(chunks: readonly Chunk[]): Chunk[] {
   const merged: (Fields | undefined)[] = [];

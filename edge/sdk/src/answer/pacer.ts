@@ -16,7 +16,10 @@ const chunksPerTask = 8;
 /** Returns in a later task. It avoids timers, which a hidden page gets late. */
 export function nextTask(): Promise<void> {
   const { setImmediate } = globalThis as { setImmediate?: (callback: () => void) => void };
-  if (setImmediate) return new Promise((resolve) => { setImmediate(resolve); });
+  if (setImmediate)
+    return new Promise((resolve) => {
+      setImmediate(resolve);
+    });
   if (typeof MessageChannel !== "function") return sleep(0);
   return new Promise((resolve) => {
     const { port1, port2 } = new MessageChannel();
@@ -28,7 +31,10 @@ export function nextTask(): Promise<void> {
   });
 }
 
-/** Hands chunks to a page that renders after each. It takes all that have arrived, shortens them if they are a backlog, and lets other tasks run between. */
+/**
+ * Hands chunks to a page that renders after each. It takes all that have arrived, shortens them if they are a backlog,
+ * and lets other tasks run between.
+ */
 export class Pacer {
   readonly #arrived: Chunk[] = [];
   #batch: Chunk[] = [];
@@ -60,7 +66,7 @@ export class Pacer {
     if (this.#arrived.length === 0) await this.#reading;
     const began = now();
     if (began - asked >= pauseMs) this.#run = 0;
-    for (let seen = 0; !this.#end && seen < this.#arrived.length && now() - began < maxBatchMs; ) {
+    for (let seen = 0; !this.#end && seen < this.#arrived.length && now() - began < maxBatchMs;) {
       seen = this.#arrived.length;
       // Events that a connection has held back come a few tasks apart.
       await (this.#run > maxLive ? sleep(pauseMs) : nextTask());
@@ -73,11 +79,16 @@ export class Pacer {
 
   #readAhead(): void {
     if (!this.#gathering || this.#end || this.#arrived.length >= maxBatch) return;
-    this.#reading ??= this.read().then((chunk) => {
-      if (chunk) this.#arrived.push(chunk);
-      else this.#end = "complete";
-      this.#reading = undefined;
-      this.#readAhead();
-    }, (error: unknown) => { this.#end = { error }; });
+    this.#reading ??= this.read().then(
+      (chunk) => {
+        if (chunk) this.#arrived.push(chunk);
+        else this.#end = "complete";
+        this.#reading = undefined;
+        this.#readAhead();
+      },
+      (error: unknown) => {
+        this.#end = { error };
+      },
+    );
   }
 }

@@ -1,4 +1,5 @@
-// What a transport remembers of its own follow-ups. An earlier backend stores no messages, and may not resume an answer that has ended.
+// What a transport remembers of its own follow-ups. An earlier backend stores no messages, and may not resume an answer
+// that has ended.
 import { hasNewInput } from "./decisions.js";
 import { attemptOf } from "./followup.js";
 import type { Message } from "./format.js";
@@ -32,18 +33,29 @@ export class Posts {
     return post !== undefined && (attempt < post.attempt || (attempt === post.attempt && post.started));
   }
 
-  /** Reports whether an attempt cannot be the answer to a message: the transport has posted a later attempt, or other results or approvals. */
+  /**
+   * Reports whether an attempt cannot be the answer to a message: the transport has posted a later attempt, or other
+   * results or approvals.
+   */
   rulesOut(key: string, attempt: number, message: Message): boolean {
     const post = this.#byKey.get(key);
     return post !== undefined && (attempt < post.attempt || hasNewInput(message, post.message));
   }
 
-  /** Records a follow-up, if its ID derives from its key. The call must precede the request, which may arrive although it fails or is aborted. */
+  /**
+   * Records a follow-up, if its ID derives from its key. The call must precede the request, which may arrive although
+   * it fails or is aborted.
+   */
   add(key: string | undefined, id: string, message: Message): Post | undefined {
     const attempt = key === undefined ? undefined : attemptOf(id, key);
     if (key === undefined || attempt === undefined) return undefined;
     // The AI SDK changes parts in place, and `structuredClone` refuses the proxies of reactive frameworks.
-    const post = { id, attempt, message: JSON.parse(JSON.stringify({ ...message, parts: lastCalls(message.parts) })) as Message, started: false };
+    const post = {
+      id,
+      attempt,
+      message: JSON.parse(JSON.stringify({ ...message, parts: lastCalls(message.parts) })) as Message,
+      started: false,
+    };
     this.#byKey.delete(key);
     this.#byKey.set(key, post);
     for (const oldest of [...this.#byKey.keys()].slice(0, -maxPosts)) this.#byKey.delete(oldest);

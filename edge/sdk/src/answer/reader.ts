@@ -13,36 +13,52 @@ const stopped: Stored = { type: "error", errorText: "The answer was stopped.", l
 
 const silenceMs = 3 * heartbeatMs;
 
-/** A reader waits in steps of this length. A step that takes longer, as in a frozen or sleeping page, counts only this much. */
+/**
+ * A reader waits in steps of this length. A step that takes longer, as in a frozen or sleeping page, counts only this
+ * much.
+ */
 const stepMs = 1000;
 
 /**
- * How much time counts towards giving up while an open connection has had no chunk, although an earlier one had. The stored chunks come
- * in one response, so their download is under way. Without that earlier chunk, there may be none.
+ * How much time counts towards giving up while an open connection has had no chunk, although an earlier one had. The
+ * stored chunks come in one response, so their download is under way. Without that earlier chunk, there may be none.
  */
 const downloadWeight = 0.1;
 
-/** How long refusals of a new URL are retried once a read has worked. A login cookie may be under renewal, or the backend under deployment. */
+/**
+ * How long refusals of a new URL are retried once a read has worked. A login cookie may be under renewal, or the
+ * backend under deployment.
+ */
 const refusalGraceMs = 10_000;
 
 /** An end of a connection that comes this soon after its last chunk was part of the same response. */
 const sameResponseMs = 10;
 
-/** The official client begins its live reads while it downloads the stored chunks. In a longer download, they may all have ended. */
+/**
+ * The official client begins its live reads while it downloads the stored chunks. In a longer download, they may all
+ * have ended.
+ */
 const quickDownloadMs = 50;
 
 /** How a transport reads answers. */
 export interface ResumeOptions {
   /**
-   * How long an answer may make no progress, heartbeats included, before it fails. The default of `resumable` is two minutes. Time in which the page
-   * does not run is not counted, and once the answer has begun, the download of a large chunk may take ten times as long.
+   * How long an answer may make no progress, heartbeats included, before it fails. The default of `resumable` is two
+   * minutes. Time in which the page does not run is not counted, and once the answer has begun, the download of a large
+   * chunk may take ten times as long.
    */
   giveUpMs?: number;
   /** Called with true when the answer is silent for 6 s or reconnecting fails, and with false when that is over. */
   onStalled?: (stalled: boolean) => void;
-  /** With false, a backlog is delivered chunk by chunk, as it was written. By default its deltas are joined, which saves renders. */
+  /**
+   * With false, a backlog is delivered chunk by chunk, as it was written. By default its deltas are joined, which saves
+   * renders.
+   */
   merge?: boolean;
-  /** `onFailedAttempt` gets the cause of each failure that is retried. Without it, an outage causes one warning on the console. */
+  /**
+   * `onFailedAttempt` gets the cause of each failure that is retried. Without it, an outage causes one warning on the
+   * console.
+   */
   backoff?: { onFailedAttempt?: FailureHook };
 }
 
@@ -57,13 +73,17 @@ export interface Lookup {
   midMessage?: boolean;
 }
 
-/** Closes a connection that nobody waits for any more. If the transport ignores the signal, that happens once it is open. */
+/**
+ * Closes a connection that nobody waits for any more. If the transport ignores the signal, that happens once it is
+ * open.
+ */
 function discard(attempt: Promise<ReadableStream | null>, scope: Scope): void {
   scope.abort();
   attempt.then((late) => late?.cancel()).catch(() => undefined);
 }
 
-const gone = (cause?: { status: number }): Error => Object.assign(new Error("The answer no longer exists.", { cause }), { status: cause?.status });
+const gone = (cause?: { status: number }): Error =>
+  Object.assign(new Error("The answer no longer exists.", { cause }), { status: cause?.status });
 
 /** One read of an answer. It shows whole chunks, and not the bytes that arrive. */
 interface Connection {
@@ -96,14 +116,20 @@ export class Reader {
   #position: Position | undefined;
   /** `#idleMs` when a new URL was refused, if every request since has been refused too. */
   #refusedAt: number | undefined;
-  /** The connections that have fallen silent since the last progress, the oldest first. Each doubles `#patienceMs`, so they are few. */
+  /**
+   * The connections that have fallen silent since the last progress, the oldest first. Each doubles `#patienceMs`, so
+   * they are few.
+   */
   readonly #silent: Connection[] = [];
   #patienceMs = silenceMs;
   #next = 0;
   #beat = 0;
   /** A connection has been open, so the stream has existed. */
   #found = false;
-  /** When the first connection was opened that ended without an error and without a new chunk, if every one since has done so. */
+  /**
+   * When the first connection was opened that ended without an error and without a new chunk, if every one since has
+   * done so.
+   */
   #endingSince: number | undefined;
   /** How long it has waited since the last new chunk, while the page was running. */
   #idleMs = 0;
@@ -137,7 +163,10 @@ export class Reader {
     }
   }
 
-  /** Returns the next chunk, or nothing after the last. Of the chunks of `markType`, it returns the first, and those with a position. */
+  /**
+   * Returns the next chunk, or nothing after the last. Of the chunks of `markType`, it returns the first, and those
+   * with a position.
+   */
   async take(): Promise<Stored | undefined> {
     if (this.#complete) return undefined;
     try {
@@ -171,7 +200,8 @@ export class Reader {
       this.#use(stream, scope);
     } catch (error) {
       discard(sent, scope);
-      // A plain Error is final: the transport reports the backend's refusal so. After a network error the answer may have begun.
+      // A plain Error is final: the transport reports the backend's refusal so. After a network error the answer may
+      // have begun.
       if (error instanceof Error && error.name === "Error") throw error;
       this.#signal.throwIfAborted();
       this.#failed(error, true);
@@ -188,7 +218,8 @@ export class Reader {
       const { seq, ...chunk } = stored;
       if (chunk.last) return chunk;
       if (chunk.type === markType && chunk.position) return (this.#position = chunk.position).closed ? stopped : chunk;
-      if (seq === undefined || seq > this.#next) throw new Error("The answer lacks chunks, or writeAnswer did not write it.");
+      if (seq === undefined || seq > this.#next)
+        throw new Error("The answer lacks chunks, or writeAnswer did not write it.");
       if (seq === 0) this.#note(chunk.data as Mark, connection);
       if (seq < this.#next) continue;
       this.#next++;
@@ -199,7 +230,8 @@ export class Reader {
 
   /** Makes later connections ask for the same answer, and checks that they got it. */
   #note({ answer, beat = 0 }: Mark, connection: Connection): void {
-    if ((answerOf(this.request) ?? answer) !== answer) throw new Error(`The backend returned another answer than the one in ${answerHeader}.`);
+    if ((answerOf(this.request) ?? answer) !== answer)
+      throw new Error(`The backend returned another answer than the one in ${answerHeader}.`);
     this.request = withAnswer(this.request, answer);
     if (beat <= this.#beat) return;
     this.#beat = beat;
@@ -207,7 +239,13 @@ export class Reader {
   }
 
   #progress(connection: Connection): void {
-    [connection.fruitful, this.#endingSince, this.#idleMs, this.#failures, this.#patienceMs] = [true, undefined, 0, 0, silenceMs];
+    [connection.fruitful, this.#endingSince, this.#idleMs, this.#failures, this.#patienceMs] = [
+      true,
+      undefined,
+      0,
+      0,
+      silenceMs,
+    ];
     for (const silent of this.#silent.splice(0)) close(silent);
     this.#outage.worked();
     this.#error = this.#refusedAt = undefined;
@@ -220,7 +258,9 @@ export class Reader {
     const weight = begun || this.#next === 0 ? 1 : downloadWeight;
     const ms = Math.min(this.#patienceMs, Math.max((this.#giveUpMs - this.#idleMs) / weight, silenceMs));
     const read = (connection.read ??= connection.reader.read());
-    const next = await this.#wait(ms, read, weight).catch((error: unknown) => { this.#failed(error, false); });
+    const next = await this.#wait(ms, read, weight).catch((error: unknown) => {
+      this.#failed(error, false);
+    });
     if (this.#connection !== connection) return undefined;
     if (next === timedOut) {
       if (begun) this.#endingSince = undefined;
@@ -241,41 +281,58 @@ export class Reader {
     return undefined;
   }
 
-  /** A silent connection may be busy with a large chunk. If it delivers after all, it is ahead of the later ones, and replaces them. */
+  /**
+   * A silent connection may be busy with a large chunk. If it delivers after all, it is ahead of the later ones, and
+   * replaces them.
+   */
   #keep(connection: Connection, read: Promise<{ done: boolean }>): void {
     this.#silent.push(connection);
-    read.then(({ done }) => {
-      if (done || !this.#silent.includes(connection)) return;
-      for (const later of [...this.#silent.splice(this.#silent.indexOf(connection)).slice(1), this.#connection]) close(later);
-      this.#connection = connection;
-    }, () => undefined);
+    read.then(
+      ({ done }) => {
+        if (done || !this.#silent.includes(connection)) return;
+        for (const later of [...this.#silent.splice(this.#silent.indexOf(connection)).slice(1), this.#connection])
+          close(later);
+        this.#connection = connection;
+      },
+      () => undefined,
+    );
   }
 
   /**
-   * Reports whether the end of a connection shows that the stream is closed. The official client ends in the same way after three short
-   * live reads, as from a server that shuts down. So the next connection decides: a closed stream has nothing new, and ends with
-   * its last response. If that response is slow, or an older one from a cache, the writer's heartbeats stay away instead.
+   * Reports whether the end of a connection shows that the stream is closed. The official client ends in the same way
+   * after three short live reads, as from a server that shuts down. So the next connection decides: a closed stream has
+   * nothing new, and ends with its last response. If that response is slow, or an older one from a cache, the writer's
+   * heartbeats stay away instead.
    */
   #endsClosed({ fruitful, openedAt, downloadMs = 0, heardAt }: Connection): boolean {
     if (fruitful) return false;
     this.#endingSince ??= openedAt;
-    return (downloadMs < quickDownloadMs && now() - heardAt < sameResponseMs) || (this.#next > 0 && openedAt - this.#endingSince >= silenceMs);
+    return (
+      (downloadMs < quickDownloadMs && now() - heardAt < sameResponseMs) ||
+      (this.#next > 0 && openedAt - this.#endingSince >= silenceMs)
+    );
   }
 
   /**
-   * Throws if the error is final. A refusal counts only for a `fresh` URL, because URLs expire, and Ursula's first 401 is always retried.
-   * A stream that was never found may be yet to be created, as for a queued run.
+   * Throws if the error is final. A refusal counts only for a `fresh` URL, because URLs expire, and Ursula's first 401
+   * is always retried. A stream that was never found may be yet to be created, as for a queued run.
    */
   #failed(error: unknown, fresh: boolean): void {
     this.#signal.throwIfAborted();
     const refusal = error instanceof BackendError ? undefined : refusalIn(error);
     if (!this.#found && this.lookup?.meansAbsent(error)) throw error;
-    if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone(refusal);
+    if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found")))
+      throw gone(refusal);
     const expired = hasStatus(refusal, 401) && this.#refusedAt === undefined;
     const refused = fresh && isLasting(error) && !hasCode(refusal, "stream-not-found");
     this.#refusedAt = refused ? (this.#refusedAt ?? this.#idleMs) : undefined;
     const graceMs = this.#found || this.lookup?.midMessage ? refusalGraceMs : 0;
-    if (this.#refusedAt !== undefined && !expired && this.#idleMs >= Math.min(this.#refusedAt + graceMs, this.#giveUpMs)) throw refusal ?? error;
+    if (
+      this.#refusedAt !== undefined &&
+      !expired &&
+      this.#idleMs >= Math.min(this.#refusedAt + graceMs, this.#giveUpMs)
+    )
+      throw refusal ?? error;
     this.#endingSince = undefined;
     if (fresh || !expired) this.#retrying(error);
   }
@@ -287,7 +344,8 @@ export class Reader {
 
   #use(stream: ReadableStream<Chunk>, scope: Scope): void {
     [this.#found, this.#refusedAt] = [true, undefined];
-    if (this.#connection) discard(Promise.resolve(stream), scope); // a silent one is back
+    if (this.#connection)
+      discard(Promise.resolve(stream), scope); // a silent one is back
     else this.#connection = { reader: stream.getReader(), scope, openedAt: now(), fruitful: false, heardAt: now() };
   }
 
@@ -323,16 +381,20 @@ export class Reader {
 
   /** Is `within`, and counts the time as idle, by its `weight`. It also times out when a silent connection is back. */
   async #wait<T>(ms: number, work: Promise<T>, weight = 1): Promise<T | typeof timedOut> {
-    for (const [end, connection] = [now() + ms, this.#connection]; ; ) {
+    for (const [end, connection] = [now() + ms, this.#connection]; ;) {
       const began = now();
-      const result = await within(Math.min(end - began, stepMs), work, this.#signal).finally(() => (this.#idleMs += weight * Math.min(now() - began, stepMs)));
+      const result = await within(Math.min(end - began, stepMs), work, this.#signal).finally(
+        () => (this.#idleMs += weight * Math.min(now() - began, stepMs)),
+      );
       if (result !== timedOut || now() >= end || this.#connection !== connection) return result;
     }
   }
 
   #lost(): Error {
     const cause = this.#error ?? timeoutError("the request for the answer");
-    return new Error(`The connection is lost, and the answer is incomplete. The last failure: ${describe(cause)}`, { cause });
+    return new Error(`The connection is lost, and the answer is incomplete. The last failure: ${describe(cause)}`, {
+      cause,
+    });
   }
 
   #report(stalled: boolean): void {

@@ -12,8 +12,12 @@ export interface ChatRequest {
   messages?: readonly { role: string }[];
 }
 
-/** Reports whether a request loads a message that is no longer the chat's last. The AI SDK tells a resume nothing of the messages. */
-export const isEarlier = (request: ChatRequest): boolean => (request as { metadata?: { earlier?: unknown } | null }).metadata?.earlier === true;
+/**
+ * Reports whether a request loads a message that is no longer the chat's last. The AI SDK tells a resume nothing of the
+ * messages.
+ */
+export const isEarlier = (request: ChatRequest): boolean =>
+  (request as { metadata?: { earlier?: unknown } | null }).metadata?.earlier === true;
 
 /** The header's value, in any spelling of its name. */
 export const answerOf = (request: ChatRequest): string | null => new Headers(request.headers).get(answerHeader);
@@ -23,5 +27,8 @@ export function withAnswer<R extends ChatRequest>(request: R, answer: string | n
   if (answerOf(request) === answer) return request;
   const others = new Headers(request.headers);
   others.delete(answerHeader);
-  return { ...request, headers: { ...Object.fromEntries(others), ...(answer === null ? {} : { [answerHeader]: answer }) } };
+  return {
+    ...request,
+    headers: { ...Object.fromEntries(others), ...(answer === null ? {} : { [answerHeader]: answer }) },
+  };
 }

@@ -13,7 +13,11 @@ export interface Transport<Send extends ChatRequest, C extends Chunk> {
   reconnectToStream: (request: ChatRequest) => Promise<ReadableStream<C> | null>;
 }
 
-function transportOf<Send extends ChatRequest, C extends Chunk>(post: (request: Send) => Promise<ReadableStream<Chunk>>, reconnect: Reconnect, options: ResumeOptions): Transport<Send, C> {
+function transportOf<Send extends ChatRequest, C extends Chunk>(
+  post: (request: Send) => Promise<ReadableStream<Chunk>>,
+  reconnect: Reconnect,
+  options: ResumeOptions,
+): Transport<Send, C> {
   const recent: Recent = { named: null, posts: new Posts() };
   return {
     resumeStreamIsReplay: true,
@@ -28,28 +32,42 @@ function transportOf<Send extends ChatRequest, C extends Chunk>(post: (request: 
 }
 
 /**
- * Wraps the transport of `@durable-streams/aisdk-transport`, for answers that `writeAnswer` writes. When a connection breaks or
- * falls silent, or its URL expires, it asks the backend for a new URL and continues after the last chunk that it delivered. An
- * answer ends without an error only if it is complete. One that was closed early ends with the error chunk "The answer was stopped."
+ * Wraps the transport of `@durable-streams/aisdk-transport`, for answers that `writeAnswer` writes. When a connection
+ * breaks or falls silent, or its URL expires, it asks the backend for a new URL and continues after the last chunk that
+ * it delivered. An answer ends without an error only if it is complete. One that was closed early ends with the error
+ * chunk "The answer was stopped."
  *
- * Requests name their answer in the header `Answer-Id`. A new answer gets a random ID, unless the request has that header.
- * The follow-up with the results or approvals of tools is a new answer, whose ID derives from its message. A resume includes the follow-ups.
+ * Requests name their answer in the header `Answer-Id`. A new answer gets a random ID, unless the request has that
+ * header. The follow-up with the results or approvals of tools is a new answer, whose ID derives from its message. A
+ * resume includes the follow-ups.
  */
-export function resumable<Send extends ChatRequest, C extends Chunk>(transport: Transport<Send, C>, options: ResumeOptions = {}): Transport<Send, C> {
-  return transportOf((request) => transport.sendMessages(request), (request) => transport.reconnectToStream(request), options);
+export function resumable<Send extends ChatRequest, C extends Chunk>(
+  transport: Transport<Send, C>,
+  options: ResumeOptions = {},
+): Transport<Send, C> {
+  return transportOf(
+    (request) => transport.sendMessages(request),
+    (request) => transport.reconnectToStream(request),
+    options,
+  );
 }
 
 /**
- * Returns a transport for the AI SDK's `Chat` that resumes an answer after a reload, a broken connection or an expired URL. It works
- * with `chatHandler` and with backends that use `writeAnswer`, and takes the options of the AI SDK's default transport. Unlike
- * `resumable`, it also reads in a hidden tab, and continues a broken read at its offset.
+ * Returns a transport for the AI SDK's `Chat` that resumes an answer after a reload, a broken connection or an expired
+ * URL. It works with `chatHandler` and with backends that use `writeAnswer`, and takes the options of the AI SDK's
+ * default transport. Unlike `resumable`, it also reads in a hidden tab, and continues a broken read at its offset.
  *
- * `giveUpMs` is five minutes by default, so that a page outlasts an outage, and sees `closeIfStale` end an answer. `C` defaults to a
- * type that every chat accepts. To read the chunks yourself, pass `UIMessageChunk`.
+ * `giveUpMs` is five minutes by default, so that a page outlasts an outage, and sees `closeIfStale` end an answer. `C`
+ * defaults to a type that every chat accepts. To read the chunks yourself, pass `UIMessageChunk`.
  */
-export function chatTransport<C extends Chunk = never, M = { id: string; role: string; parts: unknown[] }>(
-  { giveUpMs = 300_000, ...options }: BackendOptions<M> & ResumeOptions = {},
-): Transport<Question, C> {
+export function chatTransport<C extends Chunk = never, M = { id: string; role: string; parts: unknown[] }>({
+  giveUpMs = 300_000,
+  ...options
+}: BackendOptions<M> & ResumeOptions = {}): Transport<Question, C> {
   const backend = new Backend(options);
-  return transportOf((request) => backend.sendMessages(request), (request, from) => backend.reconnectToStream(request, from), { ...options, giveUpMs });
+  return transportOf(
+    (request) => backend.sendMessages(request),
+    (request, from) => backend.reconnectToStream(request, from),
+    { ...options, giveUpMs },
+  );
 }

@@ -16,4 +16,5 @@ export async function within<T>(ms: number, work: Promise<T>, signal?: AbortSign
   }
 }
 
-export const pause = (ms: number, signal?: AbortSignal): Promise<unknown> => within(ms, new Promise(() => undefined), signal);
+export const pause = (ms: number, signal?: AbortSignal): Promise<unknown> =>
+  within(ms, new Promise(() => undefined), signal);

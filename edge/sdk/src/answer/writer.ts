@@ -1,5 +1,5 @@
-// Writes an answer. It numbers the chunks, adds heartbeats, and marks the last one. So a reader can go on after any failure without
-// a gap or a repeat, and it can tell a complete answer from a cut one.
+// Writes an answer. It numbers the chunks, adds heartbeats, and marks the last one. So a reader can go on after any
+// failure without a gap or a repeat, and it can tell a complete answer from a cut one.
 import type { Cancel } from "../connection.js";
 import type { Stream } from "../stream.js";
 import { type Chunk, type Fields, heartbeatMs, type Mark, markType, type Stored } from "./format.js";
@@ -13,32 +13,37 @@ const failed: Stored = { type: "error", errorText: "The answer failed.", last: t
 const textTypes = ["text-delta", "reasoning-delta"];
 
 /**
- * Returns a copy of a chunk of the source, or nothing for the first chunk, the heartbeats and the regular end of a stored answer.
- * Throws if it is no plain object, or if a reader would take it for the writer's own.
+ * Returns a copy of a chunk of the source, or nothing for the first chunk, the heartbeats and the regular end of a
+ * stored answer. Throws if it is no plain object, or if a reader would take it for the writer's own.
  */
 function checked(value: unknown): Stored | undefined {
   const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
   if (kind !== "Object") {
-    throw new TypeError(`a chunk must be an object such as {type: "text-delta", id, delta}, not ${kind}: pass result.toUIMessageStream(), not textStream or a response's body`);
+    throw new TypeError(
+      `a chunk must be an object such as {type: "text-delta", id, delta}, not ${kind}: pass result.toUIMessageStream(), not textStream or a response's body`,
+    );
   }
   const chunk: Stored & { toJSON?: unknown } = { ...(value as Chunk) };
-  if (chunk.type !== (value as Chunk).type || typeof chunk.toJSON === "function") throw new TypeError("a chunk must not inherit its type or have its own toJSON: pass a plain object");
-  if (chunk.type === markType && typeof (chunk.data as Partial<Mark> | null | undefined)?.answer === "string") return undefined;
+  if (chunk.type !== (value as Chunk).type || typeof chunk.toJSON === "function")
+    throw new TypeError("a chunk must not inherit its type or have its own toJSON: pass a plain object");
+  if (chunk.type === markType && typeof (chunk.data as Partial<Mark> | null | undefined)?.answer === "string")
+    return undefined;
   if (chunk.type === markType) throw new TypeError(`the chunk type "${markType}" is reserved: choose another`);
-  if (chunk.last && chunk.type !== "error") throw new TypeError('the field "last" of a chunk is reserved: rename it, or move it into the data of a data part');
+  if (chunk.last && chunk.type !== "error")
+    throw new TypeError('the field "last" of a chunk is reserved: rename it, or move it into the data of a data part');
   return chunk;
 }
 
 /** The options of `writeAnswer`. */
 export interface WriteOptions extends Cancel {
   /**
-   * The least time between two appends, from 0 to 2,000 ms. The default is 100. Chunks that arrive meanwhile share the next append.
-   * The first text, the first reasoning, the last chunk and 256 Ki waiting characters do not wait for it.
+   * The least time between two appends, from 0 to 2,000 ms. The default is 100. Chunks that arrive meanwhile share the
+   * next append. The first text, the first reasoning, the last chunk and 256 Ki waiting characters do not wait for it.
    */
   gatherMs?: number;
   /**
-   * The chat's UI messages, as for `originalMessages`. A chat with tools needs them: a follow-up then stores the message that it continues,
-   * with the tools' results and approvals, so that a reload gets the whole message.
+   * The chat's UI messages, as for `originalMessages`. A chat with tools needs them: a follow-up then stores the
+   * message that it continues, with the tools' results and approvals, so that a reload gets the whole message.
    */
   messages?: readonly { role: string }[];
 }
@@ -46,28 +51,40 @@ export interface WriteOptions extends Cancel {
 /**
  * Starts an answer's generation. The signal aborts when the writer has ended.
  *
- * A tool that awaits `stored` starts only when its call is stored and the answer is still open. Call it once for each run, and pass the
- * option `messages`. If the answer ends first, the promise never settles, because the AI SDK starts a tool whose callback has failed.
+ * A tool that awaits `stored` starts only when its call is stored and the answer is still open. Call it once for each
+ * run, and pass the option `messages`. If the answer ends first, the promise never settles, because the AI SDK starts a
+ * tool whose callback has failed.
  */
-export type Generate = (signal: AbortSignal, stored: (toolCallId: string) => Promise<void>) => ReadableStream<Chunk> | PromiseLike<ReadableStream<Chunk>>;
+export type Generate = (
+  signal: AbortSignal,
+  stored: (toolCallId: string) => Promise<void>,
+) => ReadableStream<Chunk> | PromiseLike<ReadableStream<Chunk>>;
 
 /**
- * Writes an answer, such as `streamText(…).toUIMessageStream()`, to an empty JSON stream, and closes the stream. Each chunk is
- * stored once, and appends are retried until the signal aborts.
+ * Writes an answer, such as `streamText(…).toUIMessageStream()`, to an empty JSON stream, and closes the stream. Each
+ * chunk is stored once, and appends are retried until the signal aborts.
  *
- * If `source` is a function, it is called only after this call has become the stream's writer. A repeated request therefore starts
- * no model and no tool. If the answer is open and has had another writer, the call rejects with the code `record-mismatch`.
+ * If `source` is a function, it is called only after this call has become the stream's writer. A repeated request
+ * therefore starts no model and no tool. If the answer is open and has had another writer, the call rejects with the
+ * code `record-mismatch`.
  *
- * If the source throws or a chunk cannot be stored, readers get the earlier chunks, and then an error chunk without the details. In
- * that case, and also if an append is refused or the signal aborts, the source is cancelled and the promise rejects. After an abort,
- * the stream stays open.
+ * If the source throws or a chunk cannot be stored, readers get the earlier chunks, and then an error chunk without the
+ * details. In that case, and also if an append is refused or the signal aborts, the source is cancelled and the promise
+ * rejects. After an abort, the stream stays open.
  *
- * To stop an answer from anywhere, close its stream. Within 2 s plus `gatherMs`, the call rejects with the code `stream-closed`.
+ * To stop an answer from anywhere, close its stream. Within 2 s plus `gatherMs`, the call rejects with the code
+ * `stream-closed`.
  */
-export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> | Generate, { gatherMs = 100, messages, signal }: WriteOptions = {}): Promise<void> {
+export async function writeAnswer(
+  stream: Stream,
+  source: ReadableStream<Chunk> | Generate,
+  { gatherMs = 100, messages, signal }: WriteOptions = {},
+): Promise<void> {
   // A longer interval would hold back heartbeats, and readers would take the writer for dead.
-  if (!(Number.isFinite(gatherMs) && gatherMs >= 0 && gatherMs <= heartbeatMs)) throw new TypeError("gatherMs must be a number from 0 to 2000, the interval of heartbeats");
-  if (messages !== undefined && Object.prototype.toString.call(messages) !== "[object Array]") throw new TypeError("messages must be the array of the chat's UI messages");
+  if (!(Number.isFinite(gatherMs) && gatherMs >= 0 && gatherMs <= heartbeatMs))
+    throw new TypeError("gatherMs must be a number from 0 to 2000, the interval of heartbeats");
+  if (messages !== undefined && Object.prototype.toString.call(messages) !== "[object Array]")
+    throw new TypeError("messages must be the array of the chat's UI messages");
   const continues = messages && (asContinued(messages.at(-1)) ?? null);
   const answer = new URL(stream.url).pathname.split("/").at(-1) ?? "";
   const mark: Stored = { type: markType, transient: true, data: { answer } };
@@ -105,11 +122,12 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> 
       reader = (await (source as Generate)(gatherer.stopped, stored)).getReader();
       gatherer.stopped.throwIfAborted();
     }
-    for (let next; !(next = await reader.read()).done; ) {
+    for (let next; !(next = await reader.read()).done;) {
       const chunk = checked(next.value);
       if (!chunk) continue;
       // Follow-ups are named by their message's ID, so every page must get the same.
-      if (messages && chunk.type === "start") (chunk as Fields).messageId = continues?.id ?? (chunk as Fields).messageId ?? answer;
+      if (messages && chunk.type === "start")
+        (chunk as Fields).messageId = continues?.id ?? (chunk as Fields).messageId ?? answer;
       // A page stops at an error, but streamText goes on. Its tools would run unseen, and again in a retry.
       if (messages && chunk.type === "error") chunk.last = true;
       add(chunk);
@@ -127,6 +145,8 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> 
     throw error;
   } finally {
     clearInterval(heartbeat);
-    await gatherer.flush().finally(() => { gatherer.stop(); });
+    await gatherer.flush().finally(() => {
+      gatherer.stop();
+    });
   }
 }

@@ -24,7 +24,8 @@ const pollMs = 50;
 const retryMs = 1000;
 
 /** The options of `chatClient`. */
-export type ChatClientOptions = Pick<BackendOptions, "api" | "headers" | "body" | "credentials" | "fetch"> & ResumeOptions;
+export type ChatClientOptions = Pick<BackendOptions, "api" | "headers" | "body" | "credentials" | "fetch"> &
+  ResumeOptions;
 
 /** What `follow` uses of the AI SDK's `Chat`. */
 export interface FollowedChat<M> {
@@ -40,26 +41,30 @@ export interface FollowedChat<M> {
 export interface FollowChatOptions<M> {
   /** Is called each time the stored messages have been loaded into the chat. */
   onLoad?: (history: History<M>) => void;
-  /** Gets the refusal that ends the following, such as one with the `status` 401, or 410 after a deletion. The default is `console.error`. */
+  /**
+   * Gets the refusal that ends the following, such as one with the `status` 401, or 410 after a deletion. The default
+   * is `console.error`.
+   */
   onError?: (error: Error) => void;
 }
 
 /**
  * A transport for the AI SDK's `Chat` that can also load, follow, stop and delete chats.
  *
- * The client sends a chat's POSTs and stops in the order of the calls. A `stop` may miss a question whose files are still being
- * read, and may stop a question with `parts` that is sent after it in the same tick. If a POST fails, the POSTs that wait for it are
- * not sent, and fail with the same error. A new request ends the client's earlier reads of that chat, as `chat.stop()` does. Neither
- * withdraws a POST.
+ * The client sends a chat's POSTs and stops in the order of the calls. A `stop` may miss a question whose files are
+ * still being read, and may stop a question with `parts` that is sent after it in the same tick. If a POST fails, the
+ * POSTs that wait for it are not sent, and fail with the same error. A new request ends the client's earlier reads of
+ * that chat, as `chat.stop()` does. Neither withdraws a POST.
  */
 export interface ChatClient<C extends Chunk = never> extends Transport<Question, C> {
   /**
-   * Loads the stored messages into a chat, resumes an answer in progress, and does so again after another tab has changed the chat.
-   * Temporary failures are retried. Returns a function that stops following, and ends the chat's reading.
+   * Loads the stored messages into a chat, resumes an answer in progress, and does so again after another tab has
+   * changed the chat. Temporary failures are retried. Returns a function that stops following, and ends the chat's
+   * reading.
    *
-   * A load replaces the chat's messages, which removes a question that was refused. If a request comes after a failed POST or an
-   * unfinished read, or skips a pending tool call, the earlier messages are loaded again once the chat is idle. The last answer keeps
-   * its error and its unsent approvals.
+   * A load replaces the chat's messages, which removes a question that was refused. If a request comes after a failed
+   * POST or an unfinished read, or skips a pending tool call, the earlier messages are loaded again once the chat is
+   * idle. The last answer keeps its error and its unsent approvals.
    */
   follow: <M extends { id: string }>(chat: FollowedChat<M>, options?: FollowChatOptions<M>) => () => void;
   /** Returns what is stored of a chat, in one request. */
@@ -73,7 +78,12 @@ export interface ChatClient<C extends Chunk = never> extends Transport<Question,
 /** The backend has the history, so it needs only the IDs of the other messages. */
 function slimmed(question: Question): Question {
   const target = targetIn(question.messages ?? [], question.messageId);
-  return { ...question, messages: question.messages?.map((message) => (message === target ? message : { id: (message as Message).id, role: message.role, parts: [] })) };
+  return {
+    ...question,
+    messages: question.messages?.map((message) =>
+      message === target ? message : { id: (message as Message).id, role: message.role, parts: [] },
+    ),
+  };
 }
 
 /** The handler's routes. */
@@ -108,7 +118,13 @@ class Routes {
   async ask(method: string, chatId: string, action: string, signal?: AbortSignal): Promise<Response> {
     const [own, credentials] = await Promise.all([resolve(this.options.headers), resolve(this.options.credentials)]);
     const headers = combine(own, method === "POST" ? { "Content-Type": json } : undefined);
-    const response = await (this.options.fetch ?? fetch)(this.url(chatId, action), { method, headers, credentials, signal, body: method === "POST" ? "{}" : undefined });
+    const response = await (this.options.fetch ?? fetch)(this.url(chatId, action), {
+      method,
+      headers,
+      credentials,
+      signal,
+      body: method === "POST" ? "{}" : undefined,
+    });
     if (!response.ok) throw new BackendError(response, await response.text());
     return response;
   }
@@ -126,7 +142,12 @@ class Follower<M extends { id: string }> {
   #gaps = 0;
   readonly #requests: Requests;
 
-  constructor(private readonly routes: Routes, private readonly chat: FollowedChat<M>, private readonly options: FollowChatOptions<M>, private readonly signal: AbortSignal) {
+  constructor(
+    private readonly routes: Routes,
+    private readonly chat: FollowedChat<M>,
+    private readonly options: FollowChatOptions<M>,
+    private readonly signal: AbortSignal,
+  ) {
     this.#requests = routes.requestsOf(chat.id);
     this.#requests.chats.set(signal, chat);
     signal.addEventListener("abort", () => this.#requests.chats.delete(signal));
@@ -161,13 +182,18 @@ class Follower<M extends { id: string }> {
     await this.#withHistory((history) => this.#show(history));
   }
 
-  /** Corrects the messages before the page's own last answer. That answer stays, with its error and unsent decisions, and so does a refused question. */
+  /**
+   * Corrects the messages before the page's own last answer. That answer stays, with its error and unsent decisions,
+   * and so does a refused question.
+   */
   async #repair(): Promise<void> {
     const { chat } = this;
     while (this.#gaps !== this.#requests.gaps && !this.#requests.failure) {
       await this.#withHistory((history) => {
         const last = history.messages.at(-1);
-        chat.messages = history.messages.map((stored) => (stored === last ? (chat.messages.findLast(({ id }) => id === stored.id) ?? stored) : stored));
+        chat.messages = history.messages.map((stored) =>
+          stored === last ? (chat.messages.findLast(({ id }) => id === stored.id) ?? stored) : stored,
+        );
         this.options.onLoad?.(history);
       });
       await this.#idle();
@@ -178,9 +204,11 @@ class Follower<M extends { id: string }> {
     const { chat } = this;
     [chat.messages, this.#offset] = [history.messages, history.offset];
     chat.clearError();
-    // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent meanwhile.
+    // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent
+    // meanwhile.
     if (history.resume !== undefined) setStatus(chat, "submitted");
-    const resumed = history.resume === undefined ? undefined : chat.resumeStream({ headers: { [answerHeader]: history.resume } });
+    const resumed =
+      history.resume === undefined ? undefined : chat.resumeStream({ headers: { [answerHeader]: history.resume } });
     this.options.onLoad?.(history);
     await resumed;
   }
@@ -189,12 +217,15 @@ class Follower<M extends { id: string }> {
   async #watch(offset: string): Promise<void> {
     const { chat, routes, signal } = this;
     const url = (await routes.ask("POST", chat.id, "follow", signal)).headers.get("Location") ?? "";
-    const isNew = ({ answer, question }: Entry): boolean => !routes.seen.has(answer) || (question !== undefined && !chat.messages.some(({ id }) => id === question.id));
+    const isNew = ({ answer, question }: Entry): boolean =>
+      !routes.seen.has(answer) || (question !== undefined && !chat.messages.some(({ id }) => id === question.id));
     let reader: ReadableStreamDefaultReader<Stored> | undefined;
     try {
       // The transport's reader, because a `Stream` would more than double the page's bundle.
-      reader = (await download(url, { path: new URL(url).pathname, offset, upToDate: false, closed: false }, signal)).getReader();
-      for (let next; !(next = await reader.read()).done; ) {
+      reader = (
+        await download(url, { path: new URL(url).pathname, offset, upToDate: false, closed: false }, signal)
+      ).getReader();
+      for (let next; !(next = await reader.read()).done;) {
         await this.#idle(); // the entry of a POST may reach the page before its response
         if (next.value.position) this.#offset = next.value.position.offset;
         else if (isNew(next.value as unknown as Entry)) break;
@@ -221,24 +252,35 @@ class Follower<M extends { id: string }> {
 }
 
 /**
- * Returns the page's transport for a backend that uses `chatHandler`. It is a `chatTransport` that uploads only the last message,
- * and has methods for the handler's other routes.
+ * Returns the page's transport for a backend that uses `chatHandler`. It is a `chatTransport` that uploads only the
+ * last message, and has methods for the handler's other routes.
  */
 export function chatClient<C extends Chunk = never>(options: ChatClientOptions = {}): ChatClient<C> {
   const routes = new Routes(options);
-  const transport = chatTransport<C>({ ...options, fetch: routes.fetch, prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }) });
+  const transport = chatTransport<C>({
+    ...options,
+    fetch: routes.fetch,
+    prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }),
+  });
   return {
     ...transport,
     sendMessages(question) {
       const slim = slimmed(question);
-      return routes.requestsOf(question.chatId).send(question, (abortSignal) => transport.sendMessages({ ...slim, abortSignal }));
+      return routes
+        .requestsOf(question.chatId)
+        .send(question, (abortSignal) => transport.sendMessages({ ...slim, abortSignal }));
     },
-    reconnectToStream: (request) => routes.requestsOf(request.chatId).read(request.abortSignal, (abortSignal) => transport.reconnectToStream({ ...request, abortSignal })),
+    reconnectToStream: (request) =>
+      routes
+        .requestsOf(request.chatId)
+        .read(request.abortSignal, (abortSignal) => transport.reconnectToStream({ ...request, abortSignal })),
     follow(chat, { onLoad, onError = console.error } = {}) {
       const end = new AbortController();
-      new Follower(routes, chat, { onLoad }, end.signal).run(new Outage(`the chat ${chat.id}`, options.backoff?.onFailedAttempt)).catch((error: unknown) => {
-        if (!end.signal.aborted) onError(asError(error));
-      });
+      new Follower(routes, chat, { onLoad }, end.signal)
+        .run(new Outage(`the chat ${chat.id}`, options.backoff?.onFailedAttempt))
+        .catch((error: unknown) => {
+          if (!end.signal.aborted) onError(asError(error));
+        });
       return () => {
         end.abort();
         void chat.stop();

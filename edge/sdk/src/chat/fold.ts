@@ -1,15 +1,21 @@
-// Builds the message that a page has after an answer's chunks. The tests compare it with the AI SDK's `readUIMessageStream`.
+// Builds the message that a page has after an answer's chunks. The tests compare it with the AI SDK's
+// `readUIMessageStream`.
 import { type Fields, type Mark, markType, type Message } from "../answer/format.js";
 import { lastStep } from "../answer/message.js";
 
-export const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);
+export const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Returns the fields that have a value. */
-const given = (fields: Record<string, unknown>): Record<string, unknown> => Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+const given = (fields: Record<string, unknown>): Record<string, unknown> =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
 
 function merged(base: unknown, update: unknown): unknown {
   if (!isObject(base) || !isObject(update)) return update;
-  return { ...base, ...Object.fromEntries(Object.entries(update).map(([key, value]) => [key, merged(base[key], value)])) };
+  return {
+    ...base,
+    ...Object.fromEntries(Object.entries(update).map(([key, value]) => [key, merged(base[key], value)])),
+  };
 }
 
 /** Gives a call whose chunks have ended early its input, if that is complete. No model gets such a call. */
@@ -27,7 +33,10 @@ class Builder {
   metadata: unknown;
   readonly #texts = new Map<string, Fields>();
 
-  constructor(public id: string, continued?: Message | null) {
+  constructor(
+    public id: string,
+    continued?: Message | null,
+  ) {
     this.parts = structuredClone([...(continued?.parts ?? [])]);
     this.metadata = continued?.metadata;
   }
@@ -41,7 +50,8 @@ class Builder {
     else if (type === "start-step") this.parts.push({ type: "step-start" });
     else if (type === "finish-step") this.#finishStep(chunk);
     else if (type === "reset-step") this.parts.length -= lastStep(this.parts).length;
-    else if (/^(file|reasoning-file|source-url|source-document|custom|steering-message)$/.test(type)) this.parts.push(chunk);
+    else if (/^(file|reasoning-file|source-url|source-document|custom|steering-message)$/.test(type))
+      this.parts.push(chunk);
     else if (chunk.messageMetadata != null) this.metadata = merged(this.metadata, chunk.messageMetadata);
     if (type === "start" && typeof chunk.messageId === "string") this.id = chunk.messageId;
   }
@@ -60,37 +70,92 @@ class Builder {
     Object.assign(part, given({ providerMetadata, citations, state: phase === "end" ? "done" : undefined }));
   }
 
-  #input({ type, toolCallId, toolName, dynamic, input, inputTextDelta, errorText, title, toolMetadata, providerExecuted, providerMetadata }: Fields): void {
+  #input({
+    type,
+    toolCallId,
+    toolName,
+    dynamic,
+    input,
+    inputTextDelta,
+    errorText,
+    title,
+    toolMetadata,
+    providerExecuted,
+    providerMetadata,
+  }: Fields): void {
     let part = lastStep(this.parts).find((each) => each.toolCallId === toolCallId);
     if (type === "tool-input-delta") {
       if (part) part.rawInput = ((part.rawInput ?? "") as string) + String(inputTextDelta);
       return;
     }
-    if (!part) this.parts.push((part = dynamic ? { type: "dynamic-tool", toolName, toolCallId } : { type: `tool-${String(toolName)}`, toolCallId }));
-    const fields = type === "tool-input-error"
-      ? { state: "output-error", errorText, resultProviderMetadata: providerMetadata }
-      : { state: type === "tool-input-start" ? "input-streaming" : "input-available", title, callProviderMetadata: providerMetadata };
+    if (!part)
+      this.parts.push(
+        (part = dynamic
+          ? { type: "dynamic-tool", toolName, toolCallId }
+          : { type: `tool-${String(toolName)}`, toolCallId }),
+      );
+    const fields =
+      type === "tool-input-error"
+        ? { state: "output-error", errorText, resultProviderMetadata: providerMetadata }
+        : {
+            state: type === "tool-input-start" ? "input-streaming" : "input-available",
+            title,
+            callProviderMetadata: providerMetadata,
+          };
     Object.assign(part, { rawInput: undefined }, given({ ...fields, input, toolMetadata, providerExecuted }));
   }
 
   #outcome(chunk: Fields): void {
-    const { type, toolCallId, approvalId, reason, output, errorText, preliminary, providerExecuted, providerMetadata, toolMetadata } = chunk;
-    const part = this.parts.findLast((each) => (toolCallId === undefined ? isObject(each.approval) && each.approval.id === approvalId : each.toolCallId === toolCallId));
+    const {
+      type,
+      toolCallId,
+      approvalId,
+      reason,
+      output,
+      errorText,
+      preliminary,
+      providerExecuted,
+      providerMetadata,
+      toolMetadata,
+    } = chunk;
+    const part = this.parts.findLast((each) =>
+      toolCallId === undefined
+        ? isObject(each.approval) && each.approval.id === approvalId
+        : each.toolCallId === toolCallId,
+    );
     if (!part) return;
     if (type === "tool-approval-request") {
       const { approvalDescriptor: descriptor, inputSchemaInput, isAutomatic, signature } = chunk;
-      Object.assign(part, { state: "approval-requested", approval: given({ id: approvalId, descriptor, inputSchemaInput, requestReason: reason, isAutomatic, signature }) });
+      Object.assign(part, {
+        state: "approval-requested",
+        approval: given({
+          id: approvalId,
+          descriptor,
+          inputSchemaInput,
+          requestReason: reason,
+          isAutomatic,
+          signature,
+        }),
+      });
     } else if (type === "tool-approval-response") {
       const approval = { ...(part.approval as object), ...given({ approved: chunk.approved, reason }) };
-      Object.assign(part, given({ state: "approval-responded", approval, providerExecuted, callProviderMetadata: providerMetadata }));
+      Object.assign(
+        part,
+        given({ state: "approval-responded", approval, providerExecuted, callProviderMetadata: providerMetadata }),
+      );
     } else if (type.startsWith("tool-output-")) {
-      Object.assign(part, { state: type.slice("tool-".length), output, errorText, preliminary }, given({ providerExecuted, toolMetadata, resultProviderMetadata: providerMetadata }));
+      Object.assign(
+        part,
+        { state: type.slice("tool-".length), output, errorText, preliminary },
+        given({ providerExecuted, toolMetadata, resultProviderMetadata: providerMetadata }),
+      );
     }
   }
 
   #data(chunk: Fields): void {
     if (chunk.transient) return;
-    const part = chunk.id == null ? undefined : this.parts.find(({ type, id }) => type === chunk.type && id === chunk.id);
+    const part =
+      chunk.id == null ? undefined : this.parts.find(({ type, id }) => type === chunk.type && id === chunk.id);
     if (part) part.data = chunk.data;
     else this.parts.push(chunk);
   }
@@ -101,7 +166,12 @@ class Builder {
       const step = this.parts.slice(0, Math.max(before, 0)).findLast(({ type }) => type === "step-start");
       if (step) step[field] = [...((step[field] ?? []) as unknown[]), value];
     };
-    for (const result of runningToolResults as Fields[]) note(this.parts.findLastIndex(({ toolCallId }) => toolCallId === result.toolCallId), "runningToolResults", result);
+    for (const result of runningToolResults as Fields[])
+      note(
+        this.parts.findLastIndex(({ toolCallId }) => toolCallId === result.toolCallId),
+        "runningToolResults",
+        result,
+      );
     for (const id of lateToolCallIds as unknown[]) note(this.parts.length, "lateToolCallIds", id);
   }
 }

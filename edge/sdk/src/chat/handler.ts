@@ -17,7 +17,9 @@ import { StoredChat } from "./store.js";
 
 /** The options of `streamText` that the handler supplies. Convert `messages`, and pass on the others. */
 export interface ChatRun<M, T = never> {
-  /** The stored conversation, as UI messages. It ends with the question, or with the message that a follow-up continues. */
+  /**
+   * The stored conversation, as UI messages. It ends with the question, or with the message that a follow-up continues.
+   */
   messages: M[];
   /** The handler's option `tools`. */
   tools: T | undefined;
@@ -35,7 +37,10 @@ export interface ChatContext {
   chatId: string;
   /** The POST, whose body has been read. */
   request: Request;
-  /** The parsed body of the POST, including the fields of the transport's option `body`. It is unchecked input from the page. */
+  /**
+   * The parsed body of the POST, including the fields of the transport's option `body`. It is unchecked input from the
+   * page.
+   */
   body: Record<string, unknown>;
 }
 
@@ -43,15 +48,15 @@ export interface ChatContext {
 export type ChatAnswer = { toUIMessageStream: () => ReadableStream<Chunk> } | ReadableStream<Chunk>;
 
 /**
- * The options of `chatHandler`. `M` is the type of a UI message, and `T` the type of the tools. Connection options, such as `token`,
- * apply to the requests to Ursula.
+ * The options of `chatHandler`. `M` is the type of a UI message, and `T` the type of the tools. Connection options,
+ * such as `token`, apply to the requests to Ursula.
  */
 export interface ChatHandlerOptions<M = never, T extends Tools = Tools> extends ConnectionOptions {
   /** Ursula's URL. It is required; the type includes `undefined` only so that you can pass an environment variable. */
   server: string | undefined;
   /**
-   * A line of the server's `--url-key` file, with which the handler signs URLs. It is required. For a server without access control,
-   * any 32 characters work.
+   * A line of the server's `--url-key` file, with which the handler signs URLs. It is required. For a server without
+   * access control, any 32 characters work.
    */
   secret: string | undefined;
   /** Returns the ID of the request's user. Without one, the response is 401. */
@@ -62,9 +67,15 @@ export interface ChatHandlerOptions<M = never, T extends Tools = Tools> extends 
   tools?: T;
   /** The origins of pages, if they differ from the backend's. */
   origin?: string | readonly string[];
-  /** Receives the work that continues after a response. A serverless platform needs it, for example `after` from `next/server`. */
+  /**
+   * Receives the work that continues after a response. A serverless platform needs it, for example `after` from
+   * `next/server`.
+   */
   waitUntil?: (work: Promise<void>) => void;
-  /** The bucket for the chats, which must exist and must neither expire nor trim streams. The default is the built-in bucket. */
+  /**
+   * The bucket for the chats, which must exist and must neither expire nor trim streams. The default is the built-in
+   * bucket.
+   */
   bucket?: string;
   /** Ursula's URL for pages. The default is `server`. */
   publicServer?: string;
@@ -94,14 +105,22 @@ function decoded(segment: string): string | undefined {
 
 /** Gives a message without an ID one that differs from its question's, which a page may have used as the answer's. */
 function withMessageId(answer: ChatAnswer, id: string): ReadableStream<Chunk> {
-  const source = answer as Partial<ReadableStream<Chunk> & { toUIMessageStream: () => ReadableStream<Chunk> }> | undefined;
+  const source = answer as
+    Partial<ReadableStream<Chunk> & { toUIMessageStream: () => ReadableStream<Chunk> }> | undefined;
   const chunks = source?.toUIMessageStream?.() ?? source;
-  if (!chunks?.pipeThrough) throw new TypeError("answer must return the result of streamText, or a stream of UI message chunks");
-  return chunks.pipeThrough(new TransformStream<Chunk, Chunk>({
-    transform(chunk, to) {
-      to.enqueue(chunk.type === "start" ? ({ ...chunk, messageId: (chunk as Fields).messageId ?? `answer-${id}` } as Chunk) : chunk);
-    },
-  }));
+  if (!chunks?.pipeThrough)
+    throw new TypeError("answer must return the result of streamText, or a stream of UI message chunks");
+  return chunks.pipeThrough(
+    new TransformStream<Chunk, Chunk>({
+      transform(chunk, to) {
+        to.enqueue(
+          chunk.type === "start"
+            ? ({ ...chunk, messageId: (chunk as Fields).messageId ?? `answer-${id}` } as Chunk)
+            : chunk,
+        );
+      },
+    }),
+  );
 }
 
 class Handler<M, T extends Tools> {
@@ -113,8 +132,10 @@ class Handler<M, T extends Tools> {
   constructor(private readonly options: ChatHandlerOptions<M, T>) {
     const { server, publicServer, secret, user, answer, origin, urlSeconds = 600, staleSeconds = 180 } = options;
     if (!server) throw new TypeError('server must be Ursula\'s URL, such as "http://localhost:4437"');
-    if (typeof secret !== "string" || encodeText(secret.trim()).length < 32) throw new TypeError("secret must be a line of the server's --url-key file, of at least 32 bytes");
-    if (typeof user !== "function" || typeof answer !== "function") throw new TypeError("user and answer must be functions");
+    if (typeof secret !== "string" || encodeText(secret.trim()).length < 32)
+      throw new TypeError("secret must be a line of the server's --url-key file, of at least 32 bytes");
+    if (typeof user !== "function" || typeof answer !== "function")
+      throw new TypeError("user and answer must be functions");
     if (!(Number.isFinite(urlSeconds) && urlSeconds > 0)) throw new TypeError("urlSeconds must be a positive number");
     if (!(staleSeconds > 2)) throw new TypeError("staleSeconds must be more than 2, the interval of heartbeats");
     this.#bucket = new Bucket(server, options);
@@ -138,7 +159,8 @@ class Handler<M, T extends Tools> {
     checkSite(request, this.#origins);
     const user = await this.options.user(request);
     if (!user) throw new Refusal(401, "You are not signed in.");
-    const [, chatId = "", action = ""] = /\/([^/]+)\/(stream|messages|follow|stop)\/?$/.exec(new URL(request.url).pathname) ?? [];
+    const [, chatId = "", action = ""] =
+      /\/([^/]+)\/(stream|messages|follow|stop)\/?$/.exec(new URL(request.url).pathname) ?? [];
     const chat = (): Promise<StoredChat> => this.#chat(user, decoded(chatId));
     switch (`${request.method} ${action}`) {
       case "POST ":
@@ -163,13 +185,22 @@ class Handler<M, T extends Tools> {
   async #start(request: Request, user: string): Promise<Response> {
     const { answer, tools } = this.options;
     const id = request.headers.get(answerHeader);
-    if (!isAnswerId(id)) throw new Refusal(400, `The header ${answerHeader} must have 1 to 64 letters, digits, "_" or "-". The transports of @ursula/sdk/ai send it.`);
+    if (!isAnswerId(id))
+      throw new Refusal(
+        400,
+        `The header ${answerHeader} must have 1 to 64 letters, digits, "_" or "-". The transports of @ursula/sdk/ai send it.`,
+      );
     const body = await readBody(request);
     const chat = await this.#chat(user, body.id);
     const response = await this.#locate(chat.answerName(id));
     const write = (messages: Message[] | undefined): Promise<void> | undefined => {
       const generate: Generate = async (abortSignal, stored) => {
-        const run: ChatRun<M, T> = { messages: messages as M[], tools, abortSignal, experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId) };
+        const run: ChatRun<M, T> = {
+          messages: messages as M[],
+          tools,
+          abortSignal,
+          experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId),
+        };
         return withMessageId(await answer(run, { user, chatId: body.id as string, request, body }), id);
       };
       return messages && writeAnswer(chat.answer(id), generate, { messages });
@@ -184,7 +215,13 @@ class Handler<M, T extends Tools> {
   async #resume(chat: StoredChat, id: string | null): Promise<Response> {
     const found = id === null || isAnswerId(id) ? await chat.find(id) : undefined;
     if (!found) return noContent();
-    if (!found.closed) this.#background(closeIfStale(chat.answer(found.id), { seconds: this.options.staleSeconds, signal: AbortSignal.timeout(requestMs) }));
+    if (!found.closed)
+      this.#background(
+        closeIfStale(chat.answer(found.id), {
+          seconds: this.options.staleSeconds,
+          signal: AbortSignal.timeout(requestMs),
+        }),
+      );
     return this.#locate(chat.answerName(found.id));
   }
 
@@ -199,14 +236,21 @@ class Handler<M, T extends Tools> {
 
   async #locate(name: string): Promise<Response> {
     const { bucket, urlSeconds: seconds } = this.options;
-    const url = await signUrl(this.#publicServer, this.#secret, { name, seconds, ...(bucket !== undefined && bucket !== builtIn && { bucket }) });
+    const url = await signUrl(this.#publicServer, this.#secret, {
+      name,
+      seconds,
+      ...(bucket !== undefined && bucket !== builtIn && { bucket }),
+    });
     return new Response(null, { headers: { Location: url } });
   }
 
   #background(work: Promise<unknown>): void {
-    const done = work.then(() => undefined, (error: unknown) => {
-      if (!hasCode(error, ...expectedCodes)) this.#report(error);
-    });
+    const done = work.then(
+      () => undefined,
+      (error: unknown) => {
+        if (!hasCode(error, ...expectedCodes)) this.#report(error);
+      },
+    );
     this.options.waitUntil?.(done);
   }
 
@@ -216,16 +260,18 @@ class Handler<M, T extends Tools> {
 }
 
 /**
- * Returns the backend of a chat, as a function from a `Request` to a `Response`. Route all methods on one path, and on the paths
- * below it, to that function. The handler stores each user's chats in Ursula, and keeps no state itself.
+ * Returns the backend of a chat, as a function from a `Request` to a `Response`. Route all methods on one path, and on
+ * the paths below it, to that function. The handler stores each user's chats in Ursula, and keeps no state itself.
  *
- * Pages use `chatClient` or `chatTransport`. From a page, the handler accepts only a question, pending approvals, and the results of
- * pending client-side tools.
+ * Pages use `chatClient` or `chatTransport`. From a page, the handler accepts only a question, pending approvals, and
+ * the results of pending client-side tools.
  *
  * `M` defaults to a type that `convertToModelMessages` accepts. To read the messages yourself, annotate `run` with
  * `ChatRun<UIMessage, typeof tools>`.
  */
-export function chatHandler<M = never, T extends Tools = never>(options: ChatHandlerOptions<M, T>): (request: Request) => Promise<Response> {
+export function chatHandler<M = never, T extends Tools = never>(
+  options: ChatHandlerOptions<M, T>,
+): (request: Request) => Promise<Response> {
   const handler = new Handler(options);
   return (request) => handler.handle(request);
 }

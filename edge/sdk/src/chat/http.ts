@@ -26,26 +26,43 @@ export async function readBody({ body }: Request): Promise<Record<string, unknow
 export function originsOf(option: string | readonly string[] = []): readonly string[] {
   const origins = typeof option === "string" ? [option] : option;
   const invalid = origins.find((origin) => !/^[a-z][a-z\d+.-]*:\/\/[^/*?#]+$/.test(origin));
-  if (invalid !== undefined) throw new TypeError(`origin must be such as "https://app.example.com", without a path or a wildcard, not ${JSON.stringify(invalid)}`);
+  if (invalid !== undefined)
+    throw new TypeError(
+      `origin must be such as "https://app.example.com", without a path or a wildcard, not ${JSON.stringify(invalid)}`,
+    );
   return origins;
 }
 
-/** Browsers send `Sec-Fetch-Site` only to HTTPS and localhost. Behind a proxy, the request's URL may not have the page's host. */
+/**
+ * Browsers send `Sec-Fetch-Site` only to HTTPS and localhost. Behind a proxy, the request's URL may not have the page's
+ * host.
+ */
 function isSameOrigin({ headers, url }: Request): boolean {
   const [site, origin] = [headers.get("Sec-Fetch-Site"), headers.get("Origin")];
   if (site !== null) return site === "same-origin";
-  return origin === null || [headers.get("X-Forwarded-Host"), headers.get("Host"), new URL(url).host].includes(origin.replace(/^https?:\/\//, ""));
+  return (
+    origin === null ||
+    [headers.get("X-Forwarded-Host"), headers.get("Host"), new URL(url).host].includes(
+      origin.replace(/^https?:\/\//, ""),
+    )
+  );
 }
 
 /** Refuses a change that another site's page asks for with the user's cookies. A form cannot send JSON. */
 export function checkSite(request: Request, origins: readonly string[]): void {
   if (request.method === "GET") return;
-  if (!isSameOrigin(request) && !origins.includes(request.headers.get("Origin") ?? "")) throw new Refusal(403, "The page's origin is not in the option origin of chatHandler.");
-  if (request.method === "POST" && !isJson(request.headers.get("Content-Type") ?? "")) throw new Refusal(415, "The request's Content-Type must be application/json.");
+  if (!isSameOrigin(request) && !origins.includes(request.headers.get("Origin") ?? ""))
+    throw new Refusal(403, "The page's origin is not in the option origin of chatHandler.");
+  if (request.method === "POST" && !isJson(request.headers.get("Content-Type") ?? ""))
+    throw new Refusal(415, "The request's Content-Type must be application/json.");
 }
 
 /** Adds the headers that every response has, and those of CORS for a listed origin. */
-export function withHeaders(response: Response, { method, headers: asked }: Request, origins: readonly string[]): Response {
+export function withHeaders(
+  response: Response,
+  { method, headers: asked }: Request,
+  origins: readonly string[],
+): Response {
   const [{ headers }, origin] = [response, asked.get("Origin")];
   headers.set("Cache-Control", "no-store");
   if (origin === null || !origins.includes(origin)) return response;
@@ -55,7 +72,10 @@ export function withHeaders(response: Response, { method, headers: asked }: Requ
   headers.set("Access-Control-Expose-Headers", "Location");
   if (method !== "OPTIONS") return response;
   headers.set("Access-Control-Allow-Methods", "GET, POST, DELETE");
-  headers.set("Access-Control-Allow-Headers", asked.get("Access-Control-Request-Headers") ?? "Answer-Id, Authorization, Content-Type");
+  headers.set(
+    "Access-Control-Allow-Headers",
+    asked.get("Access-Control-Request-Headers") ?? "Answer-Id, Authorization, Content-Type",
+  );
   headers.set("Access-Control-Max-Age", "600");
   return response;
 }

@@ -22,7 +22,10 @@ export interface Turn extends Outcome {
 }
 
 export function checkVersion({ v }: Entry): void {
-  if (v !== version) throw new Error(`the chat's log has a record of version ${String(v)}, and this release of @ursula/sdk reads version ${String(version)}`);
+  if (v !== version)
+    throw new Error(
+      `the chat's log has a record of version ${String(v)}, and this release of @ursula/sdk reads version ${String(version)}`,
+    );
 }
 
 export function turnsOf(entries: readonly Entry[]): Turn[] {
@@ -37,7 +40,8 @@ export function turnsOf(entries: readonly Entry[]): Turn[] {
   return turns;
 }
 
-export const messagesOf = (turns: readonly Turn[]): Message[] => turns.flatMap(({ question, message }) => (message ? [question, message] : [question]));
+export const messagesOf = (turns: readonly Turn[]): Message[] =>
+  turns.flatMap(({ question, message }) => (message ? [question, message] : [question]));
 
 /** The body of `GET CHAT/messages`. */
 export interface History<M = Message> {

@@ -10,7 +10,11 @@ const isId = (id: unknown): id is string => typeof id === "string" && id !== "" 
 export async function prefixOf(user: unknown, chatId: unknown): Promise<string> {
   if (!isId(user)) throw new TypeError(`user must return a string of at most ${String(maxId)} characters, or nothing`);
   // A URL cannot have a segment of one or two dots, so no page could resume such a chat.
-  if (!isId(chatId) || chatId === "." || chatId === "..") throw new Refusal(400, `The chat's ID must be a string of 1 to ${String(maxId)} characters, other than "." and "..".`);
+  if (!isId(chatId) || chatId === "." || chatId === "..")
+    throw new Refusal(
+      400,
+      `The chat's ID must be a string of 1 to ${String(maxId)} characters, other than "." and "..".`,
+    );
   return `chats/${await segmentOf(user)}/${await segmentOf(chatId)}/`;
 }
 

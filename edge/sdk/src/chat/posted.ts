@@ -1,4 +1,5 @@
-// Takes from a page's POST the little that a user may decide: a question, approvals, and the results of client-side tools.
+// Takes from a page's POST the little that a user may decide: a question, approvals, and the results of client-side
+// tools.
 import { withoutOpenCalls, withoutUsedApprovals } from "../answer/decisions.js";
 import type { Fields, Message } from "../answer/format.js";
 import { hasResult, lastCalls } from "../answer/message.js";
@@ -24,7 +25,13 @@ export type Tools = Record<string, { execute?: unknown }>;
 
 function questionPart({ type, text, url, mediaType, filename, id, data }: Fields): Fields {
   if (type === "text" && typeof text === "string") return { type, text };
-  if (type === "file" && typeof url === "string" && /^(data|https):/.test(url) && URL.canParse(url) && typeof mediaType === "string") {
+  if (
+    type === "file" &&
+    typeof url === "string" &&
+    /^(data|https):/.test(url) &&
+    URL.canParse(url) &&
+    typeof mediaType === "string"
+  ) {
     return { type, url, mediaType, filename: typeof filename === "string" ? filename : undefined };
   }
   if (type.startsWith("data-")) return { type, id: typeof id === "string" ? id : undefined, data };
@@ -32,19 +39,33 @@ function questionPart({ type, text, url, mediaType, filename, id, data }: Fields
 }
 
 const isDeeper = (value: unknown, depth: number): boolean =>
-  typeof value === "object" && value !== null && (depth === 0 || Object.values(value).some((inner) => isDeeper(inner, depth - 1)));
+  typeof value === "object" &&
+  value !== null &&
+  (depth === 0 || Object.values(value).some((inner) => isDeeper(inner, depth - 1)));
 
 /** Returns the message that a request is about: the one that `messageId` names, or the last. */
 export function targetIn<M>(messages: readonly M[], messageId: unknown): M | undefined {
-  return messages.find((message) => isObject(message) && messageId !== undefined && message.id === messageId) ?? messages.at(-1);
+  return (
+    messages.find((message) => isObject(message) && messageId !== undefined && message.id === messageId) ??
+    messages.at(-1)
+  );
 }
 
 export function parsePosted({ messages, messageId, trigger }: Record<string, unknown>): Posted {
   const list = Array.isArray(messages) ? messages.filter(isObject) : [];
   const { id, role, metadata, parts } = targetIn(list, messageId) ?? {};
   const isPart = (part: unknown): part is Fields => isObject(part) && typeof part.type === "string";
-  if (typeof id !== "string" || id === "" || id.length > maxMessageId || !Array.isArray(parts) || !parts.every(isPart)) {
-    throw new Refusal(400, `The field messages must end with a message that has parts, and an ID of at most ${String(maxMessageId)} characters.`);
+  if (
+    typeof id !== "string" ||
+    id === "" ||
+    id.length > maxMessageId ||
+    !Array.isArray(parts) ||
+    !parts.every(isPart)
+  ) {
+    throw new Refusal(
+      400,
+      `The field messages must end with a message that has parts, and an ID of at most ${String(maxMessageId)} characters.`,
+    );
   }
   if (isDeeper({ metadata, parts }, maxDepth)) throw new Refusal(400, "The message is nested too deeply.");
   const known = new Set(list.map((message) => message.id));
@@ -55,7 +76,8 @@ export function parsePosted({ messages, messageId, trigger }: Record<string, unk
   return { message: { id, role, metadata, parts: parts.map(questionPart) }, known, isFirst };
 }
 
-const toolNameOf = ({ type, toolName }: Fields): string => (type === "dynamic-tool" ? String(toolName) : type.slice("tool-".length));
+const toolNameOf = ({ type, toolName }: Fields): string =>
+  type === "dynamic-tool" ? String(toolName) : type.slice("tool-".length);
 
 const isDenied = ({ approval }: Fields): boolean => isObject(approval) && approval.approved === false;
 
@@ -63,7 +85,11 @@ function withDecision(call: Fields, { approval }: Partial<Fields>): Fields {
   if (call.state !== "approval-requested" || !isObject(call.approval) || !isObject(approval)) return call;
   const { id, approved, reason } = approval;
   if (id !== call.approval.id || typeof approved !== "boolean") return call;
-  return { ...call, state: "approval-responded", approval: { ...call.approval, approved, reason: typeof reason === "string" ? reason : undefined } };
+  return {
+    ...call,
+    state: "approval-responded",
+    approval: { ...call.approval, approved, reason: typeof reason === "string" ? reason : undefined },
+  };
 }
 
 function withResult(call: Fields, { state, output, errorText }: Partial<Fields>): Fields {
@@ -77,7 +103,10 @@ function withResult(call: Fields, { state, output, errorText }: Partial<Fields>)
  * A call that an earlier answer may have begun gets an error, as it does in the page, so that no tool runs twice.
  */
 export function continued(stored: Message, failed: boolean, posted: Message, tools: Tools): Message {
-  const [calls, answers] = [new Set(lastCalls(stored.parts)), new Map(lastCalls(posted.parts).map((part) => [part.toolCallId, part]))];
+  const [calls, answers] = [
+    new Set(lastCalls(stored.parts)),
+    new Map(lastCalls(posted.parts).map((part) => [part.toolCallId, part])),
+  ];
   const parts = stored.parts.map((call) => {
     if (!calls.has(call)) return call;
     const [name, answer] = [toolNameOf(call), answers.get(call.toolCallId) ?? {}];
@@ -85,23 +114,35 @@ export function continued(stored: Message, failed: boolean, posted: Message, too
     const isClientSide = tool !== undefined && !tool.execute && !call.providerExecuted;
     const part = isClientSide ? withResult(withDecision(call, answer), answer) : withDecision(call, answer);
     const isOpen = part.state === "input-available" && !part.providerExecuted && !failed;
-    if (part.state === "approval-requested" || (isOpen && isClientSide)) throw new Refusal(409, "A tool call awaits your approval or answer.");
-    if (isOpen && !tool) throw new TypeError(`the page has answered a call of ${JSON.stringify(name)}: pass client-side tools in the option tools of chatHandler`);
+    if (part.state === "approval-requested" || (isOpen && isClientSide))
+      throw new Refusal(409, "A tool call awaits your approval or answer.");
+    if (isOpen && !tool)
+      throw new TypeError(
+        `the page has answered a call of ${JSON.stringify(name)}: pass client-side tools in the option tools of chatHandler`,
+      );
     return isOpen ? (withoutOpenCalls({ ...stored, parts: [part] }).parts[0] ?? part) : part;
   });
   const message = withoutUsedApprovals({ ...stored, parts }, stored);
   return failed ? withoutOpenCalls(message) : message;
 }
 
-/** Returns a message that gets no more follow-ups. Each call has a result, because models refuse a call without one, and no text is still streaming. */
+/**
+ * Returns a message that gets no more follow-ups. Each call has a result, because models refuse a call without one, and
+ * no text is still streaming.
+ */
 export function settled(message: Message): Message {
   const parts = message.parts.flatMap((part): Fields[] => {
     if (part.state === "streaming") return part.text === "" ? [] : [{ ...part, state: "done" }];
     if (part.toolCallId === undefined || hasResult(part)) return [part];
     if (part.state === "input-streaming") return [];
     if (isDenied(part)) return [{ ...part, state: "output-denied" }];
-    const errorText = part.state === "approval-requested" ? "The call was not approved, and the tool has not run." : "The tool was interrupted, and its outcome is unknown.";
-    return [{ ...part, state: "output-error", errorText, approval: undefined, output: undefined, preliminary: undefined }];
+    const errorText =
+      part.state === "approval-requested"
+        ? "The call was not approved, and the tool has not run."
+        : "The tool was interrupted, and its outcome is unknown.";
+    return [
+      { ...part, state: "output-error", errorText, approval: undefined, output: undefined, preliminary: undefined },
+    ];
   });
   return { ...message, parts };
 }

@@ -1,6 +1,9 @@
 /** A request that the handler refuses. The message is the response's text, which a page can show. */
 export class Refusal extends Error {
-  constructor(readonly status: number, message: string) {
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
     super(message);
   }
 }

@@ -54,7 +54,8 @@ function unlessMissing(error: unknown): undefined {
 async function contentsOf<T>(stream: Stream<T>, { signal }: Cancel): Promise<Contents<T> | undefined> {
   let contents: Contents<T> = { records: [], offset: "-1", closed: false };
   try {
-    for await (const { messages, offset, closed } of stream.read({ record: 0, signal })) contents = { records: contents.records.concat(messages), offset, closed };
+    for await (const { messages, offset, closed } of stream.read({ record: 0, signal }))
+      contents = { records: contents.records.concat(messages), offset, closed };
   } catch (error) {
     unlessMissing(error);
     return undefined;
@@ -75,14 +76,19 @@ async function createOpen(stream: Stream, cancel: Cancel): Promise<boolean> {
 
 /** A follow-up's entry lacks its `message`, which the entry of the next question must store. */
 function checkRoom(entries: readonly Entry[], message?: Message): void {
-  if (entries.length > maxAnswers || JSON.stringify([entries, message]).length > maxCharacters) throw new Refusal(409, "This chat is full. Start a new one.");
+  if (entries.length > maxAnswers || JSON.stringify([entries, message]).length > maxCharacters)
+    throw new Refusal(409, "This chat is full. Start a new one.");
 }
 
 export class StoredChat {
   readonly logName: string;
   readonly #log: Stream<Entry>;
 
-  constructor(private readonly bucket: Bucket, private readonly prefix: string, private readonly cancel: Cancel) {
+  constructor(
+    private readonly bucket: Bucket,
+    private readonly prefix: string,
+    private readonly cancel: Cancel,
+  ) {
     this.logName = `${prefix}log`;
     this.#log = bucket.stream(this.logName);
   }
@@ -104,10 +110,19 @@ export class StoredChat {
     const [turns, last] = [turnsOf(records), records.at(-1)];
     const latest = last && (await this.#latest(last));
     Object.assign(turns.at(-1) ?? {}, { message: latest?.message, error: latest?.error });
-    const errors = Object.fromEntries(turns.flatMap(({ question, error }) => (error === undefined ? [] : [[question.id, error] as const])));
+    const errors = Object.fromEntries(
+      turns.flatMap(({ question, error }) => (error === undefined ? [] : [[question.id, error] as const])),
+    );
     // A replay would drop a decision that the user makes meanwhile, so approvals alone cause none.
-    const hasCalls = lastStep(latest?.message?.parts ?? []).some(({ toolCallId, state }) => toolCallId !== undefined && state !== "approval-requested");
-    return { messages: messagesOf(turns), errors, resume: latest && (latest.open || latest.error !== undefined || hasCalls) ? latest.answer : undefined, offset };
+    const hasCalls = lastStep(latest?.message?.parts ?? []).some(
+      ({ toolCallId, state }) => toolCallId !== undefined && state !== "approval-requested",
+    );
+    return {
+      messages: messagesOf(turns),
+      errors,
+      resume: latest && (latest.open || latest.error !== undefined || hasCalls) ? latest.answer : undefined,
+      offset,
+    };
   }
 
   /** Returns the answer with that ID, or the latest, if it exists. The cost does not depend on the chat's length. */
@@ -116,20 +131,27 @@ export class StoredChat {
     const head = last && (await this.answer(last.answer).head(this.cancel).catch(unlessMissing));
     if (!last || !head) return undefined;
     // A follow-up without a writer has no chunk, or only the error of `closeIfStale`.
-    const answer = last.continues !== undefined && (head.nextRecord ?? 0) <= 1 ? (await this.#latest(last)).answer : last.answer;
+    const answer =
+      last.continues !== undefined && (head.nextRecord ?? 0) <= 1 ? (await this.#latest(last)).answer : last.answer;
     return { id: answer, closed: head.closed || answer !== last.answer };
   }
 
-  /** Makes an answer the latest, and returns the messages for its writer. It returns nothing for a repeated request whose answer needs none. */
+  /**
+   * Makes an answer the latest, and returns the messages for its writer. It returns nothing for a repeated request
+   * whose answer needs none.
+   */
   async start(id: string, posted: Posted, tools: Tools): Promise<Message[] | undefined> {
     for (let races = 0; races < maxRaces; races++) {
       const { records } = await this.#load();
-      const plan = await (records.some(({ answer }) => answer === id) ? this.#repeat(records, id, posted, tools) : this.#plan(records, id, posted, tools));
+      const plan = await (records.some(({ answer }) => answer === id)
+        ? this.#repeat(records, id, posted, tools)
+        : this.#plan(records, id, posted, tools));
       if (!plan?.entry) return plan?.messages;
       checkRoom([...records, plan.entry]);
       if (records.length === 0) await this.create();
       // The stream comes first, so that a deletion finds the answer of every entry.
-      if ((await createOpen(this.answer(id), this.cancel)) && (await this.#append(plan.entry, records.length))) return plan.messages;
+      if ((await createOpen(this.answer(id), this.cancel)) && (await this.#append(plan.entry, records.length)))
+        return plan.messages;
     }
     throw new Refusal(409, "Other requests keep changing this chat. Try again.");
   }
@@ -146,7 +168,12 @@ export class StoredChat {
     await this.#log.close(this.cancel);
     const names: string[] = [];
     for await (const { name } of this.bucket.list(this.answerName(""), this.cancel)) names.push(name);
-    while (names.length > 0) await Promise.all(names.splice(0, deleteBatch).map((name) => this.bucket.stream(name).delete({ missingOk: true, ...this.cancel })));
+    while (names.length > 0)
+      await Promise.all(
+        names
+          .splice(0, deleteBatch)
+          .map((name) => this.bucket.stream(name).delete({ missingOk: true, ...this.cancel })),
+      );
     const { offset, firstRecord, nextRecord } = await this.#log.head(this.cancel);
     if (firstRecord === nextRecord) return;
     await this.#log.publishSnapshot(offset, "null", { contentType: json, ...this.cancel }); // a trim needs one
@@ -159,26 +186,34 @@ export class StoredChat {
     if (message.role === "assistant") {
       let latest = last && (await this.#latest(last));
       // The closed stream refuses a writer that is only late.
-      if (last && latest?.open && !latest.begun && latest.message?.id === message.id) latest = await this.#close(last).then(() => this.#latest(last));
+      if (last && latest?.open && !latest.begun && latest.message?.id === message.id)
+        latest = await this.#close(last).then(() => this.#latest(last));
       if (latest?.open && latest.message?.id === message.id) throw new Refusal(409, "The answer has not ended.");
-      return { entry: { ...entry, continues: latest?.answer }, messages: this.#followUp(records, latest, message, tools) };
+      return {
+        entry: { ...entry, continues: latest?.answer },
+        messages: this.#followUp(records, latest, message, tools),
+      };
     }
     // A retry has overtaken this request, which would replace the retry's answer and all later turns.
-    if (posted.isFirst && records.some(({ question }) => question?.id === message.id)) throw new Refusal(409, "The chat has a question with this ID already.");
+    if (posted.isFirst && records.some(({ question }) => question?.id === message.id))
+      throw new Refusal(409, "The chat has a question with this ID already.");
     entry.question = message;
     checkRoom([...records, entry]);
     if (last && turns.some(({ question }) => question.id === message.id)) {
       await this.#close(last);
     } else if (last) {
       let latest = await this.#latest(last);
-      if (latest.open && !posted.known.has(turns.at(-1)?.question.id)) throw new Refusal(409, "Another tab has asked first. Send your message again after its answer.");
+      if (latest.open && !posted.known.has(turns.at(-1)?.question.id))
+        throw new Refusal(409, "Another tab has asked first. Send your message again after its answer.");
       if (latest.open) latest = await this.#close(last).then(() => this.#latest(last));
       entry.previous = { message: latest.message && settled(latest.message), error: latest.error };
     }
     return { entry, messages: messagesOf(turnsOf([...records, entry])) };
   }
 
-  /** The first request may have died before it began to write. If it has not, `writeAnswer` lets only one of them write. */
+  /**
+   * The first request may have died before it began to write. If it has not, `writeAnswer` lets only one of them write.
+   */
   async #repeat(records: Entry[], id: string, { message }: Posted, tools: Tools): Promise<Plan | undefined> {
     const last = records.at(-1);
     if (last?.answer !== id) return undefined;
@@ -188,7 +223,8 @@ export class StoredChat {
   }
 
   #followUp(records: Entry[], latest: Latest | undefined, posted: Message, tools: Tools): Message[] {
-    if (latest?.message?.id !== posted.id) throw new Refusal(409, "This message is not the chat's last. Reload to see the chat.");
+    if (latest?.message?.id !== posted.id)
+      throw new Refusal(409, "This message is not the chat's last. Reload to see the chat.");
     const message = continued(latest.message, latest.error !== undefined, posted, tools);
     checkRoom(records, message);
     return [...messagesOf(turnsOf(records)), message];
@@ -201,7 +237,8 @@ export class StoredChat {
       return true;
     } catch (error) {
       if (hasCode(error, "record-mismatch")) return false;
-      if (hasStatus(error, 400, 413)) throw new Refusal(error.status, "The message is too large, or nested too deeply.");
+      if (hasStatus(error, 400, 413))
+        throw new Refusal(error.status, "The message is too large, or nested too deeply.");
       if (!hasCode(error, "stream-closed")) throw error;
       await this.answer(entry.answer).delete({ missingOk: true, ...this.cancel });
       throw deleted();
@@ -229,7 +266,10 @@ export class StoredChat {
     const { records = [], closed = true } = (await contentsOf(this.answer(answer), this.cancel)) ?? {};
     const outcome = fold(records, closed);
     if (outcome) return { ...outcome, answer, open: !closed, begun: true };
-    const before = continues === undefined ? { answer, error: closed ? "The answer was interrupted." : undefined } : await this.#latest({ v: version, answer: continues });
+    const before =
+      continues === undefined
+        ? { answer, error: closed ? "The answer was interrupted." : undefined }
+        : await this.#latest({ v: version, answer: continues });
     return { ...before, open: !closed, begun: false };
   }
 

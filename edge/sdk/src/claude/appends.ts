@@ -29,7 +29,8 @@ export async function headOf(stream: Stream): Promise<Head | undefined> {
 }
 
 async function contains(stream: Stream, record: number, id: string): Promise<boolean> {
-  for await (const { messages } of stream.read({ record })) if (ownMessages(messages).some(({ append }) => append === id)) return true;
+  for await (const { messages } of stream.read({ record }))
+    if (ownMessages(messages).some(({ append }) => append === id)) return true;
   return false;
 }
 
@@ -39,8 +40,15 @@ export class Appends {
 
   /** `json` is the array of the entries. The result is the stream's state before the append, if it existed. */
   async append(stream: Stream, json: string, create: WriteOptions["create"]): Promise<Head | undefined> {
-    const [entries, content, failed] = [JSON.parse(json) as SessionEntry[], await sha256(json), this.#failed.get(stream.url)];
-    const write = failed?.content === content ? failed : { id: toHex(crypto.getRandomValues(new Uint8Array(16))), content, record: Infinity };
+    const [entries, content, failed] = [
+      JSON.parse(json) as SessionEntry[],
+      await sha256(json),
+      this.#failed.get(stream.url),
+    ];
+    const write =
+      failed?.content === content
+        ? failed
+        : { id: toHex(crypto.getRandomValues(new Uint8Array(16))), content, record: Infinity };
     this.forget(stream);
     try {
       return await send(stream, write, entries, create);
@@ -58,15 +66,27 @@ export class Appends {
 }
 
 /** The condition refuses an earlier attempt that arrives late, and the search finds one that has arrived. */
-async function send(stream: Stream, write: Unsettled, entries: SessionEntry[], create: WriteOptions["create"]): Promise<Head | undefined> {
-  for (let refused: { etag?: string; error: unknown } | undefined; ; ) {
+async function send(
+  stream: Stream,
+  write: Unsettled,
+  entries: SessionEntry[],
+  create: WriteOptions["create"],
+): Promise<Head | undefined> {
+  for (let refused: { etag?: string; error: unknown } | undefined; ;) {
     const head = await headOf(stream); // if there is none, the append reports the reason
     if (refused && refused.etag === head?.etag) throw refused.error; // no other writer was the cause
     const [recordMatch, time] = [head?.nextRecord ?? 0, Date.now()];
-    if (write.record < recordMatch && (await contains(stream, Math.max(write.record, head?.firstRecord ?? 0), write.id))) return head;
+    if (
+      write.record < recordMatch &&
+      (await contains(stream, Math.max(write.record, head?.firstRecord ?? 0), write.id))
+    )
+      return head;
     write.record = Math.min(write.record, recordMatch);
     try {
-      await stream.appendAll(entries.map((entry) => ({ append: write.id, time, entry })), { recordMatch, identityMatch: head?.identity, create });
+      await stream.appendAll(
+        entries.map((entry) => ({ append: write.id, time, entry })),
+        { recordMatch, identityMatch: head?.identity, create },
+      );
       return head;
     } catch (error) {
       if (!hasStatus(error, 404, 412)) throw error;

@@ -33,7 +33,10 @@ const maxId = 1024;
 export function idOf(segment: string, attrs: Attrs | undefined): string | undefined {
   const stored = attrs?.metadata?.id;
   if (segment.includes("~~")) return typeof stored === "string" ? stored : undefined;
-  const text = segment === "~" ? "" : segment.replace(/~([0-9a-f]{4})/g, (_, unit: string) => String.fromCharCode(parseInt(unit, 16)));
+  const text =
+    segment === "~"
+      ? ""
+      : segment.replace(/~([0-9a-f]{4})/g, (_, unit: string) => String.fromCharCode(parseInt(unit, 16)));
   return escape(text) === segment ? text : undefined;
 }
 
@@ -42,16 +45,19 @@ export function initialAttrs({ sessionId, subpath }: SessionKey): Attrs | undefi
   checkText("sessionId", sessionId);
   if (subpath !== undefined) checkText("subpath", subpath);
   if (subpath === "") throw new TypeError("the subpath is empty: omit it for the main transcript");
-  if (Math.max(sessionId.length, subpath?.length ?? 0) > maxId) throw new TypeError(`a session ID or subpath has at most ${String(maxId)} characters`);
+  if (Math.max(sessionId.length, subpath?.length ?? 0) > maxId)
+    throw new TypeError(`a session ID or subpath has at most ${String(maxId)} characters`);
   const id = subpath ?? sessionId;
   if (escape(id).length <= maxSegment) return undefined;
   if (/\p{Surrogate}/u.test(id)) throw new TypeError("a long session ID or subpath cannot have a lone surrogate");
   return { metadata: { id } };
 }
 
-export const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);
+export const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Returns the messages that are objects. A stream may also have those of other writers. */
 export const ownMessages = (messages: unknown[]): SessionMessage[] => messages.filter(isObject);
 
-export const entriesOf = (messages: unknown[]): SessionEntry[] => ownMessages(messages).flatMap(({ entry }) => (isObject(entry) ? [entry] : []));
+export const entriesOf = (messages: unknown[]): SessionEntry[] =>
+  ownMessages(messages).flatMap(({ entry }) => (isObject(entry) ? [entry] : []));

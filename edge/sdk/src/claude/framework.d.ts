@@ -1,4 +1,5 @@
-// The one function that the store takes from the framework, so that the SDK builds without it. integration/sessions checks the real types.
+// The one function that the store takes from the framework, so that the SDK builds without it. integration/sessions
+// checks the real types.
 declare module "@anthropic-ai/claude-agent-sdk" {
   interface Summary {
     sessionId: string;
@@ -6,5 +7,9 @@ declare module "@anthropic-ai/claude-agent-sdk" {
     data: Record<string, unknown>;
   }
 
-  export function foldSessionSummary(previous: Summary | undefined, key: { projectKey: string; sessionId: string }, entries: object[]): Summary;
+  export function foldSessionSummary(
+    previous: Summary | undefined,
+    key: { projectKey: string; sessionId: string },
+    entries: object[],
+  ): Summary;
 }

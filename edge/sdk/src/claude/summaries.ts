@@ -22,7 +22,8 @@ const camelCase = (key: string): string => key.replace(/_([a-z])/g, (_, letter: 
 
 function dataOf(summary: unknown): Cache["data"] {
   if (!isObject(summary) || !isObject(summary.data)) return undefined;
-  if (summary.sdk === "python") return Object.fromEntries(Object.entries(summary.data).map(([key, value]) => [camelCase(key), value]));
+  if (summary.sdk === "python")
+    return Object.fromEntries(Object.entries(summary.data).map(([key, value]) => [camelCase(key), value]));
   return summary.sdk === "typescript" ? summary.data : undefined;
 }
 
@@ -33,14 +34,18 @@ export function cacheOf({ metadata: { offset, time, summary } = {} }: Attrs): Ca
 async function fold(stream: Stream, key: SessionKey, from: Cache): Promise<Cache> {
   let { offset, time, data } = from;
   for await (const batch of stream.read({ offset })) {
-    for (const message of ownMessages(batch.messages)) if (typeof message.time === "number") time = Math.max(time, message.time);
+    for (const message of ownMessages(batch.messages))
+      if (typeof message.time === "number") time = Math.max(time, message.time);
     data &&= foldSessionSummary({ sessionId: key.sessionId, mtime: time, data }, key, entriesOf(batch.messages)).data;
     ({ offset } = batch);
   }
   return { offset, time, data };
 }
 
-/** Returns the cache at the stream's tail, and tries once to store it. With `needsData`, it reads a summary that is not stored from the start. */
+/**
+ * Returns the cache at the stream's tail, and tries once to store it. With `needsData`, it reads a summary that is not
+ * stored from the start.
+ */
 export async function refresh(stream: Stream, key: SessionKey, attrs: Attrs, needsData: boolean): Promise<Cache> {
   const old = cacheOf(attrs);
   const from = needsData && !old.data ? empty() : old;
@@ -52,7 +57,8 @@ export async function refresh(stream: Stream, key: SessionKey, attrs: Attrs, nee
   const whole = data && { sdk: "typescript", data };
   const summary = whole && encodeText(JSON.stringify(whole)).length <= maxSummaryBytes ? whole : null;
   if (offset === old.offset && !summary) return cache;
-  const put = (value: typeof summary): Promise<void> => withoutRetries(stream).setAttrs({ ...attrs, metadata: { ...attrs.metadata, offset, time, summary: value } });
+  const put = (value: typeof summary): Promise<void> =>
+    withoutRetries(stream).setAttrs({ ...attrs, metadata: { ...attrs.metadata, offset, time, summary: value } });
   await put(summary)
     .catch((error: unknown) => (summary && hasCode(error, "invalid-attributes") ? put(null) : undefined)) // other attributes may take the room
     .catch(() => undefined); // the next listing repairs it

@@ -1,4 +1,5 @@
-// What the provider needs from a CRDT library. Applying an update twice, or before those that it depends on, does no harm.
+// What the provider needs from a CRDT library. Applying an update twice, or before those that it depends on, does no
+// harm.
 import type { Format } from "./format.js";
 import type { Ranges } from "./ranges.js";
 
@@ -23,8 +24,8 @@ export interface Local<Doc extends object = object> {
   /** Throws if the bytes are no update. It does not use the document. */
   inspect(update: Uint8Array): Contents;
   /**
-   * Calls `edited` with updates that do not come from `apply`, and `changed` when the document may have changed otherwise.
-   * Both only make the provider act sooner. Returns a function that ends the calls.
+   * Calls `edited` with updates that do not come from `apply`, and `changed` when the document may have changed
+   * otherwise. Both only make the provider act sooner. Returns a function that ends the calls.
    */
   observe(edited: (update: Uint8Array) => void, changed: () => void): () => void;
   /** Only for a document that can gain operations without an event. None of these commits. */
@@ -59,7 +60,10 @@ export interface Replica {
    */
   apply(update: Uint8Array, deferrable: boolean): Ranges;
   version(): Ranges;
-  /** Returns an update with at least those of the operations that it has. Further ones follow only for operations that wait for others. */
+  /**
+   * Returns an update with at least those of the operations that it has. Further ones follow only for operations that
+   * wait for others.
+   */
   export(ranges: Ranges): Uint8Array[];
   /** Reports whether the mirror of a release before 0.7 may have made edits of its own in such content. */
   mayBeEdited?(): boolean;

@@ -16,13 +16,17 @@ export async function eraseAll(storage: Storage): Promise<void> {
  * `obsolete` are those that have left the outbox, and may still be stored.
  */
 export async function eraseOwn(storage: Storage, ledger: Ledger, obsolete: readonly Pending[]): Promise<void> {
-  if (ledger.identity === undefined && !ledger.mirror) return eraseAll(storage); // it has had no stream, so it would load any copy as its own
+  // It has had no stream, so it would load any copy as its own.
+  if (ledger.identity === undefined && !ledger.mirror) return eraseAll(storage);
   const known = new Set([...ledger.outbox.entries, ...obsolete].map(keyOf));
-  const isOwn = (update: Pending): boolean => known.has(keyOf(update)) || (ledger.identity !== undefined && identityOf(update) === ledger.identity);
+  const isOwn = (update: Pending): boolean =>
+    known.has(keyOf(update)) || (ledger.identity !== undefined && identityOf(update) === ledger.identity);
   const isForeign = (update: Pending): boolean => identityOf(update) !== undefined && !isOwn(update);
-  // A new document has no state until it has been online. An empty storage may be in use by one, and erasing would end that.
-  // Updates without an identity belong to the document of the others, because the tab that made them has loaded those.
-  const test = ({ state, pending }: Stored): boolean => (state?.length ? isOwnState(state, ledger) : pending.some(isOwn) && !pending.some(isForeign));
+  // A new document has no state until it has been online. An empty storage may be in use by one, and erasing would end
+  // that. Updates without an identity belong to the document of the others, because the tab that made them has loaded
+  // those.
+  const test = ({ state, pending }: Stored): boolean =>
+    state?.length ? isOwnState(state, ledger) : pending.some(isOwn) && !pending.some(isForeign);
   if (await storage.clearIf?.(test)) return;
   const stored = await storage.load();
   if (!storage.clearIf && test(stored)) return eraseAll(storage);

@@ -23,7 +23,9 @@ export class Faults {
     private readonly outage: Outage,
   ) {}
 
-  /** The server's current refusal of reads. That of `renew` does not count, because it may be an outage of the backend. */
+  /**
+   * The server's current refusal of reads. That of `renew` does not count, because it may be an outage of the backend.
+   */
   get readRefusal(): Error | undefined {
     return this.credential.refusedWith(this.current.read) ? undefined : this.current.read;
   }
@@ -68,4 +70,5 @@ export class Faults {
 }
 
 /** Returns a refusal that the provider has concluded from the server's answers. */
-export const refusal = (status: number, code: string, detail: string): UrsulaError => new UrsulaError(status, code, detail);
+export const refusal = (status: number, code: string, detail: string): UrsulaError =>
+  new UrsulaError(status, code, detail);

@@ -4,10 +4,16 @@ import { fromFrames, toFrames } from "../frames.js";
 import type { Batch } from "../live.js";
 import { binary, json } from "../media.js";
 
-/** The message that `ursula stream copy` appends in place of updates that its source has trimmed. The source's snapshot follows. */
+/**
+ * The message that `ursula stream copy` appends in place of updates that its source has trimmed. The source's snapshot
+ * follows.
+ */
 export const filler = 0;
 
-/** The messages up to a batch's offset; `incomplete` if they take further batches; or `damaged` if only a bootstrap can tell them apart. */
+/**
+ * The messages up to a batch's offset; `incomplete` if they take further batches; or `damaged` if only a bootstrap can
+ * tell them apart.
+ */
 export type Decoded = unknown[] | "incomplete" | "damaged";
 
 export interface Format {
@@ -34,7 +40,10 @@ export const jsonFormat: Format = {
   foreignWriters: false,
   encode: (updates) => JSON.stringify(updates.map(toBase64)),
   decode: ({ messages }) => messages,
-  live: () => ({ messages }) => messages,
+  live:
+    () =>
+    ({ messages }) =>
+      messages,
 };
 
 /** The format of the protocol's official Yjs provider. Each append consists of whole frames. */
@@ -42,7 +51,11 @@ export const framedFormat: Format = {
   contentType: binary,
   foreignWriters: true,
   encode: toFrames,
-  decode: ({ parts }) => parts.flatMap((part): unknown[] => fromFrames(part) ?? [part.length === 1 && decodeText(part) === String(filler) ? filler : null]),
+  decode: ({ parts }) =>
+    parts.flatMap(
+      (part): unknown[] =>
+        fromFrames(part) ?? [part.length === 1 && decodeText(part) === String(filler) ? filler : null],
+    ),
   live(isUpdate) {
     const held: Uint8Array[] = [];
     return ({ bytes, upToDate, closed }) => {

@@ -1,4 +1,5 @@
-// Initial content. It bypasses the outbox and the document, because an update that has lost the race must never be merged.
+// Initial content. It bypasses the outbox and the document, because an update that has lost the race must never be
+// merged.
 import { pauseAfter } from "../connection.js";
 import { hasStatus, UnknownOutcomeError } from "../errors.js";
 import { clientOf, type Stream } from "../stream.js";
@@ -17,14 +18,22 @@ export class Initializer {
     private readonly stream: Stream,
   ) {}
 
-  /** Returns once the document has had content, and reports whether that is the update of `draft`, which it calls at most once. */
+  /**
+   * Returns once the document has had content, and reports whether that is the update of `draft`, which it calls at
+   * most once.
+   */
   async run(draft: () => Promise<Uint8Array>, signal: AbortSignal): Promise<boolean> {
-    const { session, ledger, faults, stream: { backoff, url } } = this;
+    const {
+      session,
+      ledger,
+      faults,
+      stream: { backoff, url },
+    } = this;
     const outage = clientOf(this.stream).connection.outage(url);
     let own: { update: Uint8Array; ranges: Ranges } | undefined;
     let sent = false; // an append may have been stored, so only the stream can tell the outcome
     let refused: string | undefined; // the last ETag that did not match
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       signal.throwIfAborted();
       if (!sent && faults.readRefusal) throw faults.readRefusal; // a local copy may be of another stream
       if (this.#streamIsUsed()) return sent && own !== undefined && ledger.mirror?.received.covers(own.ranges) === true;
@@ -68,13 +77,19 @@ export class Initializer {
   #requireWhole(update: Uint8Array, ranges: Ranges): void {
     const replica = this.ledger.local.replica();
     replica.apply(update, false);
-    if (!replica.version().covers(ranges)) throw new Error("the initial content depends on history that the draft lacks, as after the import of a shallow snapshot or a partial update");
+    if (!replica.version().covers(ranges))
+      throw new Error(
+        "the initial content depends on history that the draft lacks, as after the import of a shallow snapshot or a partial update",
+      );
   }
 
   /** Deleted content counts, and so does that which retention or an unfinished copy has left out. */
   #streamIsUsed(): boolean {
     const { mirror } = this.ledger;
-    return mirror !== undefined && (this.#hasContent(mirror.received) || mirror.snapshot.gap === true || mirror.snapshot.truncatedAt !== undefined);
+    return (
+      mirror !== undefined &&
+      (this.#hasContent(mirror.received) || mirror.snapshot.gap === true || mirror.snapshot.truncatedAt !== undefined)
+    );
   }
 
   #hasContent(ranges: Ranges): boolean {

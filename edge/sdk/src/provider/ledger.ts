@@ -13,12 +13,15 @@ const auditAfterMs = 1000;
 /** Updates may arrive shortly before those that they depend on, so they are an error only after this time. */
 const reportAfterMs = 1000;
 
-/** For each document that has had a provider, the identities of its streams by URL. A document in memory outlives its providers. */
+/**
+ * For each document that has had a provider, the identities of its streams by URL. A document in memory outlives its
+ * providers.
+ */
 const identities = new WeakMap<object, Map<string, string>>();
 
 /**
- * Accounts for every operation of the document: after `audit`, each is in the mirror or in the outbox. Events only add to
- * the outbox sooner. An entry leaves the outbox when the mirror has it, never because of an acknowledgement.
+ * Accounts for every operation of the document: after `audit`, each is in the mirror or in the outbox. Events only add
+ * to the outbox sooner. An entry leaves the outbox when the mirror has it, never because of an acknowledgement.
  */
 export class Ledger {
   mirror: Mirror | undefined;
@@ -33,7 +36,9 @@ export class Ledger {
   readonly history: History;
   readonly #identities: Map<string, string>;
   readonly #unobserve: () => void;
-  readonly #incomplete = new Error("updates of the stream wait for others that it lacks, until a client that has those connects");
+  readonly #incomplete = new Error(
+    "updates of the stream wait for others that it lacks, until a client that has those connects",
+  );
   #waiting = new Ranges(); // operations of the mirror that the document has not applied
   #reporting: Timer | undefined;
   #timer: Timer | undefined;
@@ -51,7 +56,9 @@ export class Ledger {
     this.history = new History(local, url);
     this.#identities = identities.get(local.doc) ?? new Map<string, string>();
     identities.set(local.doc, this.#identities);
-    this.#unobserve = local.observe((update) => { this.#edited(update); }, this.#auditAndReport);
+    this.#unobserve = local.observe((update) => {
+      this.#edited(update);
+    }, this.#auditAndReport);
   }
 
   /** Of the stream that the document's content belongs to. Once it is known, it never changes. */
@@ -120,16 +127,23 @@ export class Ledger {
   /** Puts the document's prelude at the front of the outbox, unless it is accounted for. */
   addPrelude(): void {
     const { prelude } = this.local;
-    if (prelude && !this.#unaccounted(prelude.ranges).empty) this.outbox.addFirst(prelude.update, prelude, this.identity);
+    if (prelude && !this.#unaccounted(prelude.ranges).empty)
+      this.outbox.addFirst(prelude.update, prelude, this.identity);
   }
 
-  /** Gives up a refused mark, unless there are edits that it must precede, and reports whether it has. The next edit brings it back. */
+  /**
+   * Gives up a refused mark, unless there are edits that it must precede, and reports whether it has. The next edit
+   * brings it back.
+   */
   dropMark(refusal: Error): boolean {
     const { outbox } = this;
     if (outbox.size === 0 || outbox.some((entry) => !outbox.isMark(entry))) return false;
     outbox.remove(outbox.entries);
     outbox.resetRanges();
-    if (this.local.prelude && !this.#markRefused) this.history.warn(`the document does not keep its history, because keepHistory could not mark it: ${refusal.message}`);
+    if (this.local.prelude && !this.#markRefused)
+      this.history.warn(
+        `the document does not keep its history, because keepHistory could not mark it: ${refusal.message}`,
+      );
     this.#markRefused = true;
     this.faults.changed.notify();
     return true;
@@ -178,7 +192,10 @@ export class Ledger {
   }
 
   /** Replaces the mirror with a stored one. Throws if the state is damaged. */
-  restore(updates: readonly Uint8Array[], { offset, createdAt, snapshot, base, trail, unverified, history }: Checkpoint): void {
+  restore(
+    updates: readonly Uint8Array[],
+    { offset, createdAt, snapshot, base, trail, unverified, history }: Checkpoint,
+  ): void {
     const mirror = new Mirror(this.local.replica(), offset, createdAt);
     for (const update of updates) mirror.apply(update);
     [mirror.snapshot, mirror.base, mirror.trail, mirror.unverified] = [snapshot, base, trail ?? [], unverified];
@@ -188,13 +205,17 @@ export class Ledger {
     this.#replace(mirror, updates);
   }
 
-  /** Applies valid updates to the document. Exceptions of the application's observers end up here too, and are only reported. */
+  /**
+   * Applies valid updates to the document. Exceptions of the application's observers end up here too, and are only
+   * reported.
+   */
   apply(updates: readonly Uint8Array[]): void {
     if (this.detached) return;
     try {
       this.local.apply(updates);
     } catch (first) {
-      const errors = new Map([[asError(first).message, first]]); // an observer does not throw again, because the second attempt changes nothing
+      // An observer does not throw again, because the second attempt changes nothing.
+      const errors = new Map([[asError(first).message, first]]);
       for (const update of updates) {
         try {
           this.local.apply([update]);
@@ -220,20 +241,32 @@ export class Ledger {
     this.confirm();
   }
 
-  /** Replaces an entry with what the stream lacks of it, in updates of at most `limit` bytes where that is possible and better. */
+  /**
+   * Replaces an entry with what the stream lacks of it, in updates of at most `limit` bytes where that is possible and
+   * better.
+   */
   cut(entry: Entry, limit: number): void {
     this.outbox.update(entry, { minimal: true });
     const missing = entry.ranges.minus(this.mirror?.received);
     if (this.detached || !this.local.version().covers(missing)) return;
     const divide = (ranges: Ranges): Uint8Array[] => {
       const update = this.local.export(ranges);
-      return (update.length > limit && !this.local.inspect(update).flaw ? ranges.halves()?.flatMap(divide) : undefined) ?? [update];
+      return (
+        (update.length > limit && !this.local.inspect(update).flaw ? ranges.halves()?.flatMap(divide) : undefined) ?? [
+          update,
+        ]
+      );
     };
     const parts = divide(missing).map((update) => ({ update, ...this.local.inspect(update) }));
     const whole = parts.reduce((all, part) => all.addAll(part.ranges), new Ranges()).covers(missing);
     const better = entry.flaw !== undefined || parts.every(({ update }) => update.length < entry.update.length);
     if (!whole || !better || parts.some((part) => part.flaw)) return;
-    this.outbox.replace(entry, parts.map(({ update, ranges }) => this.outbox.add(update, { ranges, minimal: update.length > limit }, this.identity)));
+    this.outbox.replace(
+      entry,
+      parts.map(({ update, ranges }) =>
+        this.outbox.add(update, { ranges, minimal: update.length > limit }, this.identity),
+      ),
+    );
     this.confirm();
   }
 
@@ -258,7 +291,13 @@ export class Ledger {
   #checkApplied(): void {
     if (this.waiting) this.#waiting = this.detached ? new Ranges() : this.local.waiting(this.#waiting);
     if (this.waiting) {
-      this.#reporting ??= new Timer(reportAfterMs, () => { if (!this.unapplied) this.faults.set("waiting", this.waiting); }, false);
+      this.#reporting ??= new Timer(
+        reportAfterMs,
+        () => {
+          if (!this.unapplied) this.faults.set("waiting", this.waiting);
+        },
+        false,
+      );
       return;
     }
     this.#reporting?.cancel();

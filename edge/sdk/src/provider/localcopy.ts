@@ -17,7 +17,10 @@ const syncAfterMs = (stateBytes: number): number => 2000 + stateBytes / 500;
 /** How soon a tab tells the others of a write, and how soon one that is offline then reads it. */
 const shareAfterMs = 100;
 
-/** A sync handles every pending update, so each one puts it off by this time. Syncs then take a fixed share of the time, however many there are. */
+/**
+ * A sync handles every pending update, so each one puts it off by this time. Syncs then take a fixed share of the time,
+ * however many there are.
+ */
 const perUpdateMs = 0.25;
 
 /** How long the provider waits for a silent storage before it goes on without. */
@@ -34,21 +37,29 @@ const maxConflicts = 3;
 
 const bare = ({ producer, seq, update }: Pending): Pending => ({ producer, seq, update });
 
-const nameOf = (at: Omit<Checkpoint, "snapshot" | "waiting">): string => [at.identity, at.createdAt, at.offset, at.base, at.trail?.join()].join(" ");
+const nameOf = (at: Omit<Checkpoint, "snapshot" | "waiting">): string =>
+  [at.identity, at.createdAt, at.offset, at.base, at.trail?.join()].join(" ");
 
-/** Reports whether a mirror has read the last messages of a state. After a rollback or a stranger's snapshot, offsets do not tell. */
+/**
+ * Reports whether a mirror has read the last messages of a state. After a rollback or a stranger's snapshot, offsets do
+ * not tell.
+ */
 const continues = (mirror: Mirror, { base, trail, unverified }: Checkpoint): boolean =>
   base === mirror.base && !unverified && mirror.trail.some((step) => step.join() === trail?.at(-1)?.join());
 
 /**
- * Keeps a ledger in a storage: the mirror as the state, and the outbox as the pending updates. Tabs share the storage, so it
- * reads and merges before it replaces the state. They tell each other when to read, but never what: users may differ.
+ * Keeps a ledger in a storage: the mirror as the state, and the outbox as the pending updates. Tabs share the storage,
+ * so it reads and merges before it replaces the state. They tell each other when to read, but never what: users may
+ * differ.
  */
 export class LocalCopy {
   loaded = false;
   /** Why the last sync could not read the storage, which may then have an identity and edits that the ledger lacks. */
   unread: Error | undefined;
-  /** The ledger took a stream's identity before the storage could be read, and the storage has turned out to have another document. */
+  /**
+   * The ledger took a stream's identity before the storage could be read, and the storage has turned out to have
+   * another document.
+   */
   displaced = false;
   readonly dependencies: Dependencies;
   readonly #channel: BroadcastChannel | undefined;
@@ -59,7 +70,10 @@ export class LocalCopy {
   #hadState = false; // or a claim, which shows that the stream has existed
   #merged = ""; // the name of the stored state that the document is known to have
   #saved = ""; // the name of the state that this provider saved last
-  /** The mirror that was last loaded or saved. A downloaded one may have more or less than a state at the same offset, so their offsets say nothing. */
+  /**
+   * The mirror that was last loaded or saved. A downloaded one may have more or less than a state at the same offset,
+   * so their offsets say nothing.
+   */
   #mirror: Mirror | undefined;
   #stateBytes = 0;
   #updates = 0; // pending in the storage, as of the last sync
@@ -88,7 +102,9 @@ export class LocalCopy {
     });
     if ("BroadcastChannel" in globalThis) {
       this.#channel = new BroadcastChannel(`ursula ${url}`);
-      this.#channel.onmessage = () => { this.syncSoon(ledger.following ? undefined : shareAfterMs + this.#stateBytes / 10_000); };
+      this.#channel.onmessage = () => {
+        this.syncSoon(ledger.following ? undefined : shareAfterMs + this.#stateBytes / 10_000);
+      };
       unref(this.#channel);
     }
     this.#unwatch = storage.onCleared?.(() => {
@@ -114,12 +130,19 @@ export class LocalCopy {
     return [...this.#obsolete.values()];
   }
 
-  /** Gives a ledger without an identity the one on which the tabs agree: `found`, or another tab's. Call it after a sync. If the storage fails, it gives none. */
+  /**
+   * Gives a ledger without an identity the one on which the tabs agree: `found`, or another tab's. Call it after a
+   * sync. If the storage fails, it gives none.
+   */
   async agree(found: string): Promise<void> {
     const { ledger, storage } = this;
     try {
       // A storage that drops its writes would be asked forever.
-      for (let tries = 0; tries < maxClaims && ledger.identity === undefined && !this.#closed && !this.unread; tries++) {
+      for (
+        let tries = 0;
+        tries < maxClaims && ledger.identity === undefined && !this.#closed && !this.unread;
+        tries++
+      ) {
         const next = nextClaim(this.#claims, found, () => ledger.local.replica().encode());
         if (typeof next === "string") {
           ledger.claim(next);
@@ -162,7 +185,14 @@ export class LocalCopy {
     const ms = afterMs + perUpdateMs * updates;
     if (this.#closed || (this.#timer && this.#timer.due <= now() + ms)) return;
     this.#timer?.cancel();
-    this.#timer = new Timer(ms, () => { this.#timer = undefined; void this.sync(); }, !this.faults.current.storage);
+    this.#timer = new Timer(
+      ms,
+      () => {
+        this.#timer = undefined;
+        void this.sync();
+      },
+      !this.faults.current.storage,
+    );
   }
 
   /** Starts now the sync that is planned, if there is one. */
@@ -170,15 +200,29 @@ export class LocalCopy {
     this.#timer?.fire();
   }
 
-  /** Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and does not wait for a storage that hangs. */
+  /**
+   * Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and does not
+   * wait for a storage that hangs.
+   */
   async sync(save = true): Promise<void> {
-    const run = (): Promise<void> => this.#sync(save).catch((error: unknown) => { this.#failed(error); }).finally(() => (this.#stalled = false));
+    const run = (): Promise<void> =>
+      this.#sync(save)
+        .catch((error: unknown) => {
+          this.#failed(error);
+        })
+        .finally(() => (this.#stalled = false));
     const done = save
       ? (this.#queued ??= this.#running = this.#running.then(() => ((this.#queued = undefined), run())))
       : (this.#running = this.#running.then(run));
     for (let round = 0, progress; round < maxRounds && !this.#stalled && progress !== this.#progress; round++) {
       progress = this.#progress;
-      if (await within(patienceMs + this.#stateBytes / 1000, "the storage", done).then(() => true, () => false)) return;
+      if (
+        await within(patienceMs + this.#stateBytes / 1000, "the storage", done).then(
+          () => true,
+          () => false,
+        )
+      )
+        return;
     }
     this.#stalled = true;
     const error = timeoutError("the storage");
@@ -221,7 +265,8 @@ export class LocalCopy {
       ledger.audit();
     }
     const present = new Set(pending.map(keyOf));
-    for (const entry of expected) if (!present.has(keyOf(entry))) ledger.outbox.update(entry, { stored: "no" }); // another tab's save has deleted it
+    // Another tab's save has deleted it.
+    for (const entry of expected) if (!present.has(keyOf(entry))) ledger.outbox.update(entry, { stored: "no" });
     this.loaded = true;
     this.faults.changed.notify();
     if (!save) return;
@@ -229,7 +274,8 @@ export class LocalCopy {
     const conflict = merged && (await this.#save(state, checkpoint)) === "conflict";
     if (conflict && conflicts < maxConflicts) return this.#sync(save, conflicts + 1);
     if (conflict) this.syncSoon();
-    if (!this.#isClosed() && !ledger.outbox.some((entry) => entry.stored === "no")) this.faults.set("storage", undefined);
+    if (!this.#isClosed() && !ledger.outbox.some((entry) => entry.stored === "no"))
+      this.faults.set("storage", undefined);
   }
 
   /** Loads the storage, and throws unless it has the ledger's document. */
@@ -243,7 +289,10 @@ export class LocalCopy {
     [this.#stateBytes, this.#updates] = [state?.length ?? 0, pending.length];
     const decoded = state?.length ? decodeState(state) : { updates: [] };
     const [stored, taken] = [decoded.checkpoint?.identity, this.#uninformed ? ledger.identity : undefined];
-    this.#foreign = stored === undefined ? taken !== undefined && pending.some((update) => (identityOf(update) ?? taken) !== taken) : !ledger.claim(stored);
+    this.#foreign =
+      stored === undefined
+        ? taken !== undefined && pending.some((update) => (identityOf(update) ?? taken) !== taken)
+        : !ledger.claim(stored);
     const before = this.displaced;
     this.displaced = this.#foreign && this.#uninformed;
     if (!this.#foreign) {
@@ -256,12 +305,19 @@ export class LocalCopy {
     throw new Error("the storage has the copy of another document");
   }
 
-  /** Gives the document what the stored state has, and reports whether the state may be replaced. Throws if it is damaged, and the mirror has not reached it. */
+  /**
+   * Gives the document what the stored state has, and reports whether the state may be replaced. Throws if it is
+   * damaged, and the mirror has not reached it.
+   */
   #merge(updates: Uint8Array[], checkpoint: Checkpoint | undefined): boolean {
     const { ledger } = this;
     if (updates.length === 0) return true;
     const earlier = checkpoint && ledger.mirror && precedes(checkpoint, ledger.mirror);
-    if ((checkpoint && nameOf(checkpoint) === this.#merged) || (earlier && this.#mirror && ledger.mirror === this.#mirror && continues(this.#mirror, checkpoint))) return true;
+    if (
+      (checkpoint && nameOf(checkpoint) === this.#merged) ||
+      (earlier && this.#mirror && ledger.mirror === this.#mirror && continues(this.#mirror, checkpoint))
+    )
+      return true;
     if (ledger.detached) return false;
     if (earlier) {
       ledger.apply(updates.filter((update) => ledger.isUpdate(update))); // the mirror makes up for a damaged one
@@ -282,11 +338,20 @@ export class LocalCopy {
     const known = new Set(ledger.outbox.entries.map(keyOf));
     const entries: Entry[] = [];
     const isNew = (key: string): boolean => !known.has(key) && !this.#obsolete.has(key) && !this.#unreadable.has(key);
-    for (const found of pending.filter((update) => isNew(keyOf(update))).map(bare).sort(byAge)) {
+    for (const found of pending
+      .filter((update) => isNew(keyOf(update)))
+      .map(bare)
+      .sort(byAge)) {
       const identity = identityOf(found);
       if (identity !== undefined && !ledger.claim(identity)) continue;
       try {
-        if (!ledger.detached) entries.push({ ...found, ...ledger.local.inspect(found.update), stored: "yes", received: wasReceived(found) });
+        if (!ledger.detached)
+          entries.push({
+            ...found,
+            ...ledger.local.inspect(found.update),
+            stored: "yes",
+            received: wasReceived(found),
+          });
       } catch (cause) {
         this.#unreadable.add(keyOf(found));
         this.faults.report(new Error("skipped a damaged update in the storage", { cause }));
@@ -301,13 +366,25 @@ export class LocalCopy {
     await Promise.all(this.ledger.outbox.entries.filter((entry) => entry.stored === "no").map(this.add));
   }
 
-  /** The old state and the obsolete entries may be the only copy of what is in the outbox now, so all of that must be stored first. */
+  /**
+   * The old state and the obsolete entries may be the only copy of what is in the outbox now, so all of that must be
+   * stored first.
+   */
   async #save(expected: Uint8Array | undefined, stored: Checkpoint | undefined): Promise<"conflict" | undefined> {
     const { mirror, identity, outbox, unaudited } = this.ledger;
     if (!mirror || unaudited) return;
-    const name = nameOf({ identity, createdAt: mirror.createdAt, offset: mirror.offset, base: mirror.base, trail: mirror.trail });
+    const name = nameOf({
+      identity,
+      createdAt: mirror.createdAt,
+      offset: mirror.offset,
+      base: mirror.base,
+      trail: mirror.trail,
+    });
     const comparable = stored !== undefined && mirror === this.#mirror;
-    const newer = !comparable || (nameOf(stored) !== name && (name !== this.#saved || (precedes(stored, mirror) && stored.offset !== mirror.offset)));
+    const newer =
+      !comparable ||
+      (nameOf(stored) !== name &&
+        (name !== this.#saved || (precedes(stored, mirror) && stored.offset !== mirror.offset)));
     const saved = this.dependencies.saving();
     if (comparable && nameOf(stored) === name) saved();
     if (!newer && this.#obsolete.size === 0) return;
@@ -345,6 +422,7 @@ export class LocalCopy {
   #failed(error: unknown): void {
     if (this.#closed) return;
     this.faults.set("storage", error ?? new Error("the storage failed"));
-    this.syncSoon(undefined, this.ledger.outbox.unsaved.size); // an unsaved edit must not wait because many others are stored
+    // An unsaved edit must not wait because many others are stored.
+    this.syncSoon(undefined, this.ledger.outbox.unsaved.size);
   }
 }

@@ -24,11 +24,17 @@ export interface Checkpoint extends Position {
   base?: string;
   trail?: readonly Step[];
   unverified?: Anchor;
-  /** The document keeps its history, and the state has all of it that the stream had. Releases before 0.8 do not store it. */
+  /**
+   * The document keeps its history, and the state has all of it that the stream had. Releases before 0.8 do not store
+   * it.
+   */
   history?: true;
 }
 
-/** The stream's newest snapshot that is known, and the updates after it. Its size is 0 if there is none that can be read. */
+/**
+ * The stream's newest snapshot that is known, and the updates after it. Its size is 0 if there is none that can be
+ * read.
+ */
 export interface SnapshotAge {
   digest?: string;
   size: number;
@@ -37,7 +43,9 @@ export interface SnapshotAge {
   bytes: number;
   /** There is no snapshot, and retention has deleted the updates before this offset. */
   truncatedAt?: string;
-  /** The messages after the snapshot include a `filler`, so the mirror lacks content until the stream has a newer one. */
+  /**
+   * The messages after the snapshot include a `filler`, so the mirror lacks content until the stream has a newer one.
+   */
   gap?: true;
 }
 
@@ -45,20 +53,29 @@ export interface SnapshotAge {
 export const mirrorType = "application/octet-stream; mirror=1";
 
 /** Returns the content type for the snapshots of a mirror with this `base`. */
-export const snapshotType = (base: string | undefined): string => (base === undefined ? mirrorType : `${mirrorType}; base=${base}`);
+export const snapshotType = (base: string | undefined): string =>
+  base === undefined ? mirrorType : `${mirrorType}; base=${base}`;
 
 /** Returns the `base` of a mirror that starts from this snapshot. */
 export function baseOf({ contentType, digest, offset }: Snapshot): string | undefined {
   if (contentType === mirrorType) return undefined;
-  return contentType.startsWith(snapshotType("")) ? contentType.slice(snapshotType("").length) : checksum([digest, offset]).toString(16);
+  return contentType.startsWith(snapshotType(""))
+    ? contentType.slice(snapshotType("").length)
+    : checksum([digest, offset]).toString(16);
 }
 
-/** A document with what the stream has up to an offset, and nothing else. Snapshots and the stored state are made from it. */
+/**
+ * A document with what the stream has up to an offset, and nothing else. Snapshots and the stored state are made from
+ * it.
+ */
 export class Mirror implements Position {
   /** The operations in the stream, including those that wait for others. */
   readonly received = new Ranges();
   snapshot: SnapshotAge = { size: 0, updates: 0, bytes: 0 };
-  /** Names the last snapshot of a stranger in the mirror's ancestry. Mirrors with different bases may differ at the same offset. */
+  /**
+   * Names the last snapshot of a stranger in the mirror's ancestry. Mirrors with different bases may differ at the same
+   * offset.
+   */
   base: string | undefined;
   /** The last messages before the offset. */
   trail: readonly Step[] = [];
@@ -105,12 +122,16 @@ export class Mirror implements Position {
     else this.unverified = this.#here();
   }
 
-  /** Returns a function to call once the stream has matched `anchor`. Doubts that arise meanwhile, or are about later messages, stay. */
+  /**
+   * Returns a function to call once the stream has matched `anchor`. Doubts that arise meanwhile, or are about later
+   * messages, stay.
+   */
   verifying(): () => void {
     const { unverified } = this;
     if (this.#nextDoubt?.offset === unverified?.offset) this.#nextDoubt = undefined;
     return () => {
-      if (unverified && unverified === this.unverified) [this.unverified, this.#nextDoubt] = [this.#nextDoubt, undefined];
+      if (unverified && unverified === this.unverified)
+        [this.unverified, this.#nextDoubt] = [this.#nextDoubt, undefined];
     };
   }
 
@@ -133,15 +154,23 @@ export class Mirror implements Position {
     return ranges;
   }
 
-  /** Encodes the document to learn its size, which includes the updates that wait. An update does not show how many bytes it deletes. */
+  /**
+   * Encodes the document to learn its size, which includes the updates that wait. An update does not show how many
+   * bytes it deletes.
+   */
   measure(): { state: Uint8Array; waiting: Uint8Array[] } {
     const [state, waiting] = [this.replica.encode(), this.replica.waiting()];
     this.unmeasured = 0;
-    this.shrunk = Math.max(waiting.reduce((rest, update) => rest - update.length, this.snapshot.size - state.length), 0);
+    this.shrunk = Math.max(
+      waiting.reduce((rest, update) => rest - update.length, this.snapshot.size - state.length),
+      0,
+    );
     return { state, waiting };
   }
 
-  /** Applies messages of the stream, and returns their updates. Every client skips the same ones that are no updates. */
+  /**
+   * Applies messages of the stream, and returns their updates. Every client skips the same ones that are no updates.
+   */
   applyMessages(messages: readonly unknown[], report: (error: unknown) => void): Uint8Array[] {
     const [updates, causes]: [Uint8Array[], unknown[]] = [[], []];
     for (const message of messages) {
@@ -153,12 +182,18 @@ export class Mirror implements Position {
       }
     }
     this.snapshot.updates += messages.length;
-    if (causes.length > 0) report(new TypeError(`skipped ${String(causes.length)} message(s) of the stream that are no updates`, { cause: causes[0] }));
+    if (causes.length > 0)
+      report(
+        new TypeError(`skipped ${String(causes.length)} message(s) of the stream that are no updates`, {
+          cause: causes[0],
+        }),
+      );
     return updates;
   }
 
   #applyMessage(message: unknown): Uint8Array {
-    if (typeof message !== "string" && !(message instanceof Uint8Array)) throw new TypeError("it is neither a string nor a frame");
+    if (typeof message !== "string" && !(message instanceof Uint8Array))
+      throw new TypeError("it is neither a string nor a frame");
     const update = typeof message === "string" ? fromBase64(message) : message;
     this.unmeasured += this.apply(update, true).size;
     return update;
@@ -170,12 +205,25 @@ export class Mirror implements Position {
     this.#refreshed = true;
   }
 
-  /** Returns the state for a storage: the encoded document, a `Checkpoint` in JSON, its length in 4 bytes, big-endian, and the mark. */
+  /**
+   * Returns the state for a storage: the encoded document, a `Checkpoint` in JSON, its length in 4 bytes, big-endian,
+   * and the mark.
+   */
   encode(identity: string | undefined): Uint8Array {
     const { offset, createdAt, snapshot, base, unverified } = this;
     const trail = this.stale ? undefined : this.trail;
     const history = this.replica.history?.() && !this.lacksHistory ? true : undefined;
-    const checkpoint: Checkpoint = { identity, createdAt, offset, snapshot, waiting: this.replica.waiting().map(toBase64), base, trail, unverified, history };
+    const checkpoint: Checkpoint = {
+      identity,
+      createdAt,
+      offset,
+      snapshot,
+      waiting: this.replica.waiting().map(toBase64),
+      base,
+      trail,
+      unverified,
+      history,
+    };
     const [text, length] = [encodeText(JSON.stringify(checkpoint)), new Uint8Array(4)];
     new DataView(length.buffer).setUint32(0, text.length);
     return concat([this.replica.encode(), text, length, encodeText(mark)]);

@@ -14,7 +14,10 @@ interface Progress {
   minimal?: boolean;
   /** It came from the stream, so it is not unsent unless a restore turns out to have lost it. */
   received?: boolean;
-  /** It replaces an entry that was acknowledged, and yet was not in the stream: how often that has happened, and when its refusal ends. */
+  /**
+   * It replaces an entry that was acknowledged, and yet was not in the stream: how often that has happened, and when
+   * its refusal ends.
+   */
   dropped?: { times: number; resendAt: number };
 }
 
@@ -23,14 +26,19 @@ export type Entry = Readonly<Pending & Contents & Progress>;
 
 export const keyOf = ({ producer, seq }: Pending): string => `${producer} ${String(seq)}`;
 
-/** Producer ids sort by time, so that updates are loaded after those that they depend on, and end in the stream's identity. */
+/**
+ * Producer ids sort by time, so that updates are loaded after those that they depend on, and end in the stream's
+ * identity.
+ */
 export const newProducerId = (identity: string | undefined, mark = "", time = Date.now()): string =>
   temporaryProducerId(time.toString(36) + mark) + (identity === undefined ? "" : `.${identity}`);
 
-export const byAge = (a: Pending, b: Pending): number => (a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1);
+export const byAge = (a: Pending, b: Pending): number =>
+  a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1;
 
 /** Sorts entries after those that they depend on, because Yjs takes quadratic time for updates that wait. */
-export const byDependence = (a: Entry, b: Entry): number => Number(b.received ?? false) - Number(a.received ?? false) || byAge(a, b);
+export const byDependence = (a: Entry, b: Entry): number =>
+  Number(b.received ?? false) - Number(a.received ?? false) || byAge(a, b);
 
 /** Returns the identity of the stream for which an update was made, if that was known. */
 export const identityOf = ({ producer }: Pending): string | undefined => /^__ds-tmp-[^.]*\.(.+)$/.exec(producer)?.[1];
@@ -41,12 +49,19 @@ function include(set: Set<Entry>, entry: Entry, member: boolean): void {
 }
 
 /**
- * The updates that the stream is not known to have. Each has a producer and a sequence number of its own, which the storage
- * keeps, so that any tab can upload any of them exactly once. It has no limit, so it keeps the subsets that a keystroke or a remote update looks at.
+ * The updates that the stream is not known to have. Each has a producer and a sequence number of its own, which the
+ * storage keeps, so that any tab can upload any of them exactly once. It has no limit, so it keeps the subsets that a
+ * keystroke or a remote update looks at.
  */
 export class Outbox {
   readonly #all = new Set<Entry>();
-  readonly #subsets = { queued: new Set<Entry>(), acknowledged: new Set<Entry>(), unsent: new Set<Entry>(), unsaved: new Set<Entry>(), stuck: new Set<Entry>() };
+  readonly #subsets = {
+    queued: new Set<Entry>(),
+    acknowledged: new Set<Entry>(),
+    unsent: new Set<Entry>(),
+    unsaved: new Set<Entry>(),
+    stuck: new Set<Entry>(),
+  };
   /** The entries without an acknowledgement, in the order of their upload. */
   readonly queued: ReadonlySet<Entry> = this.#subsets.queued;
   /** The others, in the order of their acknowledgements. */
@@ -55,7 +70,10 @@ export class Outbox {
   readonly unsent: ReadonlySet<Entry> = this.#subsets.unsent;
   /** The unsent entries that are not stored. */
   readonly unsaved: ReadonlySet<Entry> = this.#subsets.unsaved;
-  /** The entries that cannot be uploaded. The stream may have what a flawed one lacks, so it counts only after the uploader has compared them. */
+  /**
+   * The entries that cannot be uploaded. The stream may have what a flawed one lacks, so it counts only after the
+   * uploader has compared them.
+   */
   readonly stuck: ReadonlySet<Entry> = this.#subsets.stuck;
   readonly #unchecked = new Set<Entry>(); // for the next `confirm`
   readonly #waitlist = new Waitlist<Entry>(); // the others, each under an operation that the mirror lacks
@@ -78,7 +96,10 @@ export class Outbox {
     return [...this.#all];
   }
 
-  /** The operations of all entries, and of those that have left since `resetRanges`. The mirror or other entries have the latter. */
+  /**
+   * The operations of all entries, and of those that have left since `resetRanges`. The mirror or other entries have
+   * the latter.
+   */
   get ranges(): Ranges {
     return this.#ranges;
   }
@@ -99,7 +120,8 @@ export class Outbox {
   }
 
   add(update: Uint8Array, contents: Contents & Partial<Progress>, identity: string | undefined): Entry {
-    if (!this.#next || this.#next.identity !== identity) this.#next = { identity, producer: newProducerId(identity), seq: 0 };
+    if (!this.#next || this.#next.identity !== identity)
+      this.#next = { identity, producer: newProducerId(identity), seq: 0 };
     const entry: Entry = { producer: this.#next.producer, seq: this.#next.seq++, update, ...contents, stored: "no" };
     this.#insert(entry);
     this.onAdd(entry);
@@ -114,7 +136,10 @@ export class Outbox {
     this.onAdd(entry);
   }
 
-  /** Takes over entries that other providers have stored. Later edits may depend on them, so they get a younger producer. */
+  /**
+   * Takes over entries that other providers have stored. Later edits may depend on them, so they get a younger
+   * producer.
+   */
   adopt(entries: readonly Entry[]): void {
     for (const entry of entries) this.#insert(entry);
     this.#arrange(this.entries.sort(byDependence));
@@ -128,7 +153,8 @@ export class Outbox {
 
   /** Forgets all that is known about the server's view of the entries. */
   requeue(): void {
-    for (const entry of this.#all) Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
+    for (const entry of this.#all)
+      Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
     this.#arrange(this.entries);
   }
 

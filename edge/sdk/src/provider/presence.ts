@@ -18,12 +18,17 @@ export interface Message {
   farewell: boolean;
 }
 
-/** The states of this client and the others, as a CRDT library keeps them. Its updates may be lost, repeated and reordered. */
+/**
+ * The states of this client and the others, as a CRDT library keeps them. Its updates may be lost, repeated and
+ * reordered.
+ */
 export interface Roster {
   readonly channel: string;
   /** After this time without an update, the others remove a state. */
   readonly timeoutMs: number;
-  /** Calls `changed` after each change of the local state, and after a `renew`. Returns a function that ends the calls. */
+  /**
+   * Calls `changed` after each change of the local state, and after a `renew`. Returns a function that ends the calls.
+   */
   observe(changed: () => void): () => void;
   /** Makes the local state, if there is one, newer than every update so far. */
   renew(): void;
@@ -31,7 +36,10 @@ export interface Roster {
   state(): Uint8Array[];
   /** Returns updates that remove the local state elsewhere. The state itself stays. */
   farewell(): Uint8Array[];
-  /** Reports whether its sender or the others need the local state, as after a greeting. Throws if the bytes are no update. */
+  /**
+   * Reports whether its sender or the others need the local state, as after a greeting. Throws if the bytes are no
+   * update.
+   */
   apply(update: Uint8Array, message: Message): boolean;
   /** Removes the states of others that no other provider hears, if the library can. */
   forget(): void;
@@ -43,8 +51,8 @@ export const greeting = Uint8Array.of(0);
 const isGreeting = (update: Uint8Array): boolean => update.length === 1 && update[0] === 0;
 
 /**
- * No document has this type. A load balancer may send a message to an older server than the one that has shown support, which
- * then refuses it instead of appending it.
+ * No document has this type. A load balancer may send a message to an older server than the one that has shown support,
+ * which then refuses it instead of appending it.
  */
 const headers = { "Content-Type": "application/x-awareness" };
 
@@ -58,11 +66,17 @@ const yieldMs = 500;
 /** A newcomer is answered within one to three of these. The official provider posts its state before it listens. */
 const answerMs = 100;
 
-/** How long a message may take at first. That doubles after a timeout, until a message is fast again: a large state may be on a slow link. */
+/**
+ * How long a message may take at first. That doubles after a timeout, until a message is fast again: a large state may
+ * be on a slow link.
+ */
 const postMs = 5000;
 const farewellMs = 1000;
 
-/** Keeps a roster in an awareness channel of the document's stream. It posts states only while a live read carries that channel. */
+/**
+ * Keeps a roster in an awareness channel of the document's stream. It posts states only while a live read carries that
+ * channel.
+ */
 export class Presence implements Channel {
   offset = "-1";
   /** Why states do not arrive, or cannot be sent. */
@@ -130,14 +144,17 @@ export class Presence implements Channel {
     // Otherwise a farewell is still due: Chromium ends the live read before `pagehide`.
     if (hasCode(reason, "presence-unsupported")) this.#shown = false;
     this.#fail(reason);
-    this.#guard(() => { this.roster.forget(); });
+    this.#guard(() => {
+      this.roster.forget();
+    });
   }
 
   /** Tells the others that this client is gone, until `resume`. The request outlives a page, and never fails. */
   async leave(): Promise<void> {
     const shown = this.#shown;
     [this.#away, this.#shown] = [true, false];
-    if (shown) await this.#post(() => this.roster.farewell(), farewellMs, true).catch(() => undefined); // the state times out instead
+    // The state times out instead.
+    if (shown) await this.#post(() => this.roster.farewell(), farewellMs, true).catch(() => undefined);
   }
 
   resume(): void {
@@ -161,15 +178,23 @@ export class Presence implements Channel {
 
   #join(): void {
     this.#greet = true;
-    this.#guard(() => { this.roster.renew(); });
+    this.#guard(() => {
+      this.roster.renew();
+    });
     this.#wake.notify();
   }
 
   #answerSoon(): void {
-    this.#answer ??= new Timer(answerMs * (1 + 2 * Math.random()), () => {
-      this.#answer = undefined;
-      this.#guard(() => { this.roster.renew(); });
-    }, false);
+    this.#answer ??= new Timer(
+      answerMs * (1 + 2 * Math.random()),
+      () => {
+        this.#answer = undefined;
+        this.#guard(() => {
+          this.roster.renew();
+        });
+      },
+      false,
+    );
   }
 
   /** A third of the usual 30 s leaves time for the 15 s until the heartbeat that fires a hidden page's timers. */
@@ -178,17 +203,26 @@ export class Presence implements Channel {
   }
 
   #renewLater(): Timer {
-    return new Timer(this.#renewMs, () => {
-      this.#renewal = this.#renewLater();
-      this.#guard(() => { this.roster.renew(); });
-    }, false);
+    return new Timer(
+      this.#renewMs,
+      () => {
+        this.#renewal = this.#renewLater();
+        this.#guard(() => {
+          this.roster.renew();
+        });
+      },
+      false,
+    );
   }
 
   get #ready(): boolean {
     return this.#due && this.#listening && !this.#away;
   }
 
-  /** Sends the latest state, one request at a time. Edits go first, and while they fail nothing competes with them for the client's limits. */
+  /**
+   * Sends the latest state, one request at a time. Edits go first, and while they fail nothing competes with them for
+   * the client's limits.
+   */
   async #run(): Promise<void> {
     const [{ signal }, { faults }] = [this.#stop, this];
     const ready = (): boolean => this.#ready;
@@ -197,8 +231,10 @@ export class Presence implements Channel {
         await this.#wake.wait(signal);
         continue;
       }
-      const end = Math.min(now() + yieldMs, this.#sentAt + this.#renewMs); // a renewal cannot wait for a second late timer
-      while (ready() && (faults.current.connection || (this.uploading() && now() < end))) await faults.changed.wait(signal, now() < end ? end - now() : undefined, false);
+      // A renewal cannot wait for a second late timer.
+      const end = Math.min(now() + yieldMs, this.#sentAt + this.#renewMs);
+      while (ready() && (faults.current.connection || (this.uploading() && now() < end)))
+        await faults.changed.wait(signal, now() < end ? end - now() : undefined, false);
       const pause = await inPresenceSlot(this.stream.url, async () => (ready() ? this.#send() : 0));
       if (pause > 0) await new Condition().wait(signal, pause, false);
     }
@@ -223,7 +259,10 @@ export class Presence implements Channel {
       if (this.#listening) this.#fail(error);
       if (hasStatus(error, 429)) this.#intervalMs = Math.min(this.#intervalMs * 2, slowestMs);
       this.#due ||= !isRefusal(error); // after a refusal, the next change or renewal tries again
-      return Math.max(this.#intervalMs, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error));
+      return Math.max(
+        this.#intervalMs,
+        isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error),
+      );
     }
   }
 
@@ -231,7 +270,10 @@ export class Presence implements Channel {
     const [body, scope] = [toFrames(updates()), new Scope()];
     if (body.length === 0) return;
     const init = { method: "POST", headers, body, keepalive, signal: scope.signal, proof: statusIs(204) };
-    await scope.limit(timeoutMs, clientOf(this.stream).connection.once(withQuery(this.stream.url, { awareness: this.name }), init));
+    await scope.limit(
+      timeoutMs,
+      clientOf(this.stream).connection.once(withQuery(this.stream.url, { awareness: this.name }), init),
+    );
   }
 
   #fail(reason: unknown): void {
@@ -244,7 +286,10 @@ export class Presence implements Channel {
     this.faults.changed.notify();
   }
 
-  /** The roster calls the application's observers. Their exceptions, and the messages of others, must not end the live read. */
+  /**
+   * The roster calls the application's observers. Their exceptions, and the messages of others, must not end the live
+   * read.
+   */
   #guard(work: () => void): void {
     try {
       work();

@@ -28,22 +28,23 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  * A provider has these limits:
  *
  * - It keeps a second copy of the document in memory. Only the storage limits the number of unsent edits.
- * - Updates are split if they exceed 16 MiB or get a 413, but a single value must fit into the server's `--max-body`. A link that
- *   keeps breaking must carry the snapshot, and each update, in one piece.
- * - An update may be stored twice, for example when several clients upload what a restore lost. That does not change the document.
+ * - Updates are split if they exceed 16 MiB or get a 413, but a single value must fit into the server's `--max-body`. A
+ *   link that keeps breaking must carry the snapshot, and each update, in one piece.
+ * - An update may be stored twice, for example when several clients upload what a restore lost. That does not change
+ *   the document.
  * - An open but idle document renews its stream's TTL only when its live read reconnects, about once a minute.
- * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks at each
- *   reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set during the check. The
- *   check passes wrongly if the stream has the same bytes there again, and a snapshot that is being uploaded during the rollback can
- *   hide edits.
+ * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks
+ *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
+ *   during the check. The check passes wrongly if the stream has the same bytes there again, and a snapshot that is
+ *   being uploaded during the rollback can hide edits.
  * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
  *
- * Browsers run a hidden tab's timers once a minute, so the provider also runs overdue timers at each network event. Without a live
- * read there are no such events, so a poll, or a retry while offline, may wait for up to a minute.
+ * Browsers run a hidden tab's timers once a minute, so the provider also runs overdue timers at each network event.
+ * Without a live read there are no such events, so a poll, or a retry while offline, may wait for up to a minute.
  *
- * Responses that arrive while a tab is frozen or the device sleeps do not time out. If the pause was longer than `timeoutMs`, a
- * broken connection is noticed within a tenth of `timeoutMs` after it. Over HTTP/1.1, a frozen tab keeps its connections. Setting
- * the clock does not disturb the document.
+ * Responses that arrive while a tab is frozen or the device sleeps do not time out. If the pause was longer than
+ * `timeoutMs`, a broken connection is noticed within a tenth of `timeoutMs` after it. Over HTTP/1.1, a frozen tab keeps
+ * its connections. Setting the clock does not disturb the document.
  */
 export class Provider<Doc extends object = object> {
   /** Keeps Vue from wrapping the provider in a proxy, which has no private fields. */
@@ -69,10 +70,24 @@ export class Provider<Doc extends object = object> {
     const report = (error: unknown): void => {
       if (this.#session.phase !== "stopped") (options.onError ?? console.error)(error);
     };
-    const faults = (this.#faults = new Faults(report, clientOf(stream).connection.credential, clientOf(stream).connection.outage(stream.url)));
-    const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries), local.marks);
-    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (ranges) => this.#copy?.dependencies.received(ranges)));
-    this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
+    const faults = (this.#faults = new Faults(
+      report,
+      clientOf(stream).connection.credential,
+      clientOf(stream).connection.outage(stream.url),
+    ));
+    const outbox = new Outbox(
+      (entry) => void this.#copy?.add(entry),
+      (entries) => this.#copy?.remove(entries),
+      local.marks,
+    );
+    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (ranges) =>
+      this.#copy?.dependencies.received(ranges),
+    ));
+    this.#copy =
+      options.storage &&
+      new LocalCopy(options.storage, ledger, faults, stream.url, () => {
+        this.#session.reconnect();
+      });
     this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.size > 0);
     this.#session = new Session(stream, ledger, this.#copy, faults, options, this.#presence);
     this.#initializer = new Initializer(this.#session, ledger, faults, stream);
@@ -82,13 +97,16 @@ export class Provider<Doc extends object = object> {
   }
 
   /**
-   * Resolves when the document has what the stream had. It rejects if the server refuses the stream. Once the cause is fixed, read
-   * this property again for a new promise.
+   * Resolves when the document has what the stream had. It rejects if the server refuses the stream. Once the cause is
+   * fixed, read this property again for a new promise.
    */
   get loaded(): Promise<void> {
     if (this.#session.loaded) return Promise.resolve();
     if (!this.#loading) {
-      this.#loading = this.#until(() => this.#session.loaded, () => this.#faults.readRefusal).finally(() => (this.#loading = undefined));
+      this.#loading = this.#until(
+        () => this.#session.loaded,
+        () => this.#faults.readRefusal,
+      ).finally(() => (this.#loading = undefined));
       this.#loading.catch(() => undefined); // it has been reported, and callers need not wait for it
     }
     return this.#loading;
@@ -101,60 +119,83 @@ export class Provider<Doc extends object = object> {
     const unseen = behind ? 1 : 0;
     const [readError, writeError] = [read ?? unapplied ?? this.#truncation() ?? overdue, write ?? this.#obstacle()];
     return {
-      connection: phase === "online" ? "online" : phase === "loading" || phase === "connecting" ? "connecting" : "offline",
+      connection:
+        phase === "online" ? "online" : phase === "loading" || phase === "connecting" ? "connecting" : "offline",
       localLoaded: this.#copy?.loaded ?? true,
       loaded,
       synced: phase === "online" && upToDate && outbox.size + unseen === 0 && !waiting && !readError && !writeError,
       pending: outbox.unsent.size + unseen,
       unsaved: outbox.unsaved.size + unseen,
-      identity: this.#ledger.identity, closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
+      identity: this.#ledger.identity,
+      closed,
+      gone,
+      error: readError ?? writeError,
+      readError,
+      writeError,
+      storageError: storage,
+      connectionError: connection,
       presenceError: this.#presence?.error,
     };
   }
 
   /**
-   * Gives the document its initial content, unless the stream or the local document has ever had any. Of all clients that try, only
-   * one succeeds, and the result is true in that client. In every client, the document then has the content that was first.
+   * Gives the document its initial content, unless the stream or the local document has ever had any. Of all clients
+   * that try, only one succeeds, and the result is true in that client. In every client, the document then has the
+   * content that was first.
    *
-   * `fill` receives a new document to edit. It is called at most once, only if the document is still empty, and is awaited. Its
-   * edits become one append, which must fit into the server's `--max-body`. If it makes no edits, the result is false. A draft that
-   * lacks part of its history, such as a shallow Loro snapshot or a partial Yjs update, is rejected: import a whole document, or
-   * copy the content.
+   * `fill` receives a new document to edit. It is called at most once, only if the document is still empty, and is
+   * awaited. Its edits become one append, which must fit into the server's `--max-body`. If it makes no edits, the
+   * result is false. A draft that lacks part of its history, such as a shallow Loro snapshot or a partial Yjs update,
+   * is rejected: import a whole document, or copy the content.
    *
-   * The call waits while an empty document is offline, but a local copy with content does not wait for the server. Failures that are
-   * retried go to `backoff.onFailedAttempt`, or else cause one warning. The call rejects on a refusal, such as a 403 for a reader of
-   * an empty document or a replaced stream, and on `destroy` or an abort. After an abort, the append may still arrive.
+   * The call waits while an empty document is offline, but a local copy with content does not wait for the server.
+   * Failures that are retried go to `backoff.onFailedAttempt`, or else cause one warning. The call rejects on a
+   * refusal, such as a 403 for a reader of an empty document or a replaced stream, and on `destroy` or an abort. After
+   * an abort, the append may still arrive.
    *
-   * If a restore loses all of a document's content, a new client can fill the document before an earlier client has uploaded its
-   * copy. The document then has both contents.
+   * If a restore loses all of a document's content, a new client can fill the document before an earlier client has
+   * uploaded its copy. The document then has both contents.
    */
   async initialize(fill: (draft: Doc) => unknown, { signal }: Cancel = {}): Promise<boolean> {
     if (typeof fill !== "function") throw new TypeError("initialize takes a function that edits a new document");
     if (this.#destroying) throw destroyed();
     const scope = new Scope(signal);
-    this.#listeners.signal.addEventListener("abort", () => { scope.abort(destroyed()); }, { signal: scope.signal });
+    this.#listeners.signal.addEventListener(
+      "abort",
+      () => {
+        scope.abort(destroyed());
+      },
+      { signal: scope.signal },
+    );
     try {
-      return await this.#initializer.run(() => this.#ledger.local.draft(fill as (draft: object) => unknown), scope.signal);
+      return await this.#initializer.run(
+        () => this.#ledger.local.draft(fill as (draft: object) => unknown),
+        scope.signal,
+      );
     } finally {
       scope.abort();
     }
   }
 
-  /** Returns the updates that the server has not acknowledged. They depend on the rest of the document, which has them too. */
+  /**
+   * Returns the updates that the server has not acknowledged. They depend on the rest of the document, which has them
+   * too.
+   */
   unsent(): Uint8Array[] {
     this.#ledger.audit();
     return Array.from(this.#ledger.outbox.unsent, (entry) => entry.update);
   }
 
   /**
-   * Resolves when a new client would see every edit that the document or its storage has now. It waits while the client is offline,
-   * so pass a `signal` to limit the wait.
+   * Resolves when a new client would see every edit that the document or its storage has now. It waits while the client
+   * is offline, so pass a `signal` to limit the wait.
    *
    * It rejects when the signal aborts, when the provider is destroyed, and when a retry cannot help:
    *
    * - The server answers with 403, 413, or 401 without `renew`, or the bucket is full.
    * - The stream is closed, missing or replaced.
-   * - Some content cannot be uploaded (see `Status.writeError`), or retention has deleted updates (see `Status.readError`).
+   * - Some content cannot be uploaded (see `Status.writeError`), or retention has deleted updates (see
+   *   `Status.readError`).
    * - The storage cannot be read. Unless the client is offline, the document's edits are uploaded first.
    */
   async flush({ signal }: Cancel = {}): Promise<void> {
@@ -165,15 +206,22 @@ export class Provider<Doc extends object = object> {
     let wanted: Ranges | undefined;
     let unread: Error | undefined;
     const version = session.phase === "loading" ? undefined : this.#ledger.audit();
-    void (this.#copy?.sync(false) ?? Promise.resolve()).then(() => {
-      const cause = this.#copy?.unread;
-      unread = cause && new Error(`the storage cannot be read, and may have edits that are not uploaded: ${cause.message}`, { cause });
-      wanted = (version ?? this.#ledger.audit()).addAll(outbox.ranges);
-      if (this.#ledger.local.prelude) wanted.addAll(this.#ledger.local.prelude.ranges);
-      faults.changed.notify();
-    }).catch(faults.report);
+    void (this.#copy?.sync(false) ?? Promise.resolve())
+      .then(() => {
+        const cause = this.#copy?.unread;
+        unread =
+          cause &&
+          new Error(`the storage cannot be read, and may have edits that are not uploaded: ${cause.message}`, {
+            cause,
+          });
+        wanted = (version ?? this.#ledger.audit()).addAll(outbox.ranges);
+        if (this.#ledger.local.prelude) wanted.addAll(this.#ledger.local.prelude.ranges);
+        faults.changed.notify();
+      })
+      .catch(faults.report);
     session.retry();
-    const uploaded = (): boolean => session.phase === "online" && !outbox.some((entry) => wanted !== undefined && entry.ranges.overlaps(wanted));
+    const uploaded = (): boolean =>
+      session.phase === "online" && !outbox.some((entry) => wanted !== undefined && entry.ranges.overlaps(wanted));
     let [probing, probed] = [false, false];
     const probe = async (): Promise<void> => {
       probing = true;
@@ -185,38 +233,46 @@ export class Provider<Doc extends object = object> {
       if (faults.permanent !== earlier) return faults.permanent?.error;
       return (wanted && this.#obstacle(wanted)) ?? (session.phase === "offline" && !session.gone ? unread : undefined);
     };
-    await this.#until(() => {
-      if (session.phase === "online" && !probed && !probing) void probe();
-      return probed && wanted !== undefined && uploaded() && !this.#obstacle(wanted) && !this.#ledger.unaudited;
-    }, failure, signal);
+    await this.#until(
+      () => {
+        if (session.phase === "online" && !probed && !probing) void probe();
+        return probed && wanted !== undefined && uploaded() && !this.#obstacle(wanted) && !this.#ledger.unaudited;
+      },
+      failure,
+      signal,
+    );
     if (unread) throw unread;
     // The deleted updates have been uploaded again, but without a snapshot retention deletes those too.
     if (this.#options.snapshotEvery === Infinity && this.#truncation() === this.#truncated) throw this.#truncated;
   }
 
   /**
-   * Stops the provider. It disconnects from the document at once, so later edits are lost. It then stores the last edits, and
-   * uploads them for up to 5 s, or until a request fails. If some are neither stored nor uploaded in the end, `onError` receives an
-   * error, but the call still resolves. To wait out an outage, call `flush` first.
+   * Stops the provider. It disconnects from the document at once, so later edits are lost. It then stores the last
+   * edits, and uploads them for up to 5 s, or until a request fails. If some are neither stored nor uploaded in the
+   * end, `onError` receives an error, but the call still resolves. To wait out an outage, call `flush` first.
    */
   destroy(): Promise<void> {
     return (this.#destroying ??= this.#shutDown());
   }
 
   /**
-   * Erases the local copy at once, and destroys the provider. **Edits that it cannot upload meanwhile are lost.** Providers that
-   * connected earlier, in any tab, stop using the storage and report a `storageError`.
+   * Erases the local copy at once, and destroys the provider. **Edits that it cannot upload meanwhile are lost.**
+   * Providers that connected earlier, in any tab, stop using the storage and report a `storageError`.
    *
-   * If the document is `gone`, another tab may have put a new document into the storage. That document stays, unless you set
-   * `everything`, as you should to sign out. The call rejects if the storage fails or takes more than 10 s, and can then be
-   * repeated.
+   * If the document is `gone`, another tab may have put a new document into the storage. That document stays, unless
+   * you set `everything`, as you should to sign out. The call rejects if the storage fails or takes more than 10 s, and
+   * can then be repeated.
    */
   async erase({ everything = false }: { everything?: boolean } = {}): Promise<void> {
     const { storage } = this.#options;
     this.#erasing = true;
     this.#copy?.close();
     const destroying = this.destroy();
-    const erasing = storage && (this.#session.gone && !everything ? eraseOwn(storage, this.#ledger, this.#copy?.obsolete ?? []) : eraseAll(storage));
+    const erasing =
+      storage &&
+      (this.#session.gone && !everything
+        ? eraseOwn(storage, this.#ledger, this.#copy?.obsolete ?? [])
+        : eraseAll(storage));
     await Promise.all([destroying, erasing && within(eraseMs, "erasing the local copy", erasing)]);
   }
 
@@ -231,8 +287,11 @@ export class Provider<Doc extends object = object> {
     const leaving = this.#presence?.stop();
     session.leave();
     const [{ failures }, drain] = [faults, new Scope()];
-    const cancel = watchdog(drainMs, () => { drain.abort(); });
-    const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.some((entry) => entry.stored === "no"));
+    const cancel = watchdog(drainMs, () => {
+      drain.abort();
+    });
+    const hopeful = (): boolean =>
+      faults.failures === failures && (session.phase !== "offline" || outbox.some((entry) => entry.stored === "no"));
     const busy = (): boolean => session.writing || outbox.some((entry) => !entry.flaw && !entry.refusal);
     if (session.phase === "offline" || faults.current.connection) session.retry();
     while (busy() && hopeful() && !drain.signal.aborted) await faults.changed.wait(drain.signal);
@@ -242,7 +301,10 @@ export class Provider<Doc extends object = object> {
     this.#copy?.close();
     await leaving;
     const { unsaved } = this.status;
-    if (unsaved > 0 && !this.#erasing) (this.#options.onError ?? console.error)(new Error(`the provider was destroyed with ${String(unsaved)} update(s) that are neither uploaded nor stored`));
+    if (unsaved > 0 && !this.#erasing)
+      (this.#options.onError ?? console.error)(
+        new Error(`the provider was destroyed with ${String(unsaved)} update(s) that are neither uploaded nor stored`),
+      );
   }
 
   /** Returns why some of the document's content, or of these operations, cannot be uploaded. */
@@ -252,7 +314,10 @@ export class Provider<Doc extends object = object> {
     return detached ? undefined : local.flaw?.();
   }
 
-  /** Returns why new clients may lack content, if retention or a copy is the reason. It lasts until the stream has a new snapshot. */
+  /**
+   * Returns why new clients may lack content, if retention or a copy is the reason. It lasts until the stream has a new
+   * snapshot.
+   */
   #truncation(): Error | undefined {
     const { gap, truncatedAt } = this.#ledger.mirror?.snapshot ?? {};
     return gap ? this.#incomplete : truncatedAt === undefined ? undefined : this.#truncated;
@@ -270,14 +335,16 @@ export class Provider<Doc extends object = object> {
   /** Calls `onStatus` for each change. Changes within one task are coalesced. */
   async #publishStatus(): Promise<void> {
     await Promise.resolve(); // the caller has no provider yet
-    // Not `#destroying`: WebKit can run microtasks inside an abort, before that is set, and then this loop would never end.
-    for (let last: Status | undefined; !this.#listeners.signal.aborted; ) {
+    // Not `#destroying`: WebKit can run microtasks inside an abort, before that is set, and then this loop would never
+    // end.
+    for (let last: Status | undefined; !this.#listeners.signal.aborted;) {
       const changed = this.#faults.changed.wait(this.#listeners.signal);
       this.#faults.set("content", this.#obstacle());
       this.#faults.set("history", this.#truncation());
       const { status } = this;
       try {
-        if (Object.entries(status).some(([key, value]) => last?.[key as keyof Status] !== value)) this.#options.onStatus?.({ ...status });
+        if (Object.entries(status).some(([key, value]) => last?.[key as keyof Status] !== value))
+          this.#options.onStatus?.({ ...status });
       } catch (error) {
         this.#faults.report(error);
       }
@@ -289,12 +356,38 @@ export class Provider<Doc extends object = object> {
   #listen(): void {
     if (!("addEventListener" in globalThis)) return;
     const { signal } = this.#listeners;
-    addEventListener("online", () => { this.#session.retry(); }, { signal });
-    addEventListener("offline", () => { this.#session.reconnect(); }, { signal });
-    for (const event of ["pagehide", "visibilitychange"]) addEventListener(event, () => this.#ledger.audit(), { signal });
-    for (const event of ["visibilitychange", "focus"]) addEventListener(event, fireOverdue, { signal }); // the device may have slept
-    addEventListener("focus", () => { this.#copy?.hurry(); }, { signal }); // the user may have typed in another tab
+    addEventListener(
+      "online",
+      () => {
+        this.#session.retry();
+      },
+      { signal },
+    );
+    addEventListener(
+      "offline",
+      () => {
+        this.#session.reconnect();
+      },
+      { signal },
+    );
+    for (const event of ["pagehide", "visibilitychange"])
+      addEventListener(event, () => this.#ledger.audit(), { signal });
+    // The device may have slept.
+    for (const event of ["visibilitychange", "focus"]) addEventListener(event, fireOverdue, { signal });
+    addEventListener(
+      "focus",
+      () => {
+        this.#copy?.hurry();
+      },
+      { signal },
+    ); // the user may have typed in another tab
     addEventListener("pagehide", () => void this.#presence?.leave(), { signal });
-    addEventListener("pageshow", () => { this.#presence?.resume(); }, { signal });
+    addEventListener(
+      "pageshow",
+      () => {
+        this.#presence?.resume();
+      },
+      { signal },
+    );
   }
 }

@@ -13,7 +13,10 @@ function search(ranges: readonly Range[], at: number): number {
   return low;
 }
 
-/** A set of CRDT operations: for each author, sorted and disjoint ranges of its counters. Versions and updates are compared in this form. */
+/**
+ * A set of CRDT operations: for each author, sorted and disjoint ranges of its counters. Versions and updates are
+ * compared in this form.
+ */
 export class Ranges {
   readonly #byAuthor = new Map<string, Range[]>();
   #added: Ranges | undefined; // since the last `takeAdded`
@@ -37,7 +40,8 @@ export class Ranges {
     if (start >= end) return this;
     let ranges = this.#byAuthor.get(author);
     if (!ranges) this.#byAuthor.set(author, (ranges = []));
-    if ((ranges[ranges.length - 1]?.[1] ?? -1) < start) { // a document's thousands of deletions come in order
+    if ((ranges[ranges.length - 1]?.[1] ?? -1) < start) {
+      // a document's thousands of deletions come in order
       this.#added?.add(author, start, end);
       ranges.push([start, end]);
       return this;
@@ -47,7 +51,8 @@ export class Ranges {
     if (found && found[0] <= start && end <= found[1]) return this;
     this.#added?.add(author, start, end);
     let last = first;
-    for (let next; (next = ranges[last]) && next[0] <= end; last++) [start, end] = [Math.min(start, next[0]), Math.max(end, next[1])];
+    for (let next; (next = ranges[last]) && next[0] <= end; last++)
+      [start, end] = [Math.min(start, next[0]), Math.max(end, next[1])];
     ranges.splice(first, last - first, [start, end]);
     return this;
   }

@@ -5,8 +5,17 @@ import { receivedMark } from "./dependencies.js";
 import { decodeState } from "./mirror.js";
 import { newProducerId } from "./outbox.js";
 
-/** Saves a state if the storage still has the `expected` one, and it is still `wanted`. If it reports false, read the storage again. */
-export async function replaceState(storage: Storage, expected: Uint8Array | undefined, state: Uint8Array, uploaded: readonly Pending[], wanted = (): boolean => true): Promise<boolean> {
+/**
+ * Saves a state if the storage still has the `expected` one, and it is still `wanted`. If it reports false, read the
+ * storage again.
+ */
+export async function replaceState(
+  storage: Storage,
+  expected: Uint8Array | undefined,
+  state: Uint8Array,
+  uploaded: readonly Pending[],
+  wanted = (): boolean => true,
+): Promise<boolean> {
   if (storage.saveIf) return storage.saveIf(expected, state, uploaded);
   const current = await storage.load();
   if (!sameBytes(current.state, expected) || !wanted()) return false;

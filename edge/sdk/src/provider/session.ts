@@ -37,7 +37,10 @@ const transitions: Readonly<Record<Phase, readonly Phase[]>> = {
 /** How long after an upload the stream is probed. The update may depend on one that a new snapshot has left out. */
 const probeAfterMs = 3000;
 
-/** Each further stream of a list lets a silent one go unverified for this long, so a list causes about one probe a second. */
+/**
+ * Each further stream of a list lets a silent one go unverified for this long, so a list causes about one probe a
+ * second.
+ */
 const quietMs = 1000;
 
 /** Ends an attempt that should start again, without a failure. */
@@ -71,8 +74,18 @@ export class Session {
     private readonly presence: Channel | undefined,
   ) {
     this.#stream = withoutRetries(stream);
-    this.#snapshots = new Snapshots(this.#stream, options, faults, (signal) => this.#verifier(signal), () => { this.reconnect(); });
-    this.#uploader = new Uploader(this.#stream, ledger, faults, () => { this.#wrote(); });
+    this.#snapshots = new Snapshots(
+      this.#stream,
+      options,
+      faults,
+      (signal) => this.#verifier(signal),
+      () => {
+        this.reconnect();
+      },
+    );
+    this.#uploader = new Uploader(this.#stream, ledger, faults, () => {
+      this.#wrote();
+    });
   }
 
   get writing(): boolean {
@@ -107,8 +120,8 @@ export class Session {
   }
 
   /**
-   * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it is silent,
-   * that the stream is still there. If the answer is no, the session connects again.
+   * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it
+   * is silent, that the stream is still there. If the answer is no, the session connects again.
    */
   async probe(): Promise<boolean> {
     const [attempt, { mirror }] = [this.#attempt, this.ledger];
@@ -131,19 +144,29 @@ export class Session {
     return false;
   }
 
-  /** Returns the stream's ETag, if the mirror has all that the stream has with it. A proxy that compresses may have made it weak, and then it would never match. */
+  /**
+   * Returns the stream's ETag, if the mirror has all that the stream has with it. A proxy that compresses may have made
+   * it weak, and then it would never match.
+   */
   async etagOfMirror(signal: AbortSignal): Promise<string | undefined> {
     const { mirror } = this.ledger;
     const { etag, offset, createdAt } = await this.#stream.head({ signal });
     if (!(await this.probe()) || !mirror || mirror !== this.ledger.mirror) return undefined;
-    return createdAt === mirror.createdAt && distance(mirror.offset, offset) <= 0 ? etag.replace(/^W\//, "") : undefined;
+    return createdAt === mirror.createdAt && distance(mirror.offset, offset) <= 0
+      ? etag.replace(/^W\//, "")
+      : undefined;
   }
 
   /** Appends an update that is not in the outbox, if the stream has this ETag. It does not retry. */
   async appendIf(ifMatch: string, update: Uint8Array, signal: AbortSignal): Promise<void> {
     const format = this.#format;
     try {
-      await this.#stream.append(format.encode([update]), { contentType: format.contentType, ifMatch, identityMatch: this.ledger.identity, signal });
+      await this.#stream.append(format.encode([update]), {
+        contentType: format.contentType,
+        ifMatch,
+        identityMatch: this.ledger.identity,
+        signal,
+      });
     } catch (error) {
       if (!isRefusal(error) || error instanceof UnknownOutcomeError) this.#wrote();
       throw error;
@@ -167,10 +190,14 @@ export class Session {
   #wrote(): void {
     this.#snapshots.takeOn();
     this.#snapshots.consider("own");
-    this.#probeTimer ??= new Timer(probeAfterMs, () => {
-      this.#probeTimer = undefined;
-      if (this.phase === "online") void this.probe();
-    }, false);
+    this.#probeTimer ??= new Timer(
+      probeAfterMs,
+      () => {
+        this.#probeTimer = undefined;
+        if (this.phase === "online") void this.probe();
+      },
+      false,
+    );
   }
 
   #verifier(signal: AbortSignal): Verifier {
@@ -179,7 +206,8 @@ export class Session {
 
   #enter(phase: Phase): void {
     if (phase === this.phase || this.phase === "stopped") return;
-    if (!transitions[this.phase].includes(phase)) throw new Error(`a provider cannot go from ${this.phase} to ${phase}`);
+    if (!transitions[this.phase].includes(phase))
+      throw new Error(`a provider cannot go from ${this.phase} to ${phase}`);
     this.phase = phase;
     this.faults.changed.notify();
   }
@@ -191,7 +219,8 @@ export class Session {
     const format = formatOf(head, ledger.local.formats);
     if ((await this.#unbound()) && head.identity !== undefined) {
       await this.copy?.agree(head.identity);
-      if ((ledger.identity ?? head.identity) !== head.identity) throw new Reconnect(); // another tab has found an earlier stream, or a later one
+      // Another tab has found an earlier stream, or a later one.
+      if ((ledger.identity ?? head.identity) !== head.identity) throw new Reconnect();
     }
     signal.throwIfAborted();
     this.#admit(head);
@@ -199,7 +228,8 @@ export class Session {
     if (this.phase === "offline") this.#enter("connecting");
     let trustedUntil = -Infinity;
     ledger.mirror?.doubt();
-    if (ledger.mirror && !ledger.mirror.stale && ledger.mirror.createdAt === head.createdAt) await this.#snapshots.note(ledger.mirror, head, signal);
+    if (ledger.mirror && !ledger.mirror.stale && ledger.mirror.createdAt === head.createdAt)
+      await this.#snapshots.note(ledger.mirror, head, signal);
     if (!ledger.mirror || ledger.mirror.stale || ledger.mirror.createdAt !== head.createdAt) {
       trustedUntil = now() + freshMs;
       const downloaded = await download(this.#stream, format, ledger, faults.report, signal);
@@ -212,46 +242,82 @@ export class Session {
     if (!mirror) throw new Reconnect();
     [ledger.following, this.upToDate] = [true, false];
     const decode = format.live((bytes) => ledger.isUpdate(bytes));
-    const receive = (batch: Batch): void => { this.#receive(mirror, batch, decode(batch)); };
+    const receive = (batch: Batch): void => {
+      this.#receive(mirror, batch, decode(batch));
+    };
     const resumed = (streams: number): void => {
       if (now() > trustedUntil) mirror.doubt();
       else this.#probedAt = now();
       [trustedUntil, this.#verifyAt] = [-Infinity, this.#probedAt + (streams - 1) * quietMs];
     };
-    const followed = { place: placeOf(this.#stream), contentType: format.contentType, offset: mirror.offset, receive, resumed, channel: this.presence };
-    const read = clientOf(this.#stream).follower.follow(followed, signal).catch((error: unknown) => {
-      if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
-      mirror.stale = true; // the stream was trimmed, restored or replaced
-      throw new Reconnect();
-    }).then(() => this.#poll(signal));
-    await abortable(Promise.race([read, this.#write(mirror, head.identity, signal), this.#watchGap(mirror, signal), this.#watchDoubt(mirror, signal)]), signal);
+    const followed = {
+      place: placeOf(this.#stream),
+      contentType: format.contentType,
+      offset: mirror.offset,
+      receive,
+      resumed,
+      channel: this.presence,
+    };
+    const read = clientOf(this.#stream)
+      .follower.follow(followed, signal)
+      .catch((error: unknown) => {
+        if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
+        mirror.stale = true; // the stream was trimmed, restored or replaced
+        throw new Reconnect();
+      })
+      .then(() => this.#poll(signal));
+    await abortable(
+      Promise.race([
+        read,
+        this.#write(mirror, head.identity, signal),
+        this.#watchGap(mirror, signal),
+        this.#watchDoubt(mirror, signal),
+      ]),
+      signal,
+    );
     throw new Reconnect();
   }
 
-  /** A 404 proves nothing if the stream's existence became known after the request began: another tab may have created it since. */
+  /**
+   * A 404 proves nothing if the stream's existence became known after the request began: another tab may have created
+   * it since.
+   */
   #find(signal: AbortSignal): Promise<Head> {
     const [identity, used] = [this.ledger.identity, this.copy?.used];
-    return find(this.#stream, async () => {
-      const allowed = await this.#mayCreate();
-      if (identity !== this.ledger.identity || used !== this.copy?.used) throw new Reconnect();
-      return allowed;
-    }, signal);
+    return find(
+      this.#stream,
+      async () => {
+        const allowed = await this.#mayCreate();
+        if (identity !== this.ledger.identity || used !== this.copy?.used) throw new Reconnect();
+        return allowed;
+      },
+      signal,
+    );
   }
 
   /** Throws while the storage cannot be read, because only the storage knows whether the document was deleted. */
   async #mayCreate(): Promise<boolean> {
     if (this.options.create === false || !(await this.#unbound()) || this.ledger.mirror) return false;
-    if (this.copy?.unread) throw new Error("the stream does not exist, and is not created until the storage can be read", { cause: this.copy.unread });
+    if (this.copy?.unread)
+      throw new Error("the stream does not exist, and is not created until the storage can be read", {
+        cause: this.copy.unread,
+      });
     return this.copy?.unused ?? true;
   }
 
-  /** Reports whether the document has no identity yet. Another tab may have stored one, and uploaded this one's edits, since the last read. */
+  /**
+   * Reports whether the document has no identity yet. Another tab may have stored one, and uploaded this one's edits,
+   * since the last read.
+   */
   async #unbound(): Promise<boolean> {
     if (this.ledger.identity === undefined) await this.copy?.sync(false);
     return this.ledger.identity === undefined;
   }
 
-  /** Without identities, a stream that was missing is another one if its offsets are. Any other loss of data counts as a restore. */
+  /**
+   * Without identities, a stream that was missing is another one if its offsets are. Any other loss of data counts as a
+   * restore.
+   */
   #admit(head: Head): void {
     const { identity, mirror } = this.ledger;
     if (this.copy?.displaced) throw replaced();
@@ -261,7 +327,8 @@ export class Session {
 
   #receive(mirror: Mirror, { offset, upToDate, closed }: Batch, messages: Decoded): void {
     // The offset before the first byte is valid in every stream, so a read from there may have found another one.
-    const another = mirror.received.empty && !sameIncarnation(offset, mirror.offset) && isStart(mirror.offset) && !mirror.stale;
+    const another =
+      mirror.received.empty && !sameIncarnation(offset, mirror.offset) && isStart(mirror.offset) && !mirror.stale;
     if (another || messages === "damaged") {
       mirror.stale = true;
       throw new Reconnect();
@@ -286,7 +353,8 @@ export class Session {
 
   async #write(mirror: Mirror, identity: string | undefined, signal: AbortSignal): Promise<void> {
     while ((!this.upToDate || this.#verifiedIn !== signal) && !signal.aborted) await this.faults.changed.wait(signal);
-    // The storage must know the identity before the stream has any of its edits. It may also have those of a closed tab.
+    // The storage must know the identity before the stream has any of its edits. It may also have those of a closed
+    // tab.
     if (!signal.aborted) await this.copy?.sync();
     signal.throwIfAborted();
     this.ledger.confirmDerived();
@@ -294,12 +362,20 @@ export class Session {
     const warning = this.loaded ? undefined : this.ledger.local.warning?.();
     [this.loaded, this.gone] = [true, undefined];
     this.faults.set("read", undefined);
-    if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
+    if (this.ledger.outbox.entries.length === 0)
+      for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
     this.#enter("online");
     const to = { format: this.#format, identity };
     const { outbox } = this.ledger;
     const incomplete = (): boolean => this.ledger.waiting !== undefined;
-    this.#snapshots.start({ ...to, mirror, signal, incomplete, unread: () => outbox.acknowledged.size > 0, unsent: () => outbox.unsent.size > outbox.stuck.size });
+    this.#snapshots.start({
+      ...to,
+      mirror,
+      signal,
+      incomplete,
+      unread: () => outbox.acknowledged.size > 0,
+      unsent: () => outbox.unsent.size > outbox.stuck.size,
+    });
     if (warning) this.ledger.history.warn(warning);
     this.ledger.history.check(mirror);
     await this.#uploader.run(to, signal).catch((error: unknown) => {
@@ -307,7 +383,9 @@ export class Session {
     });
   }
 
-  /** Verifies the mirror after a response has begun, because an earlier check may have reached a server with other data. */
+  /**
+   * Verifies the mirror after a response has begun, because an earlier check may have reached a server with other data.
+   */
   async #watchDoubt(mirror: Mirror, signal: AbortSignal): Promise<void> {
     const { changed } = this.faults;
     while (!this.upToDate && !signal.aborted) await changed.wait(signal, undefined, false);
@@ -316,14 +394,16 @@ export class Session {
     if (verified) this.#verifiedIn = signal;
     changed.notify();
     while (!signal.aborted) {
-      if (mirror.unverified && (mirror.unverified.offset !== mirror.offset || now() >= this.#verifyAt)) await this.probe();
+      if (mirror.unverified && (mirror.unverified.offset !== mirror.offset || now() >= this.#verifyAt))
+        await this.probe();
       else await changed.wait(signal, undefined, false);
     }
   }
 
   async #watchGap(mirror: Mirror, signal: AbortSignal): Promise<void> {
     const incomplete = (): boolean => mirror.snapshot.gap ?? this.ledger.waiting !== undefined;
-    while (!signal.aborted) await (incomplete() ? this.#poll(signal, incomplete) : this.faults.changed.wait(signal, undefined, false));
+    while (!signal.aborted)
+      await (incomplete() ? this.#poll(signal, incomplete) : this.faults.changed.wait(signal, undefined, false));
   }
 
   /** Probes a closed stream, which has no live read, or an incomplete one, whose next snapshot no live read shows. */
@@ -343,10 +423,15 @@ export class Session {
       if (failures > 0) await this.#retry.wait(signal, pauseAfter(failures - 1, backoff), !this.closed);
       return;
     }
-    if (hasStatus(error, 404, 410) && !isErrorPage(error)) [this.gone, this.closed] = [hasCode(error, "stream-replaced") ? "replaced" : "missing", false];
+    if (hasStatus(error, 404, 410) && !isErrorPage(error))
+      [this.gone, this.closed] = [hasCode(error, "stream-replaced") ? "replaced" : "missing", false];
     if (hasStatus(error, 403, 404)) clientOf(this.#stream).connection.credential.doubt();
     this.#enter("offline");
     const permanent = this.faults.failed("read", error);
-    await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(failures, backoff, error), !permanent);
+    await this.#retry.wait(
+      signal,
+      isRefusal(error) ? backoff.maxDelay : pauseAfter(failures, backoff, error),
+      !permanent,
+    );
   }
 }

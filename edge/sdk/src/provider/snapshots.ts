@@ -19,8 +19,8 @@ const minBytes = 12 << 10;
 const quickBytes = 32 << 10;
 
 /**
- * Returns the excess at which a snapshot of this size is replaced. A quarter bounds a new client's download, `quickBytes` its time,
- * and a sixteenth what the writers of a large document upload.
+ * Returns the excess at which a snapshot of this size is replaced. A quarter bounds a new client's download,
+ * `quickBytes` its time, and a sixteenth what the writers of a large document upload.
  */
 const allowance = (size: number): number => Math.max(minBytes, Math.min(size / 4, quickBytes), size / 16);
 
@@ -52,8 +52,9 @@ export interface Target extends Destination {
 type Occasion = "others" | "own" | "idle";
 
 /**
- * Publishes snapshots of the mirror, if this client is responsible for updates. By default one is due when the excess reaches the
- * `allowance`. The excess is the updates after the snapshot, and the bytes by which the document has shrunk.
+ * Publishes snapshots of the mirror, if this client is responsible for updates. By default one is due when the excess
+ * reaches the `allowance`. The excess is the updates after the snapshot, and the bytes by which the document has
+ * shrunk.
  */
 export class Snapshots {
   /** Clients that write at the same time should not find a snapshot due at the same time. */
@@ -88,21 +89,37 @@ export class Snapshots {
   }
 
   /**
-   * Takes note of the stream's snapshot, and reports whether it was known. New clients start from it, so one of unknown origin or of another base makes
-   * the mirror stale: the next download shows what it lacks. So does retention that has deleted updates while there is no snapshot,
-   * and any new snapshot after a gap.
+   * Takes note of the stream's snapshot, and reports whether it was known. New clients start from it, so one of unknown
+   * origin or of another base makes the mirror stale: the next download shows what it lacks. So does retention that has
+   * deleted updates while there is no snapshot, and any new snapshot after a gap.
    */
-  async note(mirror: Mirror, { snapshotOffset, snapshotDigest: digest, retainedOffset }: Head, signal: AbortSignal): Promise<boolean> {
-    if (snapshotOffset === undefined && retainedOffset !== undefined && !isStart(retainedOffset) && retainedOffset > (mirror.snapshot.truncatedAt ?? "")) {
+  async note(
+    mirror: Mirror,
+    { snapshotOffset, snapshotDigest: digest, retainedOffset }: Head,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (
+      snapshotOffset === undefined &&
+      retainedOffset !== undefined &&
+      !isStart(retainedOffset) &&
+      retainedOffset > (mirror.snapshot.truncatedAt ?? "")
+    ) {
       mirror.stale = true;
       return false;
     }
     if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
     const url = extensionUrl(placeOf(this.stream), "snapshot", snapshotOffset);
-    const response = await clientOf(this.stream).connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
-      if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
-    });
-    if (mirror.snapshot.gap || response?.headers.get("Content-Type") !== snapshotType(mirror.base) || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
+    const response = await clientOf(this.stream)
+      .connection.once(url, { method: "HEAD", signal, cache: "no-store" })
+      .catch((error: unknown) => {
+        if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
+      });
+    if (
+      mirror.snapshot.gap ||
+      response?.headers.get("Content-Type") !== snapshotType(mirror.base) ||
+      response.headers.get("Stream-Snapshot-Digest") !== digest
+    )
+      mirror.stale = true;
     else if (digest !== mirror.snapshot.digest) {
       const size = Number(response.headers.get("Content-Length")) || minBytes;
       // Releases before 0.7 name no base, so the mark is trusted only where a comparison would be expensive.
@@ -135,41 +152,56 @@ export class Snapshots {
     const [due, bySize] = [this.#due(mirror), this.options.snapshotEvery === undefined && mirror.snapshot.size > 0];
     if (this.#leaving) occasion = "idle";
     // In text, an operation deletes a few bytes at most. One that deletes a large value is noticed after a pause.
-    const measure = bySize && !due && mirror.unmeasured > (occasion === "idle" ? 0 : allowance(mirror.snapshot.size) / 8);
+    const measure =
+      bySize && !due && mirror.unmeasured > (occasion === "idle" ? 0 : allowance(mirror.snapshot.size) / 8);
     if (bySize && (occasion === "others" || !(due || measure))) {
       if (due && this.#pause) return;
       this.#pause?.cancel();
-      this.#pause = !due && mirror.unmeasured === 0 ? undefined : new Timer(pauseMs(mirror.snapshot.size), () => {
-        this.#pause = undefined;
-        this.consider("idle");
-      }, false);
+      this.#pause =
+        !due && mirror.unmeasured === 0
+          ? undefined
+          : new Timer(
+              pauseMs(mirror.snapshot.size),
+              () => {
+                this.#pause = undefined;
+                this.consider("idle");
+              },
+              false,
+            );
       return;
     }
     if (!due && !measure) return;
     this.#phase = "publishing";
-    void this.#publish(target, measure).catch(async (error: unknown) => {
-      if (hasStatus(error, 409)) return; // another client was first
-      this.#responsible = true;
-      if (signal.aborted) return;
-      this.#phase = "failed";
-      this.faults.changed.notify();
-      if (!isRefusal(error)) {
-        (this.#outage ??= clientOf(this.stream).connection.outage(this.stream.url)).retrying(error);
-        return sleep(this.stream.backoff.maxDelay, signal);
-      }
-      this.#notBefore = now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
-      if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
-    }).finally(() => {
-      if (this.#phase !== "failed") this.#outage = undefined;
-      this.#phase = "idle";
-      this.consider("own");
-      this.faults.changed.notify();
-    });
+    void this.#publish(target, measure)
+      .catch(async (error: unknown) => {
+        if (hasStatus(error, 409)) return; // another client was first
+        this.#responsible = true;
+        if (signal.aborted) return;
+        this.#phase = "failed";
+        this.faults.changed.notify();
+        if (!isRefusal(error)) {
+          (this.#outage ??= clientOf(this.stream).connection.outage(this.stream.url)).retrying(error);
+          return sleep(this.stream.backoff.maxDelay, signal);
+        }
+        this.#notBefore = now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
+        if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
+      })
+      .finally(() => {
+        if (this.#phase !== "failed") this.#outage = undefined;
+        this.#phase = "idle";
+        this.consider("own");
+        this.faults.changed.notify();
+      });
   }
 
   #possible({ received, snapshot: { updates, bytes, gap } }: Mirror): boolean {
     if (gap || received.empty) return false; // a stream without a single operation may be no document
-    return this.#responsible && (updates > 0 || bytes > 0) && this.options.snapshotEvery !== Infinity && now() >= this.#notBefore;
+    return (
+      this.#responsible &&
+      (updates > 0 || bytes > 0) &&
+      this.options.snapshotEvery !== Infinity &&
+      now() >= this.#notBefore
+    );
   }
 
   #due({ shrunk, snapshot: { size, updates, bytes } }: Mirror): boolean {
@@ -179,7 +211,10 @@ export class Snapshots {
     return bytes > 0 && bytes + shrunk >= this.#share * allowance(size) + 2 * this.#repeatedBytes;
   }
 
-  /** Reports whether the stream has the mirror's snapshot and last messages. Otherwise a new snapshot could hide updates. */
+  /**
+   * Reports whether the stream has the mirror's snapshot and last messages. Otherwise a new snapshot could hide
+   * updates.
+   */
   async #isCurrent({ mirror, signal }: Target): Promise<boolean> {
     const [{ anchor }, head] = [mirror, await this.stream.head({ signal })];
     const known = await this.note(mirror, head, signal);
@@ -195,7 +230,8 @@ export class Snapshots {
     const began = now();
     let current = await this.#isCurrent(target);
     if (current && now() - began > freshMs) current = await this.#isCurrent(target); // the page may have been frozen
-    if (!current) { // another client was first, or the stream has lost updates
+    if (!current) {
+      // another client was first, or the stream has lost updates
       if (mirror.stale) this.onStale();
       else this.#responsible = true; // its snapshot may be older than this client's updates
       return;
@@ -205,16 +241,27 @@ export class Snapshots {
     const [offset, before, { state, waiting }] = [mirror.offset, { ...mirror.snapshot }, mirror.measure()];
     const repeated = format.encode(waiting);
     // The state lacks these updates, so they must follow it in the stream.
-    if (waiting.length > 0) await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
+    if (waiting.length > 0)
+      await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the missing updates download this snapshot, and upload what it lacks.
     const contentType = before.truncatedAt === undefined && !target.incomplete() ? snapshotType(mirror.base) : binary;
     const digest = await this.stream.publishSnapshot(offset, state, { contentType, signal });
     mirror.base = baseOf({ offset, contentType, digest, data: state });
     const { updates } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
-    mirror.snapshot = { ...mirror.snapshot, digest, size: state.length, updates: updates - before.updates, bytes: distance(offset, mirror.offset), truncatedAt: undefined };
+    mirror.snapshot = {
+      ...mirror.snapshot,
+      digest,
+      size: state.length,
+      updates: updates - before.updates,
+      bytes: distance(offset, mirror.offset),
+      truncatedAt: undefined,
+    };
     [mirror.shrunk, this.#repeatedBytes] = [0, waiting.length > 0 ? repeated.length : 0];
     this.#responsible ||= unread;
-    if (this.options.trim) await this.stream.trim(offset, { signal }).catch((error: unknown) => { if (!hasStatus(error, 409)) throw error; });
+    if (this.options.trim)
+      await this.stream.trim(offset, { signal }).catch((error: unknown) => {
+        if (!hasStatus(error, 409)) throw error;
+      });
     this.#refusals = 0;
   }
 }

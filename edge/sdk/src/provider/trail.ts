@@ -1,4 +1,5 @@
-// Checksums of a mirror's last messages. A server that starts on an older copy of its data gives old offsets to other messages.
+// Checksums of a mirror's last messages. A server that starts on an older copy of its data gives old offsets to other
+// messages.
 import { encodeText } from "../bytes.js";
 import { varUint } from "../frames.js";
 import { distance, rewind, sameIncarnation } from "../offsets.js";
@@ -13,12 +14,14 @@ export const trailBytes = 256;
 export function checksum(messages: readonly unknown[]): number {
   let hash = 0x811c9dc5;
   for (const message of messages) {
-    for (const byte of message instanceof Uint8Array ? message : encodeText(JSON.stringify(message))) hash = Math.imul(hash ^ byte, 0x01000193);
+    for (const byte of message instanceof Uint8Array ? message : encodeText(JSON.stringify(message)))
+      hash = Math.imul(hash ^ byte, 0x01000193);
   }
   return hash >>> 0;
 }
 
-const isRegular = (message: unknown): message is string | Uint8Array => typeof message === "string" || message instanceof Uint8Array;
+const isRegular = (message: unknown): message is string | Uint8Array =>
+  typeof message === "string" || message instanceof Uint8Array;
 
 /** Returns the stored size of a frame, or of base64 with its quotes and a separator of two bytes. */
 function sizeOf(message: string | Uint8Array): number {
@@ -26,12 +29,22 @@ function sizeOf(message: string | Uint8Array): number {
   return message.length + 4;
 }
 
-/** Returns the trail after the messages between two offsets. They are one step, unless their sizes tell where each begins. */
-export function extend(trail: readonly Step[], messages: readonly unknown[], from: string, to: string): readonly Step[] {
+/**
+ * Returns the trail after the messages between two offsets. They are one step, unless their sizes tell where each
+ * begins.
+ */
+export function extend(
+  trail: readonly Step[],
+  messages: readonly unknown[],
+  from: string,
+  to: string,
+): readonly Step[] {
   if (messages.length === 0) return trail;
   // A read and a bootstrap may divide a stray append differently.
   if (!messages.every(isRegular)) return [];
-  const exact = sameIncarnation(from, to) && messages.reduce<number>((sum, message) => sum + sizeOf(message), 0) === distance(from, to);
+  const exact =
+    sameIncarnation(from, to) &&
+    messages.reduce<number>((sum, message) => sum + sizeOf(message), 0) === distance(from, to);
   const steps: Step[] = exact ? [] : [[from, messages.length, checksum(messages)]];
   for (let at = messages.length - 1, bytes = 0; exact && at >= 0; at--) {
     bytes += sizeOf(messages[at] ?? "");

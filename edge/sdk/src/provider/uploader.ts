@@ -15,10 +15,16 @@ const batchBytes = 512 << 10;
 /** Larger updates are divided. In base64 this fits the server's default limit, and a 413 lowers it. */
 const maxUpdateBytes = 16 << 20;
 
-/** An update of this size is neither divided nor compared with the stream. If the server refuses it as too large, it is retried. */
+/**
+ * An update of this size is neither divided nor compared with the stream. If the server refuses it as too large, it is
+ * retried.
+ */
 const smallBytes = 1 << 10;
 
-/** Failures without a response divide requests down to this size: in a page, a proxy's 413 without CORS headers looks the same. */
+/**
+ * Failures without a response divide requests down to this size: in a page, a proxy's 413 without CORS headers looks
+ * the same.
+ */
 const safeBytes = 256 << 10;
 
 /** How often an update that is too large is cut again, which helps after its content was deleted. */
@@ -64,7 +70,12 @@ export class Uploader {
       const batch = this.#next();
       if (batch.length > 0) {
         this.sending = true;
-        await this.#send(batch, to, signal).finally(() => { this.sending = false; this.faults.changed.notify(); }).catch((error: unknown) => this.#failed(error, batch, signal));
+        await this.#send(batch, to, signal)
+          .finally(() => {
+            this.sending = false;
+            this.faults.changed.notify();
+          })
+          .catch((error: unknown) => this.#failed(error, batch, signal));
         continue;
       }
       this.#failures = 0;
@@ -73,13 +84,19 @@ export class Uploader {
       const refused = [...outbox.stuck].filter((entry) => entry.refusal);
       const resendAt = refused.reduce((first, entry) => Math.min(first, entry.dropped?.resendAt ?? Infinity), Infinity);
       if (now() >= resendAt) {
-        for (const entry of refused) if (entry.dropped?.resendAt === resendAt) outbox.update(entry, { refusal: undefined, dropped: { ...entry.dropped, resendAt: Infinity } });
+        for (const entry of refused)
+          if (entry.dropped?.resendAt === resendAt)
+            outbox.update(entry, { refusal: undefined, dropped: { ...entry.dropped, resendAt: Infinity } });
         this.faults.changed.notify();
       } else if (refused.length > 0 && now() >= cutAt) {
         cutAt = now() + cutAgainMs;
         for (const entry of refused) this.ledger.cut(entry, this.#limit);
       } else {
-        await this.faults.changed.wait(signal, refused.length > 0 ? Math.min(cutAgainMs, resendAt - now()) : undefined, false);
+        await this.faults.changed.wait(
+          signal,
+          refused.length > 0 ? Math.min(cutAgainMs, resendAt - now()) : undefined,
+          false,
+        );
       }
     }
   }
@@ -99,7 +116,11 @@ export class Uploader {
       }
       const last = batch.at(-1);
       size += entry.update.length;
-      if (last && (entry.producer !== last.producer || entry.seq !== last.seq + 1 || size > Math.min(batchBytes, this.#limit))) break;
+      if (
+        last &&
+        (entry.producer !== last.producer || entry.seq !== last.seq + 1 || size > Math.min(batchBytes, this.#limit))
+      )
+        break;
       batch.push(entry);
     }
     return batch;
@@ -107,7 +128,12 @@ export class Uploader {
 
   #shouldCut({ minimal, flaw, update, ranges }: Entry): boolean {
     const received = this.ledger.mirror?.received;
-    return !minimal && (flaw !== undefined || update.length > this.#limit || (update.length > smallBytes && received !== undefined && ranges.overlaps(received)));
+    return (
+      !minimal &&
+      (flaw !== undefined ||
+        update.length > this.#limit ||
+        (update.length > smallBytes && received !== undefined && ranges.overlaps(received)))
+    );
   }
 
   /** A request takes the range of its entries' numbers, so that another tab can continue wherever its batches end. */
@@ -115,22 +141,35 @@ export class Uploader {
     const [first] = batch;
     if (!first) return;
     const base = Math.min(this.#bases.get(first.producer) ?? 0, first.seq);
-    const producer = { id: base === 0 ? first.producer : `${first.producer}/${String(base)}`, epoch: 0, seq: first.seq - base };
+    const producer = {
+      id: base === 0 ? first.producer : `${first.producer}/${String(base)}`,
+      epoch: 0,
+      seq: first.seq - base,
+    };
     const body = format.encode(batch.map((entry) => entry.update));
     let [accepted, offset] = [batch.length, ""];
     try {
-      ({ offset } = await this.stream.append(body, { contentType: format.contentType, producer, lastSeq: producer.seq + batch.length - 1, identityMatch, signal }));
+      ({ offset } = await this.stream.append(body, {
+        contentType: format.contentType,
+        producer,
+        lastSeq: producer.seq + batch.length - 1,
+        identityMatch,
+        signal,
+      }));
     } catch (thrown) {
-      const error = thrown instanceof UnknownOutcomeError ? thrown.cause : thrown; // the next attempt has the same numbers
+      // The next attempt has the same numbers.
+      const error = thrown instanceof UnknownOutcomeError ? thrown.cause : thrown;
       if (!hasStatus(error, 409) || error.code !== "producer-sequence-gap") throw error;
       accepted = Number(error.headers.get("Producer-Expected-Seq")) - producer.seq;
       if (accepted <= 0 && producer.seq === 0) throw error;
-      // Either the server has the first entries, or it lacks earlier numbers: it has forgotten the producer, or they were left out.
+      // Either the server has the first entries, or it lacks earlier numbers: it has forgotten the producer, or they
+      // were left out.
       if (accepted > 0) ({ offset } = await this.stream.head({ signal }));
       else this.#bases.set(first.producer, first.seq);
     }
     signal.throwIfAborted();
-    for (const entry of batch.slice(0, Math.max(accepted, 0))) this.ledger.outbox.update(entry, { acknowledged: offset });
+    for (const entry of batch.slice(0, Math.max(accepted, 0)))
+      this.ledger.outbox.update(entry, { acknowledged: offset });
     this.#failures = 0;
     this.faults.set("write", undefined);
     this.faults.set("connection", undefined);
@@ -160,7 +199,11 @@ export class Uploader {
     }
     const { backoff } = this.stream;
     if (hasStatus(error, 403, 404)) clientOf(this.stream).connection.credential.doubt();
-    await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error), !permanent);
+    await this.#retry.wait(
+      signal,
+      isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error),
+      !permanent,
+    );
   }
 
   #halve(size: number, first: Entry): void {
@@ -169,18 +212,21 @@ export class Uploader {
   }
 
   /**
-   * An entry whose offset the mirror has passed is not in the stream, as after a snapshot that left it out. It needs a new number.
-   * From the second time on, it is an error and waits for a pause that doubles, because each attempt may add to the stream.
+   * An entry whose offset the mirror has passed is not in the stream, as after a snapshot that left it out. It needs a
+   * new number. From the second time on, it is an error and waits for a pause that doubles, because each attempt may
+   * add to the stream.
    */
   #resendDropped(): void {
     const { outbox, mirror, identity } = this.ledger;
     const dropped: Entry[] = [];
     for (const entry of outbox.acknowledged) {
-      if (!mirror || !hasPassed(mirror.offset, entry.acknowledged ?? "")) break; // the later ones get their turn when it has
+      // The later ones get their turn when it has.
+      if (!mirror || !hasPassed(mirror.offset, entry.acknowledged ?? "")) break;
       dropped.push(entry);
       const times = (entry.dropped?.times ?? 0) + 1;
       const resendAt = now() + Math.min(this.stream.backoff.maxDelay * 2 ** (times - 2), maxResendMs);
-      const refusal = times > 1 ? new Error("the stream does not show an update that it has acknowledged twice") : undefined;
+      const refusal =
+        times > 1 ? new Error("the stream does not show an update that it has acknowledged twice") : undefined;
       outbox.add(entry.update, { ranges: entry.ranges, dropped: { times, resendAt }, refusal }, identity);
     }
     if (dropped.length === 0) return;

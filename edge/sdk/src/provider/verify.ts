@@ -29,14 +29,16 @@ export class Verifier {
   ) {}
 
   /**
-   * Compares the messages before an anchor that was taken before the HEAD. Unless it is `thorough`, it reads a large message only when a
-   * mirror in doubt is about to build on it, so that an idle client does not download it again and again.
+   * Compares the messages before an anchor that was taken before the HEAD. Unless it is `thorough`, it reads a large
+   * message only when a mirror in doubt is about to build on it, so that an idle client does not download it again and
+   * again.
    */
   async checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, thorough: boolean): Promise<void> {
     const { offset, digest, bytes } = anchor;
     const verified = anchor === mirror.unverified ? mirror.verifying() : undefined;
     const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
-    const from = trail[0]?.[0] ?? (digest === undefined ? head.retainedOffset : undefined) ?? rewind(offset, Math.max(bytes, 0));
+    const from =
+      trail[0]?.[0] ?? (digest === undefined ? head.retainedOffset : undefined) ?? rewind(offset, Math.max(bytes, 0));
     const limit = thorough || (verified && head.offset !== offset) ? Infinity : cheapBytes;
     if (digest !== undefined && head.snapshotDigest === undefined) {
       mirror.stale = true;
@@ -49,10 +51,14 @@ export class Verifier {
       if (messages === "refused") {
         if (verified) await this.checkWhole(mirror);
       } else {
-        // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the updates after its snapshot.
-        const same = messages && (trail.length > 0 ? matches(trail, messages) : messages.every((message) => this.#has(mirror, message)));
+        // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the
+        // updates after its snapshot.
+        const same =
+          messages &&
+          (trail.length > 0 ? matches(trail, messages) : messages.every((message) => this.#has(mirror, message)));
         if (!same) mirror.stale = true;
-        else if (mirror.trail.length === 0 && mirror.offset === offset) mirror.trail = extend([], messages, from, offset);
+        else if (mirror.trail.length === 0 && mirror.offset === offset)
+          mirror.trail = extend([], messages, from, offset);
       }
     }
     if (!mirror.stale) verified?.();
@@ -63,27 +69,36 @@ export class Verifier {
     const had = new Ranges().addAll(mirror.received);
     const [fresh] = await download(this.stream, this.format, this.ledger, () => undefined, this.signal);
     for (const each of [fresh, mirror]) each.refresh();
-    if (!fresh.received.covers(had) || (fresh.offset <= mirror.offset && !mirror.received.covers(fresh.received))) mirror.stale = true;
+    if (!fresh.received.covers(had) || (fresh.offset <= mirror.offset && !mirror.received.covers(fresh.received)))
+      mirror.stale = true;
   }
 
   #has({ received }: Mirror, message: unknown): boolean {
     try {
-      return received.covers(this.ledger.local.inspect(message instanceof Uint8Array ? message : fromBase64(String(message))).ranges);
+      return received.covers(
+        this.ledger.local.inspect(message instanceof Uint8Array ? message : fromBase64(String(message))).ranges,
+      );
     } catch {
       return true; // every client skips it
     }
   }
 
-  /** Returns the messages between two offsets, if the stream has both. A relay may refuse such reads, or drop their limit. */
+  /**
+   * Returns the messages between two offsets, if the stream has both. A relay may refuse such reads, or drop their
+   * limit.
+   */
   async #read(from: string, to: string, trail: readonly Step[]): Promise<unknown[] | "refused" | undefined> {
     const { stream, signal } = this;
     const pages: Batch[] = [];
     let offset = from;
     try {
       while (distance(offset, to) > 0 && !pages.at(-1)?.upToDate) {
-        const cursor = String(Math.floor(Math.random() * 2 ** 31)); // a CDN may ignore no-store, and answer with the bytes from before a rollback
+        // A CDN may ignore no-store, and answer with the bytes from before a rollback.
+        const cursor = String(Math.floor(Math.random() * 2 ** 31));
         const url = withQuery(stream.url, { offset, max_bytes: String(distance(offset, to)), cursor });
-        const page = await readBatch(await readWhole(clientOf(stream).connection.withoutRetries(), url, { signal, cache: "no-store" }));
+        const page = await readBatch(
+          await readWhole(clientOf(stream).connection.withoutRetries(), url, { signal, cache: "no-store" }),
+        );
         pages.push(page);
         ({ offset } = page);
       }
@@ -92,8 +107,15 @@ export class Verifier {
       if (hasStatus(error, 403, 405) || (hasStatus(error, 400, 404) && isErrorPage(error))) return "refused";
       throw error;
     }
-    const messages = this.format.decode({ messages: pages.flatMap((page) => page.messages), parts: [concat(pages.map((page) => page.bytes))] });
-    if (distance(to, offset) > 0 && trail.length > 0) return messages.slice(0, trail.reduce((sum, [, count]) => sum + count, 0));
+    const messages = this.format.decode({
+      messages: pages.flatMap((page) => page.messages),
+      parts: [concat(pages.map((page) => page.bytes))],
+    });
+    if (distance(to, offset) > 0 && trail.length > 0)
+      return messages.slice(
+        0,
+        trail.reduce((sum, [, count]) => sum + count, 0),
+      );
     return distance(to, offset) === 0 ? messages : undefined;
   }
 }

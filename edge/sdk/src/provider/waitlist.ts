@@ -1,6 +1,9 @@
 import type { Operation, Ranges } from "./ranges.js";
 
-/** Items that each wait for one operation. Finding them takes time for the operations that arrive, not for the items that keep waiting. */
+/**
+ * Items that each wait for one operation. Finding them takes time for the operations that arrive, not for the items
+ * that keep waiting.
+ */
 export class Waitlist<T> {
   readonly #byAuthor = new Map<string, Map<number, T[]>>();
 
@@ -18,7 +21,10 @@ export class Waitlist<T> {
       const byCounter = this.#byAuthor.get(author);
       if (!byCounter) continue;
       for (const [start, end] of ranges) {
-        const counters = end - start < byCounter.size ? Array.from({ length: end - start }, (_, n) => start + n) : [...byCounter.keys()].filter((n) => start <= n && n < end);
+        const counters =
+          end - start < byCounter.size
+            ? Array.from({ length: end - start }, (_, n) => start + n)
+            : [...byCounter.keys()].filter((n) => start <= n && n < end);
         for (const counter of counters) {
           taken.push(byCounter.get(counter) ?? []);
           byCounter.delete(counter);

@@ -38,7 +38,10 @@ export interface Grant {
 export interface Outcome {
   /** Whether any work was finished. */
   succeeded: boolean;
-  /** If the last turn has failed, when its stream is retried. It is set only with the extension, which lets any worker wait for that. */
+  /**
+   * If the last turn has failed, when its stream is retried. It is set only with the extension, which lets any worker
+   * wait for that.
+   */
   retryAt?: number;
 }
 
@@ -61,19 +64,31 @@ interface Turn {
   calledAt?: number;
 }
 
-/** How long the lease is kept after a wake event. Subscriptions that select each other's wake streams would otherwise wake each other for ever. */
+/**
+ * How long the lease is kept after a wake event. Subscriptions that select each other's wake streams would otherwise
+ * wake each other for ever.
+ */
 const afterWakeEventMs = 3 * pollMs;
 
 const [firstHoldMs, longestHoldMs] = [1000, 60_000];
 
-/** How long a failure holds back retries, unless a turn succeeds. The other calls of a broken worker end meanwhile, so it becomes idle, and hands over. */
+/**
+ * How long a failure holds back retries, unless a turn succeeds. The other calls of a broken worker end meanwhile, so
+ * it becomes idle, and hands over.
+ */
 const holdMs = ({ cursor, calledAt }: Turn): number =>
-  Math.min((cursor.failedInLease ? 0 : firstHoldMs) + (calledAt === undefined ? 0 : 2 * (now() - calledAt)), longestHoldMs);
+  Math.min(
+    (cursor.failedInLease ? 0 : firstHoldMs) + (calledAt === undefined ? 0 : 2 * (now() - calledAt)),
+    longestHoldMs,
+  );
 
 const deletedError = (name: string): Error =>
   Object.assign(new Error(`the stream ${name} was deleted, or has left the subscription`), { code: "stream-deleted" });
 
-/** Runs the handler on the pending streams, in turns. A turn may outlast its lease, and keeps its lane and its stream until it ends. */
+/**
+ * Runs the handler on the pending streams, in turns. A turn may outlast its lease, and keeps its lane and its stream
+ * until it ends.
+ */
 export class Lanes<T> {
   readonly #turns = new Map<string, Turn>();
   readonly #changed = new Condition();
@@ -83,7 +98,11 @@ export class Lanes<T> {
   #graceEndedAt = Infinity;
 
   constructor(private readonly context: Context<T>) {
-    const { connection, stop, options: { graceMs = 0 } } = context;
+    const {
+      connection,
+      stop,
+      options: { graceMs = 0 },
+    } = context;
     this.#reader = connection.with({ maxRetries: 1 }); // an unreadable stream must not keep its lane
     stop.addEventListener("abort", () => {
       this.#abort(stop.reason, ({ called }) => !called || graceMs === 0);
@@ -97,7 +116,8 @@ export class Lanes<T> {
 
   /** Returns when a lane is free, or the worker stops. */
   async free(): Promise<void> {
-    while (this.#turns.size >= this.context.options.concurrency && !this.context.stop.aborted) await this.#changed.wait();
+    while (this.#turns.size >= this.context.options.concurrency && !this.context.stop.aborted)
+      await this.#changed.wait();
   }
 
   /** Returns when no handler is running. */
@@ -115,14 +135,20 @@ export class Lanes<T> {
       const time = lease.extended ? now() : claimedAt;
       const holds = time < term.holdUntil;
       const hasRoom = (): boolean => !stop.aborted && this.#turns.size < options.concurrency;
-      for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns, holds)); ) this.#start(term, cursor);
+      for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns, holds));) this.#start(term, cursor);
       const busy = [...this.#turns.values()].some((turn) => turn.term === term);
       if (term.retryAt !== undefined && this.#turns.size === 0) break; // this worker may be what is broken
       const lingers = now() < term.keepUntil;
       if (!busy && (stop.aborted || !(lingers || (lease.extended && queue.waiting > 0)))) break;
-      const releaseAt = this.#graceEndedAt + grant.claim.lease_ttl_ms; // a handler that ignores its signal must not keep the standbys waiting
+      // A handler that ignores its signal must not keep the standbys waiting.
+      const releaseAt = this.#graceEndedAt + grant.claim.lease_ttl_ms;
       if (now() >= releaseAt) break;
-      const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, holds ? term.holdUntil : Infinity, lingers ? term.keepUntil : Infinity, releaseAt);
+      const next = Math.min(
+        lease.extended && hasRoom() ? queue.nextDue(time) : Infinity,
+        holds ? term.holdUntil : Infinity,
+        lingers ? term.keepUntil : Infinity,
+        releaseAt,
+      );
       await this.#changed.wait(undefined, next === Infinity ? undefined : next - now());
     }
     await lease.end(stop);
@@ -153,12 +179,16 @@ export class Lanes<T> {
     const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0, holdUntil: 0 });
     lease.lost.addEventListener("abort", () => {
       this.#abort(lease.lost.reason, ({ called }) => !called);
-      // Another lane may notice the loss just after a blocking handler has returned, and before its promise has settled.
-      new Timer(0, () => { this.#abort(lease.lost.reason, (turn) => turn.term === term); });
+      // Another lane may notice the loss just after a blocking handler has returned, and before its promise has
+      // settled.
+      new Timer(0, () => {
+        this.#abort(lease.lost.reason, (turn) => turn.term === term);
+      });
     });
     for (const ack of finished) lease.ack(ack);
     for (const cursor of queue.cursors()) {
-      if (cursor.attempts.running) record(term, cursor, afterOutage ? excused(cursor.attempts) : crashed(cursor.attempts, claim.lease_ttl_ms));
+      if (cursor.attempts.running)
+        record(term, cursor, afterOutage ? excused(cursor.attempts) : crashed(cursor.attempts, claim.lease_ttl_ms));
     }
     return term;
   }
@@ -181,15 +211,30 @@ export class Lanes<T> {
 
   /** Reports whether the stream needs another turn. */
   async #run(turn: Turn): Promise<boolean> {
-    const { term, cursor, controller: { signal } } = turn;
+    const {
+      term,
+      cursor,
+      controller: { signal },
+    } = turn;
     const before = cursor.attempts;
     try {
       const batch = await this.#read(turn);
       if (!batch) return false;
       await this.#call(turn, batch);
-      term.lease.ack({ stream: cursor.name, from: cursor.offset, offset: batch.offset, closed: (batch.closed && this.context.options.reportClose) || undefined });
+      term.lease.ack({
+        stream: cursor.name,
+        from: cursor.offset,
+        offset: batch.offset,
+        closed: (batch.closed && this.context.options.reportClose) || undefined,
+      });
       [term.succeeded, term.retryAt, term.holdUntil] = [true, undefined, 0];
-      Object.assign(cursor, { offset: batch.offset, skippedBytes: 0, attempts: fromJson(), failures: 0, failedInLease: false });
+      Object.assign(cursor, {
+        offset: batch.offset,
+        skippedBytes: 0,
+        attempts: fromJson(),
+        failures: 0,
+        failedInLease: false,
+      });
       // Without the extension, a busy stream must not prolong the claim.
       return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
     } catch (error) {
@@ -200,7 +245,8 @@ export class Lanes<T> {
         return false;
       }
       // The next list or claim has other offsets for a stream that was deleted, replaced or trimmed, or lacks it.
-      const changed = !turn.called && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained");
+      const changed =
+        !turn.called && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained");
       if (changed && term.lease.extended) return false;
       record(term, cursor, failed(cursor.attempts, ++cursor.failures, error));
       if (term.lease.extended) {
@@ -215,9 +261,11 @@ export class Lanes<T> {
   /** Returns the stream's next batch, unless that has no news. */
   async #read({ term, cursor, controller: { signal } }: Turn): Promise<Batch | undefined> {
     const { root, options } = this.context;
-    const read = (): Promise<Batch> => readWork(this.#reader, `${root}/${escapeName(cursor.name)}`, cursor.offset, options.batch === false, signal);
+    const read = (): Promise<Batch> =>
+      readWork(this.#reader, `${root}/${escapeName(cursor.name)}`, cursor.offset, options.batch === false, signal);
     const batch = await read().catch((error: unknown) => {
-      // The server counts what a trim has deleted, and moves the cursor. That of release 0.4 does not, so a retry skips the bytes itself.
+      // The server counts what a trim has deleted, and moves the cursor. That of release 0.4 does not, so a retry skips
+      // the bytes itself.
       const skip = !term.lease.extended && cursor.failures > 0 && pastTrim(error, cursor.offset);
       if (!skip) throw error;
       [cursor.offset, cursor.skippedBytes] = [skip[0], cursor.skippedBytes + skip[1]];
@@ -230,12 +278,17 @@ export class Lanes<T> {
     return messages.length + bytes.length + skippedBytes > 0 || (closed && this.context.options.reportClose === true);
   }
 
-  /** Records the attempt on the server, since it may kill the process, and then calls the handler. It returns only if the batch is finished. */
+  /**
+   * Records the attempt on the server, since it may kill the process, and then calls the handler. It returns only if
+   * the batch is finished.
+   */
   async #call(turn: Turn, batch: Batch): Promise<void> {
     const { term, cursor, controller } = turn;
     const [{ lease }, { name, skippedBytes }, { signal }] = [term, cursor, controller];
     const { abortOnDelete = true, wakeEvents = false, pattern, streams } = this.context.options;
-    record(term, cursor, started(cursor.attempts), () => { if (abortOnDelete || !turn.called) controller.abort(deletedError(name)); });
+    record(term, cursor, started(cursor.attempts), () => {
+      if (abortOnDelete || !turn.called) controller.abort(deletedError(name));
+    });
     if (lease.extended || lease.acks.has(name)) await abortable(lease.flush(), signal);
     while (lease.held() && lease.aged()) await abortable(lease.flush(), signal);
     signal.throwIfAborted();
@@ -244,10 +297,15 @@ export class Lanes<T> {
     if (work !== all) term.keepUntil = now() + afterWakeEventMs;
     if (!this.#hasNews(work, work)) return;
     // This is no failure for onError, which may stop a worker whose handler deals with the loss.
-    if (skippedBytes > 0) console.warn(`stream ${name}: ${String(skippedBytes)} bytes before offset ${cursor.offset} were trimmed before their turn`);
+    if (skippedBytes > 0)
+      console.warn(
+        `stream ${name}: ${String(skippedBytes)} bytes before offset ${cursor.offset} were trimmed before their turn`,
+      );
     [turn.called, turn.calledAt] = [true, now()];
     // The handler may never return, and the platform may kill the process for that.
-    const excuse = (): void => { if (this.context.stop.aborted && !lease.lost.aborted) record(term, cursor, excused(cursor.attempts)); };
+    const excuse = (): void => {
+      if (this.context.stop.aborted && !lease.lost.aborted) record(term, cursor, excused(cursor.attempts));
+    };
     signal.addEventListener("abort", excuse);
     try {
       await this.context.handler(work);

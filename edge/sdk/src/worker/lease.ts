@@ -56,13 +56,19 @@ export interface Holder {
   /** Returns how long after the answer to a list of the pending streams it wants the next. */
   listEveryMs(): number;
   onList(reply: Reply): void;
-  /** Gets the loss of the lease, each refused ack and expiry with its stream, and the errors of a request that keeps failing while the lease is held. */
+  /**
+   * Gets the loss of the lease, each refused ack and expiry with its stream, and the errors of a request that keeps
+   * failing while the lease is held.
+   */
   onError(error: unknown, name?: string): void;
   /** Reports whether a handler is running. */
   isCalling(): boolean;
 }
 
-/** How long after the last answer with news a lease with the worker extension asks again, as for the deletion of a running stream. */
+/**
+ * How long after the last answer with news a lease with the worker extension asks again, as for the deletion of a
+ * running stream.
+ */
 export const pollMs = 400;
 
 /** How long an ack waits for the request that starts the next call. Each request is a synced write on the server. */
@@ -73,15 +79,26 @@ export const releaseMs = 3000;
 
 const tickMs = 100;
 
-/** Returns a function that stops it, and returns the time rounded up. It counts ticks, so that a handler which blocks the process adds only one. */
+/**
+ * Returns a function that stops it, and returns the time rounded up. It counts ticks, so that a handler which blocks
+ * the process adds only one.
+ */
 function stopwatch(): () => number {
   let [ms, timer]: [number, Timer?] = [0];
-  const tick = (): void => { [ms, timer] = [ms + tickMs, new Timer(tickMs, tick)]; };
+  const tick = (): void => {
+    [ms, timer] = [ms + tickMs, new Timer(tickMs, tick)];
+  };
   tick();
-  return () => { timer?.cancel(); return ms; };
+  return () => {
+    timer?.cancel();
+    return ms;
+  };
 }
 
-/** Keeps the lease of one claim. It has one request in flight, which renews the lease and carries all acks and notes so far. */
+/**
+ * Keeps the lease of one claim. It has one request in flight, which renews the lease and carries all acks and notes so
+ * far.
+ */
 export class Lease {
   /** Those that the server has not confirmed. */
   readonly acks = new Map<string, Ack>();
@@ -100,22 +117,35 @@ export class Lease {
   readonly #keeping: Promise<void>;
   readonly #requests = { sent: 0, answered: 0 };
   readonly #at = { renewed: 0, answered: now(), polled: now(), listed: now(), due: Infinity };
-  /** How long the server took for the last list. The next waits at least as long, so that slow lists leave time for acks. */
+  /**
+   * How long the server took for the last list. The next waits at least as long, so that slow lists leave time for
+   * acks.
+   */
   #listMs = 0;
   #ending = false;
   #expiry: Timer | undefined;
 
   /** `sentAt` is when the claim was sent. */
-  constructor(private readonly connection: Connection, private readonly ackUrl: string, private readonly claim: Claim, sentAt: number, private readonly holder: Holder) {
+  constructor(
+    private readonly connection: Connection,
+    private readonly ackUrl: string,
+    private readonly claim: Claim,
+    sentAt: number,
+    private readonly holder: Holder,
+  ) {
     // A request that hangs must leave time for another.
     this.#timeoutMs = Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000));
     this.extended = isExtended(claim);
     this.#renewed(sentAt);
     this.#reportExpired(claim);
-    this.#keeping = this.#keep().catch((error: unknown) => { this.#lose(error); });
+    this.#keeping = this.#keep().catch((error: unknown) => {
+      this.#lose(error);
+    });
   }
 
-  /** Reports whether work may go on. It reads the clock, because timers are late after a blocked or suspended process. */
+  /**
+   * Reports whether work may go on. It reads the clock, because timers are late after a blocked or suspended process.
+   */
   held(): boolean {
     if (now() >= this.#at.renewed + this.claim.lease_ttl_ms) this.#lose(timeoutError("the lease", this.#failure));
     return !this.lost.aborted;
@@ -148,10 +178,17 @@ export class Lease {
     while (this.#requests.answered < request && !this.lost.aborted) await this.#answered.wait();
   }
 
-  /** Sends the remaining acks and notes, and gives up the lease. Once `stop` has aborted, it waits for `releaseMs` at most. */
+  /**
+   * Sends the remaining acks and notes, and gives up the lease. Once `stop` has aborted, it waits for `releaseMs` at
+   * most.
+   */
   async end(stop: AbortSignal): Promise<void> {
     let cancel: (() => void) | undefined;
-    const hurry = (): void => { cancel = watchdog(releaseMs, () => { this.#lose(timeoutError("the release of the lease")); }); };
+    const hurry = (): void => {
+      cancel = watchdog(releaseMs, () => {
+        this.#lose(timeoutError("the release of the lease"));
+      });
+    };
     if (stop.aborted) hurry();
     stop.addEventListener("abort", hurry);
     this.#ending = true;
@@ -169,7 +206,7 @@ export class Lease {
 
   async #keep(): Promise<void> {
     const at = this.#at;
-    for (let done = false; !done && this.held(); ) {
+    for (let done = false; !done && this.held();) {
       const [time, pollAt] = [now(), this.extended ? at.polled + pollMs : Infinity];
       const pause = Math.min(at.due, pollAt, at.renewed + this.claim.lease_ttl_ms / 3) - time;
       if (pause > 0) {
@@ -179,7 +216,10 @@ export class Lease {
       done = this.#ending;
       const polls = time >= pollAt && !done;
       const list = polls && time >= at.listed + Math.max(this.holder.listEveryMs(), this.#listMs);
-      const [acks, notes] = [[...this.acks.values()], [...new Map([...(polls ? this.#running : []), ...this.#notes]).values()]];
+      const [acks, notes] = [
+        [...this.acks.values()],
+        [...new Map([...(polls ? this.#running : []), ...this.#notes]).values()],
+      ];
       this.#notes.clear();
       at.due = Infinity;
       this.#requests.sent++;
@@ -187,7 +227,8 @@ export class Lease {
       for (const ack of acks) if (this.acks.get(ack.stream) === ack) this.acks.delete(ack.stream);
       const stale = new Set(reply.stale);
       for (const note of notes) if (stale.has(note.stream)) note.onStale?.();
-      if (list) this.extended = reply.streams !== undefined; // a proxy of an earlier release may drop the request's fields
+      // A proxy of an earlier release may drop the request's fields.
+      if (list) this.extended = reply.streams !== undefined;
       if (list) this.holder.onList(reply);
       this.#requests.answered++;
       at.answered = now();
@@ -199,11 +240,18 @@ export class Lease {
 
   async #send(acks: Ack[], notes: Note[], { done = false, list = false }): Promise<Reply> {
     try {
-      return await this.connection.retry(this.ackUrl, this.lost, () => this.#post({
-        done, list: list || undefined, keep_skipped: done || undefined,
-        acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
-        attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
-      }).catch(this.#outlast));
+      return await this.connection.retry(this.ackUrl, this.lost, () =>
+        this.#post({
+          done,
+          list: list || undefined,
+          keep_skipped: done || undefined,
+          acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
+          attempts:
+            notes.length > 0
+              ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) }))
+              : undefined,
+        }).catch(this.#outlast),
+      );
     } catch (error) {
       if (done && hasCode(error, "fenced")) return {}; // also the answer to a repeat after a lost response
       if (!hasCode(error, "invalid-offset") || acks.length === 0) throw error;
@@ -220,8 +268,17 @@ export class Lease {
     const body = JSON.stringify({ wake_id, generation, ...fields });
     const connection = this.connection.as(this.claim.token, this.#timeoutMs);
     const stop = fields.list ? stopwatch() : undefined;
-    const response = await connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") })
-      .finally(() => { if (stop) this.#listMs = stop(); });
+    const response = await connection
+      .once(this.ackUrl, {
+        method: "POST",
+        headers: { "Content-Type": json },
+        body,
+        signal: this.lost,
+        proof: bodyHas("ok"),
+      })
+      .finally(() => {
+        if (stop) this.#listMs = stop();
+      });
     this.#renewed(sentAt);
     const reply = (await response.json()) as Reply;
     this.#reportExpired(reply);
@@ -235,10 +292,19 @@ export class Lease {
     }
   }
 
-  /** A request fails while the server cannot read one of its streams. A bare renewal reads none, so running handlers need not be aborted. */
+  /**
+   * A request fails while the server cannot read one of its streams. A bare renewal reads none, so running handlers
+   * need not be aborted.
+   */
   readonly #outlast = async (error: unknown): Promise<never> => {
     this.#failure = error;
-    const renewed = isTemporary(error) && this.holder.isCalling() && (await this.#post({ done: false, acks: [] }).then(() => true, () => false));
+    const renewed =
+      isTemporary(error) &&
+      this.holder.isCalling() &&
+      (await this.#post({ done: false, acks: [] }).then(
+        () => true,
+        () => false,
+      ));
     if (renewed && this.aged()) this.holder.onError(error);
     throw error;
   };
@@ -248,7 +314,9 @@ export class Lease {
     this.#at.renewed = sentAt;
     this.#failure = undefined;
     this.#expiry?.cancel();
-    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => { this.#lose(timeoutError("the lease", this.#failure)); });
+    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => {
+      this.#lose(timeoutError("the lease", this.#failure));
+    });
   }
 
   #lose(reason: unknown): void {

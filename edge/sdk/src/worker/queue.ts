@@ -28,15 +28,24 @@ export class Queue {
   #retryFirst = false;
   #retryUntil = Infinity;
 
-  /** `previous` is the queue of the worker's last lease. It may know how an attempt has ended, and it alone counts them unless they are `recorded`. */
-  constructor(streams: readonly ClaimedStream[], private readonly recorded: boolean, previous?: Queue) {
+  /**
+   * `previous` is the queue of the worker's last lease. It may know how an attempt has ended, and it alone counts them
+   * unless they are `recorded`.
+   */
+  constructor(
+    streams: readonly ClaimedStream[],
+    private readonly recorded: boolean,
+    previous?: Queue,
+  ) {
     const cursors = streams.map((stream) => {
       const [cursor, known] = [cursorOf(stream), previous && previous.#cursors.get(stream.path)];
       if (known?.offset === cursor.offset && (!recorded || known.attempts.count === cursor.attempts.count)) {
         const due = Math.max(known.attempts.due, cursor.attempts.due); // another worker's read may have failed since
-        const { attempts } = recorded && known.attempts.running ? cursor : known; // another worker may have excused that call, and made its own
+        // Another worker may have excused that call, and made its own.
+        const { attempts } = recorded && known.attempts.running ? cursor : known;
         [cursor.attempts, cursor.failures] = [{ ...attempts, due }, known.failures];
-      } else if (known?.offset === cursor.offset) { // it has had its turn in another worker
+      } else if (known?.offset === cursor.offset) {
+        // it has had its turn in another worker
         cursor.attempts = { ...cursor.attempts, due: Math.max(cursor.attempts.due, now()) };
       }
       return cursor;
@@ -58,10 +67,14 @@ export class Queue {
     return this.#cursors.values();
   }
 
-  /** Adds a stream that the server has listed. A known one keeps its place, unless it was trimmed or replaced. A fork may have its predecessor's offset. */
+  /**
+   * Adds a stream that the server has listed. A known one keeps its place, unless it was trimmed or replaced. A fork
+   * may have its predecessor's offset.
+   */
   add(stream: ClaimedStream): void {
     const known = this.#cursors.get(stream.path);
-    if (known?.offset === stream.acked_offset && known.attempts.count <= (stream.attempt?.count ?? 0)) known.tail = stream.tail_offset;
+    if (known?.offset === stream.acked_offset && known.attempts.count <= (stream.attempt?.count ?? 0))
+      known.tail = stream.tail_offset;
     else if (!known || this.#healthy.delete(known) || this.#retries.delete(known)) this.put(cursorOf(stream));
   }
 
@@ -77,8 +90,9 @@ export class Queue {
   }
 
   /**
-   * Takes the next stream that is due at `time`, and that can run beside the `running` ones. Healthy streams and retries alternate,
-   * so that neither kind waits for all of the other. With `holds`, it leaves those that have failed in this lease.
+   * Takes the next stream that is due at `time`, and that can run beside the `running` ones. Healthy streams and
+   * retries alternate, so that neither kind waits for all of the other. With `holds`, it leaves those that have failed
+   * in this lease.
    */
   take(time: number, running: ReadonlyMap<string, { cursor: Cursor }>, holds: boolean): Cursor | undefined {
     const hasSuspect = this.#retries.size > 0 && [...running.values()].some(({ cursor }) => isSuspect(cursor.attempts));
@@ -89,7 +103,8 @@ export class Queue {
         if (running.has(cursor.name) || (hasSuspect && isSuspect(cursor.attempts))) continue;
         waiting.delete(cursor);
         this.#retryFirst = waiting === this.#healthy;
-        if (waiting === this.#retries && !this.recorded) this.#retryUntil = Math.min(this.#retryUntil, now() + retryingMs);
+        if (waiting === this.#retries && !this.recorded)
+          this.#retryUntil = Math.min(this.#retryUntil, now() + retryingMs);
         return cursor;
       }
     }
@@ -99,10 +114,19 @@ export class Queue {
   /** Returns when the first pause after `time` ends. */
   nextDue(time: number): number {
     let first = Infinity;
-    for (const { attempts: { due } } of this.#retries) if (due > time && due < first) first = due;
+    for (const {
+      attempts: { due },
+    } of this.#retries)
+      if (due > time && due < first) first = due;
     return first;
   }
 }
 
-const cursorOf = (s: ClaimedStream): Cursor =>
-  ({ name: s.path, offset: s.acked_offset, tail: s.tail_offset, skippedBytes: s.skipped_bytes ?? 0, attempts: fromJson(s.attempt), failures: 0 });
+const cursorOf = (s: ClaimedStream): Cursor => ({
+  name: s.path,
+  offset: s.acked_offset,
+  tail: s.tail_offset,
+  skippedBytes: s.skipped_bytes ?? 0,
+  attempts: fromJson(s.attempt),
+  failures: 0,
+});

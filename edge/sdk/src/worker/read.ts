@@ -15,8 +15,16 @@ const newline = 10;
 
 const hasLines = (contentType: string): boolean => /^(text\/|application\/(x-)?(ndjson|jsonl))/i.test(contentType);
 
-/** Returns the next batch of a stream, or its next message or line if `single`. Text ends after a line, or at the tail. */
-export async function readWork(connection: Connection, url: string, offset: string, single: boolean, signal: AbortSignal): Promise<Batch> {
+/**
+ * Returns the next batch of a stream, or its next message or line if `single`. Text ends after a line, or at the tail.
+ */
+export async function readWork(
+  connection: Connection,
+  url: string,
+  offset: string,
+  single: boolean,
+  signal: AbortSignal,
+): Promise<Batch> {
   const read = async (limit: number): Promise<[Batch, string]> => {
     const response = await connection.request(withQuery(url, { offset, max_bytes: String(limit) }), { signal });
     return [await readBatch(response), header(response, "Content-Type")];
@@ -35,11 +43,14 @@ export async function readWork(connection: Connection, url: string, offset: stri
   }
 }
 
-/** Returns where a stream can be read again and how many bytes that skips, if the error says that `offset` was trimmed. */
+/**
+ * Returns where a stream can be read again and how many bytes that skips, if the error says that `offset` was trimmed.
+ */
 export function pastTrim(error: unknown, offset: string): [string, number] | undefined {
   const earliest = hasCode(error, "offset-not-retained") && (error as UrsulaError).headers.get("Stream-Next-Offset");
   if (!earliest || earliest <= offset) return undefined;
-  // An offset's byte position is its first number. In the offsets of release 0.1 that is 0, and the position is the second.
+  // An offset's byte position is its first number. In the offsets of release 0.1 that is 0, and the position is the
+  // second.
   const difference = (part: number): number => Number(earliest.split("_")[part]) - Number(offset.split("_")[part]);
   return [earliest, difference(0) || difference(1)];
 }

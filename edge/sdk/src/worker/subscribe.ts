@@ -20,18 +20,45 @@ interface Subscription {
 
 const isSubscription = bodyHas("subscription_id");
 
-export async function readSubscription(connection: Connection, url: string, signal: AbortSignal): Promise<Subscription> {
+export async function readSubscription(
+  connection: Connection,
+  url: string,
+  signal: AbortSignal,
+): Promise<Subscription> {
   return (await (await connection.once(url, { signal, proof: isSubscription })).json()) as Subscription;
 }
 
-/** Creates a subscription unless it exists, perhaps with another lease. If it is new, this returns the streams whose data it skips. */
-export async function subscribe(connection: Connection, url: string, { pattern, streams, wakeStream, leaseMs, start }: WorkOptions, signal: AbortSignal): Promise<string[]> {
+/**
+ * Creates a subscription unless it exists, perhaps with another lease. If it is new, this returns the streams whose
+ * data it skips.
+ */
+export async function subscribe(
+  connection: Connection,
+  url: string,
+  { pattern, streams, wakeStream, leaseMs, start }: WorkOptions,
+  signal: AbortSignal,
+): Promise<string[]> {
   const put = async (lease: number | undefined): Promise<string[]> => {
-    const body = JSON.stringify({ type: "pull-wake", pattern, streams, wake_stream: wakeStream, lease_ttl_ms: lease, start });
-    const response = await connection.once(url, { method: "PUT", headers: { "Content-Type": json }, body, signal, proof: isSubscription });
+    const body = JSON.stringify({
+      type: "pull-wake",
+      pattern,
+      streams,
+      wake_stream: wakeStream,
+      lease_ttl_ms: lease,
+      start,
+    });
+    const response = await connection.once(url, {
+      method: "PUT",
+      headers: { "Content-Type": json },
+      body,
+      signal,
+      proof: isSubscription,
+    });
     const created = (await response.json()) as Subscription;
     if (response.status !== 201 || created.start === "beginning") return [];
-    return created.streams.filter(({ path, acked_offset: offset }) => path !== wakeStream && parseInt(offset) > 0).map(({ path }) => path);
+    return created.streams
+      .filter(({ path, acked_offset: offset }) => path !== wakeStream && parseInt(offset) > 0)
+      .map(({ path }) => path);
   };
   try {
     return await put(leaseMs);
@@ -43,7 +70,13 @@ export async function subscribe(connection: Connection, url: string, { pattern, 
   } catch (error) {
     if (!hasCode(error, "subscription-already-exists")) throw error;
     const { status, code, headers } = error as UrsulaError;
-    const remedy = "Deleting it drops its waiting work: give this worker another id, and keep one with the old options until that work is done";
-    throw new UrsulaError(status, code, `the subscription exists with another pattern, other streams, another wake stream or a description. ${remedy}`, headers);
+    const remedy =
+      "Deleting it drops its waiting work: give this worker another id, and keep one with the old options until that work is done";
+    throw new UrsulaError(
+      status,
+      code,
+      `the subscription exists with another pattern, other streams, another wake stream or a description. ${remedy}`,
+      headers,
+    );
   }
 }

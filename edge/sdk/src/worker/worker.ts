@@ -20,7 +20,10 @@ const pollMs = 30_000;
 /** The longest pause after a claim in which no stream succeeded. */
 const stalledMs = 1000;
 
-/** How long the other workers have to take the lease after a failure: the stream's pause, within these bounds. New work waits meanwhile. */
+/**
+ * How long the other workers have to take the lease after a failure: the stream's pause, within these bounds. New work
+ * waits meanwhile.
+ */
 const [shortestHandoverMs, longestHandoverMs] = [100, 400];
 
 /** How often a lease gets a fresh token. One lasts a day, so a failure can wait for the next time. */
@@ -29,7 +32,8 @@ const tokenEveryMs = 3_600_000;
 /** The protocol's default. */
 const defaultLeaseMs = 30_000;
 
-const isPermanent = (error: unknown): boolean => isAnswer(error) && !isTemporary(error) && !isErrorPage(error) && error.code !== "bucket-full";
+const isPermanent = (error: unknown): boolean =>
+  isAnswer(error) && !isTemporary(error) && !isErrorPage(error) && error.code !== "bucket-full";
 
 /** Claims a pull-wake subscription whenever it may have work, and hands the claim to its lanes. */
 export class Worker<T> {
@@ -41,18 +45,35 @@ export class Worker<T> {
   readonly #lanes: Lanes<T>;
   readonly #wakes = new Condition();
   #wakeCount = 0;
-  /** How many more claims until the wake stream is trimmed. One that the application has named may have other readers, and never is. */
+  /**
+   * How many more claims until the wake stream is trimmed. One that the application has named may have other readers,
+   * and never is.
+   */
   #untilTrim: number;
   readonly #reported = new Set<string>();
   /** The code of the subscription's failure. */
   #status: string | undefined;
   #failure: { error: unknown } | undefined;
-  /** When the last outage of the server has ended. It begins with a claim that fails or is slow, and lasts until one is answered. */
+  /**
+   * When the last outage of the server has ended. It begins with a claim that fails or is slow, and lasts until one is
+   * answered.
+   */
   #outageEnd = -Infinity;
 
   /** `root` is the URL of the bucket's root. */
-  constructor(client: Client, root: string, private readonly id: string, options: WorkOptions, handler: (work: Work<T>) => unknown) {
-    const { wakeStream = wakeStreamPrefix + id, concurrency = 8, leaseMs = defaultLeaseMs, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
+  constructor(
+    client: Client,
+    root: string,
+    private readonly id: string,
+    options: WorkOptions,
+    handler: (work: Work<T>) => unknown,
+  ) {
+    const {
+      wakeStream = wakeStreamPrefix + id,
+      concurrency = 8,
+      leaseMs = defaultLeaseMs,
+      worker = `sdk-${Math.random().toString(36).slice(2, 10)}`,
+    } = options;
     checkOptions(options);
     if (typeof handler !== "function") throw new TypeError("the handler is a function");
     if (!/^(?!\.\.?$)[^/]+$/.test(id)) throw new TypeError(`no subscription can have the id ${JSON.stringify(id)}`);
@@ -65,7 +86,14 @@ export class Worker<T> {
     this.#scope = new Scope(options.signal);
     this.#untilTrim = options.wakeStream === undefined ? 1 : Infinity;
     this.#lanes = new Lanes({
-      connection: this.#connection, root, url: this.#url, options: this.#options, handler, stop: this.#scope.signal, report: this.#report, onStatus: this.#onStatus,
+      connection: this.#connection,
+      root,
+      url: this.#url,
+      options: this.#options,
+      handler,
+      stop: this.#scope.signal,
+      report: this.#report,
+      onStatus: this.#onStatus,
     });
   }
 
@@ -96,8 +124,14 @@ export class Worker<T> {
   };
 
   readonly #report = (error: unknown, name?: string): void => {
-    const { onError = () => { console.error(`subscription ${this.id}${name === undefined ? "" : `, stream ${name}`}:`, error); } } = this.#options;
-    new Promise((resolve) => { resolve(onError(error, name)); }).catch(this.#fail);
+    const {
+      onError = () => {
+        console.error(`subscription ${this.id}${name === undefined ? "" : `, stream ${name}`}:`, error);
+      },
+    } = this.#options;
+    new Promise((resolve) => {
+      resolve(onError(error, name));
+    }).catch(this.#fail);
   };
 
   #reportOnce(kind: string, error: unknown, name?: string): void {
@@ -105,7 +139,10 @@ export class Worker<T> {
     this.#reported.add(kind);
   }
 
-  /** Repeats an attempt until it succeeds or is refused for good. Unlike `Connection.retry` it reports failures, and outlasts a proxy's error pages. */
+  /**
+   * Repeats an attempt until it succeeds or is refused for good. Unlike `Connection.retry` it reports failures, and
+   * outlasts a proxy's error pages.
+   */
   async #persist<R>(attempt: (outage: Outage) => Promise<R>): Promise<R> {
     const [{ backoff }, { signal }] = [this.#connection, this.#scope];
     const outage = this.#connection.outage(this.#url);
@@ -127,15 +164,30 @@ export class Worker<T> {
     const skipped = await subscribe(this.#connection, this.#url, this.#options, signal);
     if (skipped.length === 0 || start === "tail") return;
     const news = `the new subscription ${this.id} skips the existing data of its streams, such as ${JSON.stringify(skipped[0])}`;
-    if (start) this.#report(new Error(`${news}: the server is of release 0.5 or earlier, and ignores the option start`));
+    if (start)
+      this.#report(new Error(`${news}: the server is of release 0.5 or earlier, and ignores the option start`));
     else console.warn(`${news}. To choose, set the option start to "beginning" or "tail".`);
   }
 
   async #listen(): Promise<void> {
     const { signal } = this.#scope;
-    const wake = (): void => { this.#wakeCount++; this.#wakes.notify(); };
+    const wake = (): void => {
+      this.#wakeCount++;
+      this.#wakes.notify();
+    };
     while (!signal.aborted) {
-      await this.#persist((outage) => followWakes(this.#connection, this.#wakeStream.url, this.id, () => { outage.worked(); wake(); }, signal));
+      await this.#persist((outage) =>
+        followWakes(
+          this.#connection,
+          this.#wakeStream.url,
+          this.id,
+          () => {
+            outage.worked();
+            wake();
+          },
+          signal,
+        ),
+      );
       await sleep(this.#connection.backoff.initialDelay, signal);
       await this.#persist(() => ensureWakeStream(this.#wakeStream, signal));
     }
@@ -143,20 +195,28 @@ export class Worker<T> {
 
   async #serve(): Promise<void> {
     const { signal } = this.#scope;
-    for (let stalls = 0; !signal.aborted; ) {
+    for (let stalls = 0; !signal.aborted;) {
       await this.#lanes.free();
       const seen = this.#wakeCount;
       const claimed = await this.#persist(() => this.#claim());
       if (claimed) {
         const [{ succeeded, retryAt }] = await Promise.all([this.#hold(claimed), this.#trimWakes()]);
-        // While work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the worker polls.
+        // While work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the
+        // worker polls.
         if (succeeded) stalls = 0;
-        if (retryAt !== undefined) await sleep(Math.min(Math.max(retryAt - now(), shortestHandoverMs), longestHandoverMs), signal);
+        if (retryAt !== undefined)
+          await sleep(Math.min(Math.max(retryAt - now(), shortestHandoverMs), longestHandoverMs), signal);
         else if (!succeeded) await sleep(Math.min(100 * 2 ** stalls++, stalledMs), signal);
       } else if (seen === this.#wakeCount) {
         await this.#wakes.wait(signal, Math.min(this.#options.leaseMs, pollMs));
         // The subscription may be unable to wake. The claim finds out whether it is gone, or the server is.
-        if (seen === this.#wakeCount) await readSubscription(this.#connection, this.#url, signal).then(({ failure }) => { this.#onStatus(failure); }, () => undefined);
+        if (seen === this.#wakeCount)
+          await readSubscription(this.#connection, this.#url, signal).then(
+            ({ failure }) => {
+              this.#onStatus(failure);
+            },
+            () => undefined,
+          );
       }
     }
   }
@@ -176,34 +236,53 @@ export class Worker<T> {
     for (;;) {
       await sleep(tokenEveryMs, signal);
       if (signal.aborted) return;
-      await this.#postClaim({ wake_id: claim.wake_id }, signal).then(({ wake_id, token }) => {
-        if (wake_id === claim.wake_id) claim.token = token;
-      }, (error: unknown) => {
-        // The lease notices its own end. A server that ignores `wake_id` refuses this like any claim.
-        if (signal.aborted || hasCode(error, "fenced", "already-claimed", "no-pending-work")) return;
-        if (isPermanent(error)) this.#end(error);
-        else this.#report(error);
-      });
+      await this.#postClaim({ wake_id: claim.wake_id }, signal).then(
+        ({ wake_id, token }) => {
+          if (wake_id === claim.wake_id) claim.token = token;
+        },
+        (error: unknown) => {
+          // The lease notices its own end. A server that ignores `wake_id` refuses this like any claim.
+          if (signal.aborted || hasCode(error, "fenced", "already-claimed", "no-pending-work")) return;
+          if (isPermanent(error)) this.#end(error);
+          else this.#report(error);
+        },
+      );
     }
   }
 
   async #postClaim(fields: object, signal: AbortSignal): Promise<Claim> {
     const body = JSON.stringify({ worker: this.#options.worker, ...fields });
-    const response = await this.#connection.once(`${this.#url}/claim`, { method: "POST", headers: { "Content-Type": json }, body, signal, proof: bodyHas("wake_id") });
+    const response = await this.#connection.once(`${this.#url}/claim`, {
+      method: "POST",
+      headers: { "Content-Type": json },
+      body,
+      signal,
+      proof: bodyHas("wake_id"),
+    });
     return (await response.json()) as Claim;
   }
 
-  /** Returns a claim, unless there is no work or another worker has it. A stop waits briefly for the answer, to release the lease. */
+  /**
+   * Returns a claim, unless there is no work or another worker has it. A stop waits briefly for the answer, to release
+   * the lease.
+   */
   async #claim(): Promise<Grant | undefined> {
     this.#scope.signal.throwIfAborted();
     const { leaseMs, reportClose } = this.#options;
     const [sentAt, request] = [now(), new Scope()];
-    const giveUp = (): void => { void sleep(releaseMs, request.signal).then(() => { request.abort(); }); };
+    const giveUp = (): void => {
+      void sleep(releaseMs, request.signal).then(() => {
+        request.abort();
+      });
+    };
     this.#scope.signal.addEventListener("abort", giveUp);
     try {
       const claim = await this.#postClaim({ lease_ttl_ms: leaseMs, report_closes: reportClose }, request.signal);
       if (!claim.extensions && (reportClose === true || claim.lease_ttl_ms !== leaseMs)) {
-        this.#reportOnce("extension", new Error("reportClose and a changed leaseMs have no effect while a server is of release 0.5 or earlier"));
+        this.#reportOnce(
+          "extension",
+          new Error("reportClose and a changed leaseMs have no effect while a server is of release 0.5 or earlier"),
+        );
       }
       this.#answered(sentAt);
       // A server that comes back may let the last lease run out first.
