@@ -185,9 +185,10 @@ site: $(PYTHON_SITE_DIR)/.installed infra/site/node_modules/.package-lock.json #
 GO_FILES := git ls-files -co --exclude-standard '*.go'
 
 .PHONY: format
-format: ## run gofmt, and rewrap the Go comments to 100 columns
+format: $(SDK)/node_modules/.package-lock.json ## run gofmt, rewrap the Go comments to 100 columns, and run Prettier on the SDK's sources
 	$(GO_FILES) | xargs gofmt -w
 	$(GO_FILES) | xargs go run ./integration/tools/rewrap -w
+	cd $(SDK) && npm run --silent format
 
 .PHONY: lint lint-format
 lint: lint-format ## check formatting, the width of comments, go vet (also for macOS) and staticcheck

@@ -10,6 +10,8 @@ export default defineConfig(
     files: ["src/**/*.{ts,cts}"],
     extends: [typescript.configs.strictTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
+    // Prettier wraps code, but not comments.
+    rules: { "max-len": ["error", { code: 120, ignoreStrings: true, ignoreTemplateLiterals: true, ignorePattern: "eslint-disable" }] },
   },
   { files: ["src/**/*.cts"], rules: { "@typescript-eslint/no-require-imports": "off" } },
   { files: ["test/**/*.ts"], extends: [typescript.configs.strict] },

@@ -99,7 +99,7 @@ test-kubernetes: build s3-server kubernetes-tools ## follow the manual on real k
 	URSULA_TEST_LONG=1 $(PROVE) -v -parallel 2 -timeout 30m -run 'TestOnKubelets/$(SCENARIO)' ./integration/kubernetes
 
 .PHONY: lint-others lint-others-format
-lint-others-format: $(PYTHON_LINT_DIR)/.installed
+lint-others-format: $(PYTHON_LINT_DIR)/.installed $(SDK)/node_modules/.package-lock.json
 	@PYTHONPATH=$(PYTHON_LINT_DIR) integration/tools/lint-others.sh --format
 lint-others: lint-others-format terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, actionlint, ruff, mypy, eslint and tsc on the files that are not in Go
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR):$(PYTHON_AGENT_DIR) integration/tools/lint-others.sh

@@ -2,7 +2,7 @@
 # Runs shellcheck and tflint, which must be on the PATH, and ruff and mypy, which must be on the
 # PYTHONPATH, on the files that were added after the release 0.2. Older files are not held to these checks.
 # mypy also needs the packages that those files import on the PYTHONPATH. It also runs actionlint, eslint and tsc.
-# With --format, it checks only their formatting instead, which needs only ruff.
+# With --format, it checks only their formatting instead, which needs only ruff and the SDK's Prettier.
 set -euo pipefail
 CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -14,6 +14,7 @@ added() { comm -23 <(git ls-files --cached --others --exclude-standard -- "$1" |
 
 mapfile -t modules < <(added '*.py')
 if [[ ${1-} == --format ]]; then
+    (cd edge/sdk && npm run --silent check-format)
     exec python3 -m ruff format --quiet --no-cache --diff "${modules[@]}"
 fi
 
