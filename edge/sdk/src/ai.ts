@@ -14,11 +14,6 @@ export {
   type FollowedChat,
   type FollowChatOptions,
 } from "./chat/client.js";
-export {
-  type ChatAnswer,
-  type ChatContext,
-  chatHandler,
-  type ChatHandlerOptions,
-  type ChatRun,
-} from "./chat/handler.js";
+export { type ChatContext, chatHandler, type ChatHandlerOptions, type ChatRun } from "./chat/handler.js";
 export type { History as ChatHistory } from "./chat/log.js";
+export type { ChatAnswer } from "./chat/source.js";

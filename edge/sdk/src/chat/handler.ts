@@ -1,6 +1,6 @@
 // The routes of a chat's backend. See docs/reference/chat.md.
 import { closeIfStale } from "../answer/abandoned.js";
-import type { Chunk, Fields, Message } from "../answer/format.js";
+import type { Message } from "../answer/format.js";
 import { answerHeader } from "../answer/request.js";
 import { type Generate, writeAnswer } from "../answer/writer.js";
 import { Bucket } from "../bucket.js";
@@ -13,6 +13,7 @@ import { checkSite, originsOf, readBody, withHeaders } from "./http.js";
 import { isAnswerId, prefixOf } from "./names.js";
 import { parsePosted, type Tools } from "./posted.js";
 import { Refusal } from "./refusal.js";
+import { type ChatAnswer, openSource } from "./source.js";
 import { StoredChat } from "./store.js";
 
 /** The options of `streamText` that the handler supplies. Convert `messages`, and pass on the others. */
@@ -43,9 +44,6 @@ export interface ChatContext {
    */
   body: Record<string, unknown>;
 }
-
-/** The result of `streamText`, or a stream of UI message chunks. */
-export type ChatAnswer = { toUIMessageStream: () => ReadableStream<Chunk> } | ReadableStream<Chunk>;
 
 /**
  * The options of `chatHandler`. `M` is the type of a UI message, and `T` the type of the tools. Connection options,
@@ -101,26 +99,6 @@ function decoded(segment: string): string | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** Gives a message without an ID one that differs from its question's, which a page may have used as the answer's. */
-function withMessageId(answer: ChatAnswer, id: string): ReadableStream<Chunk> {
-  const source = answer as
-    Partial<ReadableStream<Chunk> & { toUIMessageStream: () => ReadableStream<Chunk> }> | undefined;
-  const chunks = source?.toUIMessageStream?.() ?? source;
-  if (!chunks?.pipeThrough)
-    throw new TypeError("answer must return the result of streamText, or a stream of UI message chunks");
-  return chunks.pipeThrough(
-    new TransformStream<Chunk, Chunk>({
-      transform(chunk, to) {
-        to.enqueue(
-          chunk.type === "start"
-            ? ({ ...chunk, messageId: (chunk as Fields).messageId ?? `answer-${id}` } as Chunk)
-            : chunk,
-        );
-      },
-    }),
-  );
 }
 
 class Handler<M, T extends Tools> {
@@ -194,14 +172,23 @@ class Handler<M, T extends Tools> {
     const chat = await this.#chat(user, body.id);
     const response = await this.#locate(chat.answerName(id));
     const write = (messages: Message[] | undefined): Promise<void> | undefined => {
-      const generate: Generate = async (abortSignal, stored) => {
-        const run: ChatRun<M, T> = {
-          messages: messages as M[],
-          tools,
-          abortSignal,
-          experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId),
+      const generate: Generate = (writerSignal, stored) => {
+        const call = (abortSignal: AbortSignal): ChatAnswer | PromiseLike<ChatAnswer> => {
+          const run: ChatRun<M, T> = {
+            messages: messages as M[],
+            tools,
+            abortSignal,
+            experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId),
+          };
+          return answer(run, { user, chatId: body.id as string, request, body });
         };
-        return withMessageId(await answer(run, { user, chatId: body.id as string, request, body }), id);
+        return openSource(call, {
+          id,
+          abortSignal: writerSignal,
+          background: (work) => {
+            this.#background(work);
+          },
+        });
       };
       return messages && writeAnswer(chat.answer(id), generate, { messages });
     };

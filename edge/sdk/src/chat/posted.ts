@@ -2,9 +2,10 @@
 // tools.
 import { withoutOpenCalls, withoutUsedApprovals } from "../answer/decisions.js";
 import type { Fields, Message } from "../answer/format.js";
-import { hasResult, lastCalls } from "../answer/message.js";
+import { lastCalls } from "../answer/message.js";
 import { isObject } from "./fold.js";
 import { Refusal } from "./refusal.js";
+import { isDenied } from "./settled.js";
 
 const maxMessageId = 256;
 
@@ -79,8 +80,6 @@ export function parsePosted({ messages, messageId, trigger }: Record<string, unk
 const toolNameOf = ({ type, toolName }: Fields): string =>
   type === "dynamic-tool" ? String(toolName) : type.slice("tool-".length);
 
-const isDenied = ({ approval }: Fields): boolean => isObject(approval) && approval.approved === false;
-
 function withDecision(call: Fields, { approval }: Partial<Fields>): Fields {
   if (call.state !== "approval-requested" || !isObject(call.approval) || !isObject(approval)) return call;
   const { id, approved, reason } = approval;
@@ -124,25 +123,4 @@ export function continued(stored: Message, failed: boolean, posted: Message, too
   });
   const message = withoutUsedApprovals({ ...stored, parts }, stored);
   return failed ? withoutOpenCalls(message) : message;
-}
-
-/**
- * Returns a message that gets no more follow-ups. Each call has a result, because models refuse a call without one, and
- * no text is still streaming.
- */
-export function settled(message: Message): Message {
-  const parts = message.parts.flatMap((part): Fields[] => {
-    if (part.state === "streaming") return part.text === "" ? [] : [{ ...part, state: "done" }];
-    if (part.toolCallId === undefined || hasResult(part)) return [part];
-    if (part.state === "input-streaming") return [];
-    if (isDenied(part)) return [{ ...part, state: "output-denied" }];
-    const errorText =
-      part.state === "approval-requested"
-        ? "The call was not approved, and the tool has not run."
-        : "The tool was interrupted, and its outcome is unknown.";
-    return [
-      { ...part, state: "output-error", errorText, approval: undefined, output: undefined, preliminary: undefined },
-    ];
-  });
-  return { ...message, parts };
 }

@@ -8,8 +8,9 @@ import { json } from "../media.js";
 import type { Stream } from "../stream.js";
 import { fold, type Outcome } from "./fold.js";
 import { checkVersion, type Entry, type History, messagesOf, turnsOf, version } from "./log.js";
-import { continued, type Posted, settled, type Tools } from "./posted.js";
+import { continued, type Posted, type Tools } from "./posted.js";
 import { deleted, Refusal } from "./refusal.js";
+import { settled } from "./settled.js";
 
 /** Each POST reads the whole log, so these limit its memory and time. */
 const maxAnswers = 2000;
