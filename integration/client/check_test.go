@@ -14,8 +14,8 @@ import (
 	"ursula/integration/lib/testtier"
 )
 
-// runCheck runs `ursula check`. The tests of core/client/check have the faulty fronts and the
-// default times.
+// runCheck runs `ursula check`. The tests of cmd/ursula/streamcmd/check have the faulty fronts
+// and the default times.
 func runCheck(t *testing.T, env []string, args ...string) (string, error) {
 	return harness.TryCommand(t.Context(), env, append([]string{"check", "--idle=300ms", "--timeout=1m"}, args...)...)
 }

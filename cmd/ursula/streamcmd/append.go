@@ -3,9 +3,9 @@ package streamcmd
 import (
 	"github.com/spf13/cobra"
 
+	"ursula/cmd/ursula/streamcmd/streamappend"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
-	"ursula/core/streamappend"
 )
 
 func newAppend(c *connection) *cobra.Command {

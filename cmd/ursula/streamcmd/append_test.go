@@ -14,11 +14,11 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"ursula/cmd/ursula/streamcmd/streamappend"
 	"ursula/core/base/textfile/textfiletest"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
-	"ursula/core/streamappend"
 	"ursula/integration/lib/testtier"
 )
 

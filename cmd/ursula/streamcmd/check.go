@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/contexts"
+	"ursula/cmd/ursula/streamcmd/check"
 	"ursula/cmd/ursula/usage"
-	"ursula/core/client/check"
 )
 
 // NewCheck returns `ursula check`, which takes URLs, credentials and contexts like `ursula stream`.

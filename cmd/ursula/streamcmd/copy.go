@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/contexts"
+	"ursula/cmd/ursula/streamcmd/streamappend"
+	"ursula/cmd/ursula/streamcmd/streamcopy"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
 	"ursula/core/base/textfile"
-	"ursula/core/streamappend"
-	"ursula/core/streamcopy"
 )
 
 // maxCopiedPage bounds a response of a server that sends a whole stream at once, as the reference

@@ -12,12 +12,12 @@ import (
 
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/contexts"
+	"ursula/cmd/ursula/streamcmd/streamappend"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
 	"ursula/core/base/shellquote"
 	"ursula/core/client"
 	"ursula/core/stream"
-	"ursula/core/streamappend"
 )
 
 func newFork(c *connection) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/core/streamappend"
+	"ursula/cmd/ursula/streamcmd/streamappend"
 	"ursula/integration/lib/testtier"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/listing"
+	"ursula/cmd/ursula/streamcmd/streamappend"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
 	"ursula/core/client"
-	"ursula/core/streamappend"
 )
 
 type createFlags struct {

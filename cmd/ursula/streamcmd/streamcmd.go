@@ -1,6 +1,6 @@
 // Package streamcmd is `ursula stream`. Data uses standard input and output, offsets for scripts
 // are printed on a line of their own, and everything else goes to standard error. The work is done
-// by core/client, core/streamappend and core/streamcopy.
+// by core/client and by the packages below this one: streamappend, streamcopy and check.
 package streamcmd
 
 import (

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"ursula/core/streamcopy"
+	"ursula/cmd/ursula/streamcmd/streamcopy"
 )
 
 // responseTimeout ends an SSE request that a server has received and does not answer.
