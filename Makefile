@@ -170,10 +170,10 @@ chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories 
 	@$(NEW_SEED) $(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
 
 .PHONY: docs
-docs: integration/manual/api/node_modules/.package-lock.json $(SDK)/node_modules/.package-lock.json ## regenerate the manual's commands, settings, metrics, prices and API references
+docs: integration/manual/api/node_modules/.package-lock.json $(SDK)/node_modules/.package-lock.json ## regenerate the manual's commands, settings, metrics, prices, releases and API references
 	node integration/manual/api/typescript.js
 	python3 integration/manual/api/python_api.py
-	go test -vet=off -count=1 ./cmd/ursula ./cmd/ursula/config ./infra/otel ./infra/bench/cost -run '^TestDocumentLists' -rewrite
+	go test -vet=off -count=1 ./cmd/ursula ./cmd/ursula/config ./infra/otel ./infra/bench/cost ./integration/lib/harness -run '^TestDocumentLists' -rewrite
 
 .PHONY: site
 site: $(PYTHON_SITE_DIR)/.installed infra/site/node_modules/.package-lock.json ## build the manual as a static site with search in bin/site/html; a broken link fails it

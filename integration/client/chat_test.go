@@ -41,5 +41,5 @@ func TestChatPageOfRelease(t *testing.T) {
 	harness.Parallel(t)
 	c := credentials.New(t)
 	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)
-	runSuite(t, installPacked(t, ""), append(env, "URSULA_TEST_RELEASE="+harness.Source(t, harness.EighthRelease)), "handler-release.js")
+	runSuite(t, installPacked(t, ""), append(env, "URSULA_TEST_RELEASE="+harness.Source(t, "0.8")), "handler-release.js")
 }

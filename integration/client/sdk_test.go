@@ -131,7 +131,7 @@ func TestSDKWithReleases(t *testing.T) {
 	harness.ParallelBusy(t)
 	project, all := installPacked(t, ""), []string{"model", "presence", "providers", "appends", "proxies", "stored"}
 	t.Run("0.3", func(t *testing.T) {
-		runOnOneNode(t, project, harness.Release(t, harness.ThirdRelease), all, thirdRelease, modelSeeds(t, 16, 1, 4), modelHistories("earlier|^waiting"))
+		runOnOneNode(t, project, harness.Release(t, "0.3"), all, thirdRelease, modelSeeds(t, 16, 1, 4), modelHistories("earlier|^waiting"))
 	})
 	t.Run("last release", func(t *testing.T) {
 		runOnOneNode(t, project, harness.Earlier(t), testtier.Scale([]string{"presence", "providers", "appends"}, all), modelSeeds(t, 20, 1, 4))

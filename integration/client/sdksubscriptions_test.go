@@ -51,7 +51,7 @@ func TestSDKSubscriptions(t *testing.T) {
 	// Release 0.4 neither repeats a wake nor reports skipped data.
 	t.Run("worker with 0.4", func(t *testing.T) {
 		testtier.In(t, testtier.Releases)
-		runSubscribers(t, project, harness.Release(t, harness.FourthRelease), "worker.js", "URSULA_TEST_FOURTH_RELEASE=1")
+		runSubscribers(t, project, harness.Release(t, "0.4"), "worker.js", "URSULA_TEST_FOURTH_RELEASE=1")
 	})
 }
 

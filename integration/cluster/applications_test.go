@@ -21,7 +21,7 @@ func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
 	harness.Parallel(t)
 	const log, doc, bare, text = "/apps/log", "/apps/doc", "/apps/bare", "/apps/text"
 	c := Start(t, Config{
-		Edges: 1, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}, Binary: harness.Release(t, harness.ThirdRelease),
+		Edges: 1, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}, Binary: harness.Release(t, "0.3"),
 	})
 	ctx, ok, asJSON := t.Context(), succeeds(t), wire.Type("application/json")
 	node, edge := wire.NewPatient(c.Node(1).URL()), wire.NewPatient(c.Edges()[0].URL())

@@ -148,7 +148,7 @@ func TestAwarenessSurvivesANode(t *testing.T) {
 func TestAwarenessDuringAnUpgrade(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
-	c := Start(t, Config{Edges: 1, Args: []string{"--groups", "2"}, Binary: harness.Release(t, harness.ThirdRelease)})
+	c := Start(t, Config{Edges: 1, Args: []string{"--groups", "2"}, Binary: harness.Release(t, "0.3")})
 	edge := c.Edges()[0]
 	upgrade(edge)
 	expectAt(t, edge, http.MethodPut, sharedDocument, sharedText, http.StatusCreated, http.StatusOK)

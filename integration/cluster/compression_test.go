@@ -60,10 +60,10 @@ func TestAnEarlierEdgeReadsAnUpgradedCluster(t *testing.T) {
 	flags := []string{"--groups", "2", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 	settings := filepath.Join(t.TempDir(), "ursula.toml")
 	overwrite(t, settings, nil)
-	c := Start(t, Config{Edges: 1, S3: s3server.Start(t), Args: append(flags, "--config", settings), Binary: harness.Release(t, harness.SecondRelease)})
+	c := Start(t, Config{Edges: 1, S3: s3server.Start(t), Args: append(flags, "--config", settings), Binary: harness.Release(t, "0.2")})
 	edge := c.Edges()[0]
 	edge.Kill()
-	edge.WithBinary(harness.Release(t, harness.SecondRelease))
+	edge.WithBinary(harness.Release(t, "0.2"))
 	edge.Restart()
 	// compresses writes a stream, waits until it is in the store, and reads it through the edge.
 	compresses := func(name string) (compressed bool) {

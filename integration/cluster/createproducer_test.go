@@ -15,7 +15,7 @@ import (
 // build. A server either refuses a PUT with a producer, or every replica records the producer.
 func TestNoServerDropsTheProducerOfAPut(t *testing.T) {
 	testtier.In(t, testtier.Releases)
-	release := harness.Release(t, harness.EighthRelease)
+	release := harness.Release(t, "0.8")
 	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags(), Binary: release})
 	edge, earlierEdge := c.StartEdge(t), c.StartEdge(t)

@@ -83,7 +83,7 @@ func TestFolds(t *testing.T) {
 	const name, fork, compacted, retained = "/rooms/a", "/rooms/fork", "Stream-Compacted-Offset", "Stream-Retained-Offset"
 	c := Start(t, Config{Edges: 2, S3: s3server.Start(t), Args: []string{"--groups", "2", "--cold-interval", "1s"}})
 	c.Edges()[1].Kill()
-	c.Edges()[1].WithBinary(harness.Release(t, harness.ThirdRelease))
+	c.Edges()[1].WithBinary(harness.Release(t, "0.3"))
 	c.Edges()[1].Restart()
 	c.Edges()[1].AwaitReady()
 	ctx, ok, asJSON := t.Context(), succeeds(t), wire.Type("application/json")
@@ -164,7 +164,7 @@ func TestFoldsAfterAnUpgrade(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	const name, settings = "/rooms/a", `{"compact_state":true,"keep_bytes":1000}`
-	c := Start(t, Config{Args: []string{"--groups", "2"}, Binary: harness.Release(t, harness.ThirdRelease)})
+	c := Start(t, Config{Args: []string{"--groups", "2"}, Binary: harness.Release(t, "0.3")})
 	ctx, ok, client := t.Context(), succeeds(t), wire.NewPatient(c.Node(1).URL())
 	ok(client.Do(ctx, http.MethodPut, "/rooms", nil))
 	ok(client.Create(ctx, name, array(updates(0, 1000, 100)), wire.Type("application/json")))

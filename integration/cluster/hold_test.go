@@ -17,7 +17,7 @@ import (
 // its predecessor to a node. A stalled machine may outlast a hold, so the test repeats that.
 func TestAnEarlyAppendIsHeldForALeaderOfRelease8(t *testing.T) {
 	testtier.In(t, testtier.Releases)
-	release := harness.Release(t, harness.EighthRelease)
+	release := harness.Release(t, "0.8")
 	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags(), Binary: release})
 	edge, node := wire.NewPatient(c.StartEdge(t).URL()), wire.NewPatient(c.Node(1).URL())

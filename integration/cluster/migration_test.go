@@ -19,7 +19,7 @@ func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--shed-at", "0.02")
-	c := Start(t, Config{Args: args, Binary: harness.Release(t, harness.FirstRelease)})
+	c := Start(t, Config{Args: args, Binary: harness.Release(t, "0.1")})
 	writers := scribes(t, c, 4, 20_000)
 	for !slices.ContainsFunc(c.Nodes(), hasSnapshot) {
 		measure(t, writers, 20)

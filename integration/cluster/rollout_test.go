@@ -20,11 +20,10 @@ var errNotYet = errors.New("it is not time yet")
 // first binary is that of a release. In 0.2 the store cannot change during an upgrade.
 func TestARollingUpgradeUnderLoad(t *testing.T) {
 	t.Parallel()
-	older := map[string]string{"0.3": harness.ThirdRelease, "0.4": harness.FourthRelease, "0.5": harness.FifthRelease}
-	for name, commit := range older {
+	for _, name := range []string{"0.3", "0.4", "0.5"} {
 		t.Run(name, func(t *testing.T) {
 			testtier.In(t, testtier.Releases)
-			rollUnderLoad(t, harness.Release(t, commit))
+			rollUnderLoad(t, harness.Release(t, name))
 		})
 	}
 	t.Run("last release", func(t *testing.T) { rollUnderLoad(t, harness.Earlier(t)) })

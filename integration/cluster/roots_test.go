@@ -101,7 +101,7 @@ func TestABucketIsAWholeServer(t *testing.T) {
 func TestRootsDuringAnUpgrade(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
-	c := Start(t, Config{Args: smallFlags(), Binary: harness.Release(t, harness.ThirdRelease), Edges: 1})
+	c := Start(t, Config{Args: smallFlags(), Binary: harness.Release(t, "0.3"), Edges: 1})
 	const config = `{"type":"pull-wake","pattern":"**","wake_stream":"wakes","lease_ttl_ms":600000}`
 	answers(t, c.Node(1).URL(), "PUT", "wakes", "", http.StatusCreated, "")
 	answers(t, c.Node(1).URL(), "PUT", "__ds/subscriptions/s", config, http.StatusCreated, "")

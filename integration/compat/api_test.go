@@ -26,7 +26,7 @@ func languages() []language {
 
 func TestTheAPIsOfTheLastReleaseAreKept(t *testing.T) {
 	t.Parallel()
-	old := checkOut(t, lastTwoReleases()[1])
+	old := checkOut(t, harness.LastRelease())
 	buildSDK(t, old)
 	for _, l := range languages() {
 		t.Run(l.name, func(t *testing.T) {

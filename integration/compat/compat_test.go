@@ -24,14 +24,9 @@ const _ = testtier.Processes | testtier.StartFirst
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-func lastTwoReleases() []harness.Released {
-	all := harness.Releases()
-	return all[len(all)-2:]
-}
-
 func TestReleases(t *testing.T) {
 	testtier.In(t, testtier.Releases)
-	for _, release := range lastTwoReleases()[testtier.Scale(1, 0):] {
+	for _, release := range harness.LastReleases(testtier.Scale(1, 2)) {
 		t.Run(release.Name, func(t *testing.T) {
 			t.Parallel()
 			own := checkOut(t, release)
@@ -45,7 +40,7 @@ func TestReleases(t *testing.T) {
 
 			runGroup(t, release, "clients", clients, "^Test")
 			runGroup(t, release, "current-sdk", examples, "^Test(Examples|[A-Z][a-z]+Example)$")
-			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, release, own)), "^Test")
+			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, own)), "^Test")
 			if testtier.IsLong() {
 				manual := compile(t, filepath.Join(own, "integration/manual"))
 				t.Run("manual", func(t *testing.T) {

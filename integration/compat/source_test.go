@@ -60,13 +60,13 @@ func installSDK(t *testing.T, from, to string) {
 
 // isolateGoClientTests returns a new package with a release's tests of the Go client against a
 // server. In their own package, they would start that release's server inside the test process.
-func isolateGoClientTests(t *testing.T, release harness.Released, root string) string {
+func isolateGoClientTests(t *testing.T, root string) string {
 	dir := filepath.Join(root, "integration/goclient")
 	must(t, os.Mkdir(dir, 0o700))
 	command(t, ".", "cp", filepath.Join(root, "cmd/ursula/server/client_test.go"), dir)
 	helpers, err := os.ReadFile("testdata/process_test.go")
 	must(t, err)
-	if release.Commit == harness.EighthRelease {
+	if _, err := os.Stat(filepath.Join(root, "integration/harness")); err == nil { // its path up to release 0.8
 		helpers = bytes.Replace(helpers, []byte("integration/lib/harness"), []byte("integration/harness"), 1)
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "process_test.go"), helpers, 0o600))

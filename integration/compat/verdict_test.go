@@ -71,7 +71,7 @@ func failedCases(output string) []string {
 
 func TestEveryExceptionApplies(t *testing.T) {
 	for _, e := range exceptions() {
-		if !slices.ContainsFunc(lastTwoReleases(), func(r harness.Released) bool { return r.Name == e.release }) {
+		if !slices.ContainsFunc(harness.LastReleases(2), func(r harness.Released) bool { return r.Name == e.release }) {
 			t.Errorf("%s: release %s is not tested: remove the exception", e.test, e.release)
 		}
 		if usual()[e.group] == nil || e.symptom == "" || e.reason == "" {

@@ -60,7 +60,7 @@ func startInstalled(t *testing.T, prefix, version string) *harness.Server {
 func upgradesSDK(t *testing.T, server *harness.Server, source, version string) {
 	useLocalRegistry(t)
 	project := t.TempDir()
-	shell(t, project, `echo {} >package.json; cp "$1" .; npm install "$2" yjs loro-crdt`, testdata(t, "follow.mjs"), packSDK(t, harness.SixthRelease))
+	shell(t, project, `echo {} >package.json; cp "$1" .; npm install "$2" yjs loro-crdt`, testdata(t, "follow.mjs"), packSDK(t, harness.Commit("0.6")))
 	shell(t, project, `node follow.mjs "$1"`, server.URL()+"/v1/stream/before")
 
 	shell(t, project, `npm install "$1"; npm ci`, source)

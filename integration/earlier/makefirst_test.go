@@ -31,7 +31,7 @@ func TestMakeFirst(t *testing.T) {
 	if !*makeFirst {
 		t.Skip("needs -make-first")
 	}
-	server := harness.Start(t, harness.Config{Binary: harness.Release(t, harness.FirstRelease), Args: firstFlags()})
+	server := harness.Start(t, harness.Config{Binary: harness.Release(t, "0.1"), Args: firstFlags()})
 	client := wire.New(server.URL())
 	first, second := writer{t, client, inBucket}, writer{t, client, onDisk}
 	first.fillCore()

@@ -21,7 +21,7 @@ import (
 func TestJobsAreWorkedThroughARollingUpgrade(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
-	c := cluster.Start(t, cluster.Config{Binary: harness.Release(t, harness.FifthRelease), Args: []string{"--groups", "2"}})
+	c := cluster.Start(t, cluster.Config{Binary: harness.Release(t, "0.5"), Args: []string{"--groups", "2"}})
 	q := queue{writer: writer{t, wire.Over(c.Node(1).URL(), repeating{}), "jobs/"}}
 	q.fill(7)
 	upgrade := func(id int) {

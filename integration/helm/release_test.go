@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// firstChart is the commit of release 0.3, the first with a chart.
-	firstChart  = harness.ThirdRelease
+	// firstChart is the first release with a chart.
+	firstChart  = "0.3"
 	statefulSet = "/apis/apps/v1/namespaces/streams/statefulsets/prod-ursula"
 )
 
@@ -47,7 +47,7 @@ func installFirstChart(t *testing.T) *release {
 		token: wire.Field{Name: "Authorization", Value: "Bearer " + c.Token},
 	}
 	archive := filepath.Join(dir, "ursula.tgz")
-	git := exec.Command("git", "-C", harness.Path(t), "archive", "--output", archive, "--prefix", "ursula/", firstChart+":infra/helm/ursula")
+	git := exec.Command("git", "-C", harness.Path(t), "archive", "--output", archive, "--prefix", "ursula/", harness.Commit(firstChart)+":infra/helm/ursula")
 	if output, err := git.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}

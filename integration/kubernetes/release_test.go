@@ -19,7 +19,7 @@ type version struct{ image, commit string }
 
 var (
 	thisRelease = version{image: newImage}
-	lastRelease = version{lastImage, harness.LastRelease}
+	lastRelease = version{lastImage, harness.LastRelease().Commit}
 )
 
 // release is an installation of the chart in a namespace of its own, under load.

@@ -42,7 +42,7 @@ func TestPythonStores(t *testing.T) {
 		return flaky.Pass
 	}))
 	defer lossy.Close()
-	released := filepath.Join(harness.Source(t, harness.NinthRelease), "edge", "python", "src", "ursula")
+	released := filepath.Join(harness.Source(t, "0.9"), "edge", "python", "src", "ursula")
 	env := []string{
 		"URSULA_URL=" + open.URL(),
 		"LOSSY_URL=" + lossy.URL,

@@ -19,8 +19,8 @@ import (
 // last two releases. A narrower one would refuse a user's lock file or program.
 func TestNoVersionRangeNarrows(t *testing.T) {
 	t.Parallel()
-	current, releases := ranges(t, source(t)), harness.Releases()
-	for _, release := range releases[len(releases)-2:] {
+	current := ranges(t, source(t))
+	for _, release := range harness.LastReleases(2) {
 		released := ranges(t, harness.Source(t, release.Commit))
 		for key, now := range current {
 			// A new requirement may be like any that the release has for the same program.

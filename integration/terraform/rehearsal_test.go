@@ -35,8 +35,8 @@ func testRehearsal(t *testing.T, w *workspace, aws *account, state []resource) {
 func TestProductionOverTime(t *testing.T) {
 	testtier.LongOnly(t)
 	t.Parallel()
-	aws, released := newAccount(t), harness.Source(t, harness.EighthRelease)
-	program := harness.Release(t, harness.EighthRelease)
+	aws, released := newAccount(t), harness.Source(t, "0.8")
+	program := harness.Release(t, "0.8")
 	w := prepare(t, "examples/production", aws.url)
 	w.shell(`cp -r "$1/terraform" "$2"`, released, w.top)
 	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\n")

@@ -35,7 +35,7 @@ func TestApplyKeepsSecrets(t *testing.T) {
 	const versions = "module.storage.aws_secretsmanager_secret_version.this"
 	aws := newAccount(t)
 	w := prepare(t, "examples/production", aws.intercept(pruneVersions))
-	w.shell(`git -C "$1" archive "$3" terraform | tar -x -C "$2"`, source(t), w.top, harness.SixthRelease)
+	w.shell(`git -C "$1" archive "$3" terraform | tar -x -C "$2"`, source(t), w.top, harness.Commit("0.6"))
 	w.attachProvider()
 	w.run("init", "-backend=false")
 	w.apply("-target=" + versions)

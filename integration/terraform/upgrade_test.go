@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/integration/lib/harness"
 	"ursula/integration/lib/testtier"
 )
 
@@ -18,7 +19,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	t.Parallel()
 	aws := newAccount(t)
 	w := prepare(t, "examples/production", aws.url)
-	w.shell(`git -C "$1" archive 070537e terraform | tar -x -C "$2"`, source(t), w.top)
+	w.shell(`git -C "$1" archive "$3" terraform | tar -x -C "$2"`, source(t), w.top, harness.Commit("0.2"))
 	write(t, filepath.Join(w.dir, "policy.toml"), "[[public]]\nstreams = ['news/']\n")
 	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\npolicy = \"policy.toml\"\n")
 	w.attachProvider()

@@ -25,7 +25,7 @@ if [[ ${STRESS_ALL:-1} != 1 ]]; then
     exit 2
 fi
 
-last_release() { grep -oE '[0-9a-f]{40}' integration/lib/harness/binary.go | tail -n 1; }
+last_release() { grep -oE '[0-9a-f]{40}' integration/lib/harness/releases.go | tail -n 1; }
 base=${STRESS_BASE:-$(git merge-base HEAD '@{upstream}' 2>/dev/null || last_release)}
 base=$(git rev-parse --short --verify "$base^{commit}")
 

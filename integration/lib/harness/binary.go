@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"ursula/integration/lib/testtier"
 )
 
 const (
@@ -80,74 +78,6 @@ func Root() (string, error) {
 	}
 }
 
-// Commits of the releases that tests build from git history.
-const (
-	// FirstRelease is 0.1. Its data directories are migrated at the first start.
-	FirstRelease = "cdaa77f4fd717879438210dcc0a305fa0c879b5d"
-	// SecondRelease is 0.2, the oldest from which clusters upgrade node by node.
-	SecondRelease = "070537e4e6ed9aa6c678cdae905c64e562827e19"
-	// ThirdRelease is 0.3, the last without identities, folds, awareness and the roots of buckets.
-	ThirdRelease = "fb655188e088bc36d3e8fea1054bfa686005e74f"
-	// FourthRelease is 0.4.
-	FourthRelease = "eebbbd830b251fd33d62a77f3d8b1f9c4cae8936"
-	// FifthRelease is 0.5, the last without the worker extension and compression between servers.
-	FifthRelease = "c029595b0aeaa01501991765c1da61cc425d33fb"
-	// SixthRelease is 0.6, the last whose SDK calls itself 0.1.0, and whose Terraform modules do
-	// not label their secrets.
-	SixthRelease = "bf41286a296c77fd30331a42e426437cbf59da3e"
-	// SeventhRelease is 0.7, the last without large groups, repairs and the Python package.
-	SeventhRelease = "73745766438f0570eb9a4dfbf4764854f66b0f29"
-	// EighthRelease is 0.8, the last that refuses producer headers on a PUT.
-	EighthRelease = "348822c982d13bcabee29dcc710126f8606f1be5"
-	// NinthRelease is 0.9, the first with feature version 8.
-	NinthRelease = "90f6bb6ce8be10c72c25924a6681284c1ec56065"
-	// LastRelease moves with each release. A test that needs a release without some feature names
-	// that release instead.
-	LastRelease = NinthRelease
-)
-
-// Released describes a release.
-type Released struct {
-	Name, Commit   string
-	FeatureVersion uint64
-}
-
-// Releases returns all releases, oldest first.
-func Releases() []Released {
-	return []Released{
-		{"0.1", FirstRelease, 0}, {"0.2", SecondRelease, 1}, {"0.3", ThirdRelease, 2}, {"0.4", FourthRelease, 4}, {"0.5", FifthRelease, 5},
-		{"0.6", SixthRelease, 6}, {"0.7", SeventhRelease, 6}, {"0.8", EighthRelease, 7},
-		{"0.9", NinthRelease, 8},
-	}
-}
-
-// DistinctReleases returns the last release of each feature version, oldest first.
-func DistinctReleases() []Released {
-	var distinct []Released
-	all := Releases()
-	for i, r := range all {
-		if i == len(all)-1 || r.FeatureVersion != all[i+1].FeatureVersion {
-			distinct = append(distinct, r)
-		}
-	}
-	return distinct
-}
-
-// ReleasesFrom returns the releases to test that have at least a feature version, oldest first.
-// Each costs a build, so only a long run has more than one of a feature version.
-func ReleasesFrom(featureVersion uint64) []Released {
-	return slices.DeleteFunc(testtier.Scale(DistinctReleases(), Releases()), func(r Released) bool { return r.FeatureVersion < featureVersion })
-}
-
-// FeatureVersion is the feature version of this build.
-const FeatureVersion = 8
-
-// Outdated returns those of some releases whose feature version is below that of this build. They
-// refuse its data.
-func Outdated(releases []Released) []Released {
-	return slices.DeleteFunc(slices.Clone(releases), func(r Released) bool { return r.FeatureVersion >= FeatureVersion })
-}
-
 // releasesDir caches the programs of releases, relative to the root of the module.
 const releasesDir = "bin/releases"
 
@@ -164,13 +94,17 @@ func Earlier(t testing.TB) string {
 	if path := os.Getenv(EarlierVar); path != "" {
 		return path
 	}
-	return Release(t, LastRelease)
+	return Release(t, LastRelease().Name)
 }
 
-// Release returns the program of a commit. The first call builds it from git history and
-// caches it in bin/releases. The test fails if the commit cannot be built.
-func Release(t testing.TB, commit string) string {
+// Release returns the program of a revision (see Commit). The first call builds it from git history
+// and caches it in bin/releases. The test fails if the revision cannot be built.
+func Release(t testing.TB, revision string) string {
 	t.Helper()
+	commit := Commit(revision)
+	if len(commit) < 7 {
+		t.Fatalf("%q is neither in the table of releases nor a commit", revision)
+	}
 	path := Path(t, releasesDir, "ursula-"+commit[:7])
 	isBuilt := func() bool { _, err := os.Stat(path); return err == nil }
 	if isBuilt() { // the lock is shared with other checkouts, which may be building their own
@@ -203,7 +137,7 @@ func buildCommit(root, commit, path string) error {
 		return err
 	}
 	build := []string{"GOGC=400", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w"}
-	if commit != LastRelease {
+	if commit != LastRelease().Commit {
 		// Without inlining, the compiler takes a third less CPU time. The dependencies keep their
 		// flags, because most are in the build cache. So does the last release, whose packages the
 		// comparison of APIs compiles too.
@@ -215,12 +149,12 @@ func buildCommit(root, commit, path string) error {
 	return os.Rename(built, path)
 }
 
-// Source returns a temporary directory with the files of a commit.
-func Source(t testing.TB, commit string) string {
+// Source returns a temporary directory with the files of a revision (see Commit).
+func Source(t testing.TB, revision string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := extract(Path(t), commit, dir); err != nil {
-		t.Fatalf("extract %.7s: %v", commit, err)
+	if err := extract(Path(t), Commit(revision), dir); err != nil {
+		t.Fatalf("extract %s: %v", revision, err)
 	}
 	return dir
 }
