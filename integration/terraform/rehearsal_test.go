@@ -29,14 +29,15 @@ func testRehearsal(t *testing.T, w *workspace, aws *account, state []resource) {
 	r.load.Finish()
 }
 
-// TestProductionOverTime deploys the modules and programs of release 0.8, the last with a lower
+// TestProductionOverTime deploys the modules and programs of the last release with a lower
 // feature version. Under load, it upgrades both, replaces every machine, and recovers from the loss
 // of two, all by the manual.
 func TestProductionOverTime(t *testing.T) {
 	testtier.LongOnly(t)
 	t.Parallel()
-	aws, released := newAccount(t), harness.Source(t, "0.8")
-	program := harness.Release(t, "0.8")
+	from := harness.LastOutdated().Name
+	aws, released := newAccount(t), harness.Source(t, from)
+	program := harness.Release(t, from)
 	w := prepare(t, "examples/production", aws.url)
 	w.shell(`cp -r "$1/terraform" "$2"`, released, w.top)
 	write(t, filepath.Join(w.dir, "terraform.tfvars"), "domain = \"streams.example.com\"\nedges = true\nlambda = true\n")
@@ -104,6 +105,8 @@ func (r *rehearsal) crash(m *instance) {
 // upgrade applies today's modules and programs. No machine may end, and the tokens stay.
 func (r *rehearsal) upgrade() {
 	program, tokens := os.Getenv(harness.BinaryVar), r.aws.secret("ursula/tokens")
+	const printFormat = `grep -oP '"version": \K\d+' /var/lib/ursula/node.json`
+	formatBefore := r.instances["a"].run(printFormat)
 	r.w.shell(`find "$1/terraform" -name '*.tf' -delete`, r.w.top)
 	r.w.copyModules()
 	r.w.release("0.10.0", program)
@@ -126,8 +129,8 @@ func (r *rehearsal) upgrade() {
 		for _, unit := range []string{"ursula", "ursula-agent"} {
 			m.await(`cmp "/proc/$(<"/run/$1.pid")/exe" "$2"`, unit, program)
 		}
-		// The feature version rises. Release 0.8 writes version 9.
-		m.await(`test "$(grep -oP '"version": \K\d+' /var/lib/ursula/node.json)" -gt 9`)
+		// The format of the data directory rises with the feature version.
+		m.await(`test "$(`+printFormat+`)" -gt "$1"`, formatBefore)
 	}
 	r.awaitHealthy()
 	r.w.settled()
