@@ -1,10 +1,10 @@
 // Orders a page's requests for one chat. The AI SDK lets them overlap, and then mixes their messages and statuses.
 import type { Question } from "../answer/backend.js";
-import type { Message } from "../answer/format.js";
+import type { Fields, Message } from "../answer/format.js";
 import { hasResult } from "../answer/message.js";
 import { pause } from "../answer/within.js";
 import { asError } from "../errors.js";
-import { Scope } from "../wait.js";
+import { abortable, Scope } from "../wait.js";
 import { targetIn } from "./posted.js";
 
 /** What this file uses of the AI SDK's `Chat`. */
@@ -13,26 +13,72 @@ interface Shown {
   readonly messages: unknown;
 }
 
-/** The method is protected in the AI SDK. */
+/** Sends a POST, and returns the chunks of its answer. The signal ends both. */
+type Post<C> = (signal: AbortSignal) => Promise<ReadableStream<C>>;
+
+/** A stop that has been called, but is not in the queue yet. */
+interface WaitingStop {
+  readonly send: () => Promise<unknown>;
+  readonly resolve: (sent: Promise<unknown>) => void;
+}
+
+interface WithStatus {
+  setStatus?: (change: { status: string; error?: Error }) => void;
+}
+
+/** The AI SDK has no public way to set a status, so this calls its protected method, if the chat has that method. */
 export function setStatus(chat: Shown | undefined, status: string, error?: Error): void {
-  (chat as { setStatus?: (change: { status: string; error?: Error }) => void } | undefined)?.setStatus?.({
-    status,
-    error,
-  });
+  (chat as WithStatus | undefined)?.setStatus?.({ status, error });
+}
+
+function isUnfinished(part: Fields): boolean {
+  const isOpenCall = part.toolCallId !== undefined && !hasResult(part);
+  return isOpenCall || part.state === "streaming";
 }
 
 /** Reports whether the request leaves a call or a text unfinished, which the handler then settles. */
-function skips({ messages = [], messageId }: Question): boolean {
+function skipsUnfinishedPart({ messages = [], messageId }: Question): boolean {
   const target = targetIn(messages, messageId);
-  return messages.some(
-    (message) =>
-      message !== target &&
-      (message as Message).parts.some(
-        (part) => part.state === "streaming" || (part.toolCallId !== undefined && !hasResult(part)),
-      ),
-  );
+  const others = messages.filter((message) => message !== target) as Message[];
+  return others.some(({ parts }) => parts.some(isUnfinished));
 }
 
+function isRegenerationOrFollowUp({ trigger, messages }: Question): boolean {
+  return trigger === "regenerate-message" || messages?.at(-1)?.role !== "user";
+}
+
+/**
+ * When a request ends an earlier read, the AI SDK handles that end later, and sets the status `ready` although the new
+ * request is under way. This waits until the AI SDK has done so, and sets `submitted` again.
+ */
+async function restoreSubmitted(chat: Shown | undefined, reading: AbortSignal): Promise<void> {
+  await pause(0);
+  if (!reading.aborted && chat?.status === "ready") setStatus(chat, "submitted");
+}
+
+/** Waits for the POST's response even if `reading` aborts. Only then does `reading` end the answer's chunks. */
+async function postToCompletion<C>(post: Post<C>, reading: AbortSignal): Promise<ReadableStream<C>> {
+  const request = new AbortController();
+  const abortRequest = (): void => {
+    request.abort();
+  };
+  const chunks = await post(request.signal);
+  if (reading.aborted) abortRequest();
+  else reading.addEventListener("abort", abortRequest);
+  return chunks;
+}
+
+/**
+ * The requests of one chat. POSTs and stops pass through a queue, one at a time. A read delivers the chunks of one
+ * answer, and lasts until that answer ends or the next POST is called.
+ *
+ * For example, the user asks B while the answer to A is arriving, and presses Stop at once:
+ *
+ * 1. `send(B)` ends the read of A. The page now lacks the end of that answer, so `gaps` grows, and the follower will
+ *    load the stored answer.
+ * 2. The POST of B enters the queue, and the stop enters behind it.
+ * 3. The stop is sent after the response to B. It therefore stops the answer to B, and not the answer to A.
+ */
 export class Requests {
   /** The chats that are followed, each by the signal that ends the following. */
   readonly chats = new Map<AbortSignal, Shown>();
@@ -45,75 +91,60 @@ export class Requests {
   /** The number of POSTs and stops that have not settled. */
   pending = 0;
   readonly #reads = new Set<Scope>();
-  /** Each adds a stop to the queue. */
-  readonly #stops = new Set<() => void>();
+  readonly #waitingStops = new Set<WaitingStop>();
   /** A read since the last POST has not reached its answer's end. */
-  #cut = false;
+  #hasCutRead = false;
 
   get isUnused(): boolean {
-    return this.chats.size + this.pending + this.#reads.size + this.#stops.size === 0;
+    return this.chats.size + this.pending + this.#reads.size + this.#waitingStops.size === 0;
   }
 
-  /** Waits for a microtask, because `sendMessage({ text })` takes one to reach the transport. */
-  stop(work: () => Promise<unknown>): Promise<unknown> {
+  /**
+   * Adds a stop to the queue, in the order of the application's calls. That can differ from the order in which calls
+   * arrive here, because `sendMessage({ text })` takes a microtask to reach the transport. So a stop waits as long:
+   *
+   * | the application calls | arrives first | the queue gets |
+   * |---|---|---|
+   * | `sendMessage({ text }); stop()` | the stop, which waits | the question, the stop |
+   * | `stop(); sendMessage({ text })` | the stop, whose wait ends first | the stop, the question |
+   * | `stop(); regenerate()` | the stop, whose wait `send` ends | the stop, the regeneration |
+   */
+  stop(send: () => Promise<unknown>): Promise<unknown> {
     return new Promise((resolve) => {
-      const enqueue = (): void => {
-        if (this.#stops.delete(enqueue)) resolve(this.#enqueue(work));
-      };
-      this.#stops.add(enqueue);
-      queueMicrotask(enqueue);
+      const stop = { send, resolve };
+      this.#waitingStops.add(stop);
+      queueMicrotask(() => {
+        this.#enqueueStop(stop);
+      });
     });
-  }
-
-  /** Runs `work` after all earlier POSTs and stops. */
-  #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    this.pending++;
-    const done = this.last.then(work).finally(() => this.pending--);
-    this.last = done.catch(() => undefined);
-    return done;
   }
 
   /**
    * Ends the earlier reads, and posts in turn. An abort ends only the reading: the page shows the question, so it must
    * be stored.
    */
-  send<C>(question: Question, post: (signal: AbortSignal) => Promise<ReadableStream<C>>): Promise<ReadableStream<C>> {
+  send<C>(question: Question, post: Post<C>): Promise<ReadableStream<C>> {
     const chat = [...this.chats.values()].find(({ messages }) => messages === question.messages);
+    // With an empty queue, the page has been told of the failure, and the user has chosen to go on.
     if (this.pending === 0) this.failure = undefined;
-    // A regeneration or a follow-up reaches the transport at once, so a waiting stop was called before it.
-    if (question.trigger === "regenerate-message" || question.messages?.at(-1)?.role !== "user")
-      for (const enqueue of this.#stops) enqueue();
+    // These requests reach the transport at once, so a waiting stop was called before them.
+    if (isRegenerationOrFollowUp(question)) {
+      for (const stop of this.#waitingStops) this.#enqueueStop(stop);
+    }
+
     for (const read of this.#reads) read.abort();
-    const cut = this.#cut;
-    this.#cut = false;
-    if (cut || skips(question)) this.gaps++;
-    return this.read(question.abortSignal, (reading) => {
-      // The end of an earlier request makes the AI SDK `ready`.
-      const resubmitted = cut
-        ? pause(0).then(() => {
-            if (!reading.aborted && chat?.status === "ready") setStatus(chat, "submitted");
-          })
-        : undefined;
+    const followsCutRead = this.#hasCutRead;
+    this.#hasCutRead = false;
+    if (followsCutRead || skipsUnfinishedPart(question)) this.gaps++;
+
+    const open: Post<C> = (reading) => {
+      const statusRestored = followsCutRead ? restoreSubmitted(chat, reading) : undefined;
       return this.#enqueue(async () => {
-        await resubmitted;
-        const scope = new Scope();
-        try {
-          if (this.failure) throw this.failure; // this request builds on one that has failed
-          const stream = await post(scope.signal);
-          if (reading.aborted) scope.abort();
-          else
-            reading.addEventListener("abort", () => {
-              scope.abort();
-            });
-          return stream;
-        } catch (error) {
-          this.failure = asError(error);
-          // The AI SDK awaits no request.
-          if (reading.aborted && this.#reads.size === 0) setStatus(chat, "error", this.failure);
-          throw error;
-        }
+        await statusRestored;
+        return this.#post(post, chat, reading);
       });
-    }) as Promise<ReadableStream<C>>;
+    };
+    return this.read(question.abortSignal, open) as Promise<ReadableStream<C>>;
   }
 
   /**
@@ -124,46 +155,84 @@ export class Requests {
     open: (signal: AbortSignal) => Promise<ReadableStream<C> | null>,
   ): Promise<ReadableStream<C> | null> {
     parent?.throwIfAborted();
-    const scope = new Scope(parent);
-    const { signal } = scope;
-    const onAbort = (react: () => void): void => {
-      signal.addEventListener("abort", react);
-    };
-    const fail = (error: unknown): never => {
-      scope.abort();
+    const read = this.#beginRead(parent);
+    try {
+      const chunks = await abortable(open(read.signal), read.signal);
+      if (chunks) return this.#relay(chunks.getReader(), read);
+      read.abort();
+      return null;
+    } catch (error) {
+      read.abort();
       throw error;
-    };
-    this.#reads.add(scope);
-    onAbort(() => {
-      if (this.#reads.delete(scope)) this.#cut = true;
+    }
+  }
+
+  #enqueueStop(stop: WaitingStop): void {
+    if (!this.#waitingStops.has(stop)) return;
+    this.#waitingStops.delete(stop);
+    stop.resolve(this.#enqueue(stop.send));
+  }
+
+  /** Runs `work` after all earlier POSTs and stops. */
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    this.pending++;
+    const done = this.last.then(work).finally(() => {
+      this.pending--;
     });
-    const reader = (
-      await new Promise<ReadableStream<C> | null>((resolve, reject) => {
-        onAbort(() => {
-          reject(signal.reason as Error);
-        });
-        open(signal).then(resolve, reject);
-      }).catch(fail)
-    )?.getReader();
-    if (!reader) return (scope.abort(), null);
-    return new ReadableStream<C>(
-      {
-        pull: async (controller) => {
-          const next = await reader.read().catch(fail);
-          signal.throwIfAborted();
-          if (next.done) {
-            this.#reads.delete(scope);
-            scope.abort();
-            controller.close();
-          } else {
-            controller.enqueue(next.value);
-          }
-        },
-        cancel: () => {
-          scope.abort();
-        },
-      },
-      { highWaterMark: 0 },
-    );
+    this.last = done.catch(() => undefined);
+    return done;
+  }
+
+  /** Sends a POST whose turn has come. If the POST before it has failed, this one builds on that, and fails too. */
+  async #post<C>(post: Post<C>, chat: Shown | undefined, reading: AbortSignal): Promise<ReadableStream<C>> {
+    try {
+      if (this.failure) throw this.failure;
+      return await postToCompletion(post, reading);
+    } catch (error) {
+      this.failure = asError(error);
+      // After `chat.stop()`, the AI SDK awaits neither this request nor a later one, and would show no error.
+      const isAwaited = !reading.aborted || this.#reads.size > 0;
+      if (!isAwaited) setStatus(chat, "error", this.failure);
+      throw error;
+    }
+  }
+
+  /** Registers a read. It counts as cut if it is aborted before `#completeRead`. */
+  #beginRead(parent: AbortSignal | undefined): Scope {
+    const read = new Scope(parent);
+    this.#reads.add(read);
+    read.signal.addEventListener("abort", () => {
+      if (this.#reads.has(read)) this.#hasCutRead = true;
+      this.#reads.delete(read);
+    });
+    return read;
+  }
+
+  #completeRead(read: Scope): void {
+    this.#reads.delete(read);
+    read.abort(); // releases the parent signal
+  }
+
+  /** Passes on chunks as the AI SDK asks for them, and ends the read with the last one. */
+  #relay<C>(source: ReadableStreamDefaultReader<C>, read: Scope): ReadableStream<C> {
+    const pull = async (controller: ReadableStreamDefaultController<C>): Promise<void> => {
+      try {
+        const next = await source.read();
+        read.signal.throwIfAborted();
+        if (next.done) {
+          this.#completeRead(read);
+          controller.close();
+        } else {
+          controller.enqueue(next.value);
+        }
+      } catch (error) {
+        read.abort();
+        throw error;
+      }
+    };
+    const cancel = (): void => {
+      read.abort();
+    };
+    return new ReadableStream<C>({ pull, cancel }, { highWaterMark: 0 });
   }
 }
