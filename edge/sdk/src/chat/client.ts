@@ -2,13 +2,12 @@
 import type { BackendOptions, Question } from "../answer/backend.js";
 import type { Chunk, Message } from "../answer/format.js";
 import type { ResumeOptions } from "../answer/reader.js";
-import { chatTransport, type Transport } from "../answer/transport.js";
+import type { Transport } from "../answer/transport.js";
 import type { Cancel } from "../connection.js";
-import { asError } from "../errors.js";
-import { Outage } from "../outage.js";
-import { type FollowChatOptions, type FollowedChat, Follower } from "./follower.js";
+import { Channel } from "./channel.js";
+import type { FollowedChat } from "./follower.js";
+import { type FollowChatOptions, Following } from "./following.js";
 import type { History } from "./log.js";
-import { targetIn } from "./posted.js";
 import { Routes } from "./routes.js";
 
 export type { FollowChatOptions, FollowedChat };
@@ -22,14 +21,18 @@ export type ChatClientOptions = Pick<BackendOptions, "api" | "headers" | "body" 
  *
  * The client sends a chat's POSTs and stops in the order of the calls. A `stop` may miss a question whose files are
  * still being read, and may stop a question with `parts` that is sent after it in the same tick. If a POST fails, the
- * POSTs that wait for it are not sent, and fail with the same error. A new request ends the client's earlier reads of
- * that chat, as `chat.stop()` does. Neither withdraws a POST.
+ * POSTs that wait for it are not sent, and fail with the same error. A new request ends the earlier reads of its
+ * `Chat`, as `chat.stop()` does. Neither withdraws a POST.
  */
 export interface ChatClient<C extends Chunk = never> extends Transport<Question, C> {
   /**
    * Loads the stored messages into a chat, resumes an answer in progress, and does so again after another tab has
    * changed the chat. Temporary failures are retried. Returns a function that stops following, and ends the chat's
    * reading.
+   *
+   * Calls for the same `Chat` share their loads, and a later call's `onLoad` first gets the latest load. The reading
+   * ends when the last caller has left, unless the `Chat` is followed again or makes a request in the same tick.
+   * React's strict mode therefore cancels nothing.
    *
    * A load replaces the chat's messages, which removes a question that was refused. If a request comes after a failed
    * POST or an unfinished read, or skips a pending tool call, the earlier messages are loaded again once the chat is
@@ -44,52 +47,36 @@ export interface ChatClient<C extends Chunk = never> extends Transport<Question,
   delete: (chatId: string) => Promise<void>;
 }
 
-/** The backend has the history, so it needs only the IDs of the other messages. */
-function slimmed(question: Question): Question {
-  const target = targetIn(question.messages ?? [], question.messageId);
-  return {
-    ...question,
-    messages: question.messages?.map((message) =>
-      message === target ? message : { id: (message as Message).id, role: message.role, parts: [] },
-    ),
-  };
-}
-
 /**
  * Returns the page's transport for a backend that uses `chatHandler`. It is a `chatTransport` that uploads only the
  * last message, and has methods for the handler's other routes.
  */
 export function chatClient<C extends Chunk = never>(options: ChatClientOptions = {}): ChatClient<C> {
   const routes = new Routes(options);
-  const transport = chatTransport<C>({
-    ...options,
-    fetch: routes.fetch,
-    prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }),
-  });
+  const sharedChannel = new Channel(routes, options);
+  const followings = new WeakMap<object, unknown>();
+
+  function followingOf<M extends { id: string }>(chat: FollowedChat<M>): Following<M> {
+    if (!followings.has(chat)) {
+      const channel = new Channel(routes, options, chat);
+      followings.set(chat, new Following({ routes, channel, sharedChannel }, chat, options));
+    }
+    return followings.get(chat) as Following<M>;
+  }
+
   return {
-    ...transport,
+    resumeStreamIsReplay: true,
     sendMessages(question) {
-      const slim = slimmed(question);
-      return routes
-        .requestsOf(question.chatId)
-        .send(question, (abortSignal) => transport.sendMessages({ ...slim, abortSignal }));
+      const sender = routes.requestsOf(question.chatId).senderOf(question) as FollowedChat<Message> | undefined;
+      const channel = sender ? followingOf(sender).connection.channel : sharedChannel;
+      return channel.send(question) as Promise<ReadableStream<C>>;
     },
-    reconnectToStream: (request) =>
-      routes
-        .requestsOf(request.chatId)
-        .read(request.abortSignal, (abortSignal) => transport.reconnectToStream({ ...request, abortSignal })),
-    follow(chat, { onLoad, onError = console.error } = {}) {
-      const end = new AbortController();
-      new Follower(routes, chat, { onLoad }, end.signal)
-        .run(new Outage(`the chat ${chat.id}`, options.backoff?.onFailedAttempt))
-        .catch((error: unknown) => {
-          if (!end.signal.aborted) onError(asError(error));
-        });
-      return () => {
-        end.abort();
-        void chat.stop();
-      };
+    reconnectToStream(request) {
+      const { metadata } = request as Question;
+      const channel = metadata instanceof Channel ? metadata : sharedChannel;
+      return channel.resume(request) as Promise<ReadableStream<C> | null>;
     },
+    follow: (chat, callbacks = {}) => followingOf(chat).join(callbacks),
     history: (chatId, { signal } = {}) => routes.history(chatId, signal),
     async stop(chatId) {
       await routes.requestsOf(chatId).stop(() => routes.ask("POST", chatId, "stop"));

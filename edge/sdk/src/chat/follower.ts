@@ -6,6 +6,7 @@ import { answerHeader } from "../answer/request.js";
 import { pause } from "../answer/within.js";
 import { hasStatus } from "../errors.js";
 import type { Outage } from "../outage.js";
+import type { Channel } from "./channel.js";
 import type { Entry, History } from "./log.js";
 import { type Requests, setStatus } from "./requests.js";
 import type { Routes } from "./routes.js";
@@ -20,20 +21,18 @@ export interface FollowedChat<M> {
   readonly id: string;
   readonly status: string;
   messages: M[];
-  resumeStream: (options: { headers: Record<string, string> }) => Promise<void>;
+  resumeStream: (options: { headers: Record<string, string>; metadata?: unknown }) => Promise<void>;
   clearError: () => void;
   stop: () => Promise<void>;
 }
 
-/** The options of `ChatClient.follow`. */
-export interface FollowChatOptions<M> {
-  /** Is called each time the stored messages have been loaded into the chat. */
-  onLoad?: (history: History<M>) => void;
-  /**
-   * Gets the refusal that ends the following, such as one with the `status` 401, or 410 after a deletion. The default
-   * is `console.error`.
-   */
-  onError?: (error: Error) => void;
+/** What a follower uses of its client. */
+export interface Connection {
+  readonly routes: Routes;
+  /** The channel of the followed `Chat`. */
+  readonly channel: Channel;
+  /** Has the requests whose `Chat` is unknown, which may be the followed one. */
+  readonly sharedChannel: Channel;
 }
 
 /** Keeps one chat of a page current. It changes the chat only while that has no request. */
@@ -45,14 +44,12 @@ export class Follower<M extends { id: string }> {
   readonly #requests: Requests;
 
   constructor(
-    private readonly routes: Routes,
+    private readonly connection: Connection,
     private readonly chat: FollowedChat<M>,
-    private readonly options: FollowChatOptions<M>,
+    private readonly onLoad: (history: History<M>) => void,
     private readonly signal: AbortSignal,
   ) {
-    this.#requests = routes.requestsOf(chat.id);
-    this.#requests.chats.set(signal, chat);
-    signal.addEventListener("abort", () => this.#requests.chats.delete(signal));
+    this.#requests = connection.routes.requestsOf(chat.id);
   }
 
   async run(outage: Outage): Promise<never> {
@@ -72,7 +69,7 @@ export class Follower<M extends { id: string }> {
   /** Passes the history to `show`, unless it may lack what the page has done meanwhile. */
   async #withHistory(show: (history: History<M>) => unknown): Promise<void> {
     const { last, gaps } = this.#requests;
-    const history = await this.routes.history<M>(this.chat.id, this.signal);
+    const history = await this.connection.routes.history<M>(this.chat.id, this.signal);
     this.signal.throwIfAborted();
     if (this.#isBusy() || this.#requests.last !== last) return;
     this.#gaps = gaps;
@@ -96,7 +93,7 @@ export class Follower<M extends { id: string }> {
         chat.messages = history.messages.map((stored) =>
           stored === last ? (chat.messages.findLast(({ id }) => id === stored.id) ?? stored) : stored,
         );
-        this.options.onLoad?.(history);
+        this.onLoad(history);
       });
       await this.#idle();
     }
@@ -104,33 +101,46 @@ export class Follower<M extends { id: string }> {
 
   async #show(history: History<M>): Promise<void> {
     const { chat } = this;
-    [chat.messages, this.#offset] = [history.messages, history.offset];
+    chat.messages = history.messages;
+    this.#offset = history.offset;
     chat.clearError();
+    const resumed = history.resume === undefined ? undefined : this.#resume(history.resume);
+    this.onLoad(history);
+    await resumed;
+  }
+
+  #resume(answer: string): Promise<void> {
     // The AI SDK stays `ready` until a replay begins, and would put the message after a question that is sent
     // meanwhile.
-    if (history.resume !== undefined) setStatus(chat, "submitted");
-    const resumed =
-      history.resume === undefined ? undefined : chat.resumeStream({ headers: { [answerHeader]: history.resume } });
-    this.options.onLoad?.(history);
-    await resumed;
+    setStatus(this.chat, "submitted");
+    // The AI SDK passes `metadata` to the transport, which learns from it which `Chat` resumes.
+    return this.chat.resumeStream({ headers: { [answerHeader]: answer }, metadata: this.connection.channel });
+  }
+
+  /** Reports whether the chat lacks an entry's answer or question. */
+  #isNew({ answer, question }: Entry): boolean {
+    const { channel, sharedChannel } = this.connection;
+    if (!channel.hasSeen(answer) && !sharedChannel.hasSeen(answer)) return true;
+    return question !== undefined && !this.chat.messages.some(({ id }) => id === question.id);
   }
 
   /** Returns when the log has an entry that the chat lacks, or is closed, or when its URL has expired. */
   async #watch(offset: string): Promise<void> {
-    const { chat, routes, signal } = this;
+    const { chat, signal } = this;
+    const { routes } = this.connection;
     const url = (await routes.ask("POST", chat.id, "follow", signal)).headers.get("Location") ?? "";
-    const isNew = ({ answer, question }: Entry): boolean =>
-      !routes.seen.has(answer) || (question !== undefined && !chat.messages.some(({ id }) => id === question.id));
     let reader: ReadableStreamDefaultReader<Stored> | undefined;
     try {
       // The transport's reader, because a `Stream` would more than double the page's bundle.
       reader = (
         await download(url, { path: new URL(url).pathname, offset, upToDate: false, closed: false }, signal)
       ).getReader();
-      for (let next; !(next = await reader.read()).done;) {
+      for (;;) {
+        const next = await reader.read();
+        if (next.done) break;
         await this.#idle(); // the entry of a POST may reach the page before its response
         if (next.value.position) this.#offset = next.value.position.offset;
-        else if (isNew(next.value as unknown as Entry)) break;
+        else if (this.#isNew(next.value as unknown as Entry)) break;
         else await this.#repair();
       }
     } catch (error) {

@@ -8,7 +8,7 @@ import { abortable, Scope } from "../wait.js";
 import { targetIn } from "./posted.js";
 
 /** What this file uses of the AI SDK's `Chat`. */
-interface Shown {
+export interface Shown {
   readonly status: string;
   readonly messages: unknown;
 }
@@ -80,8 +80,8 @@ async function postToCompletion<C>(post: Post<C>, reading: AbortSignal): Promise
  * 3. The stop is sent after the response to B. It therefore stops the answer to B, and not the answer to A.
  */
 export class Requests {
-  /** The chats that are followed, each by the signal that ends the following. */
-  readonly chats = new Map<AbortSignal, Shown>();
+  /** The `Chat` objects with this ID that are followed. */
+  readonly chats = new Set<Shown>();
   /** Counts the requests after which the page's earlier messages may differ from the stored ones. */
   gaps = 0;
   /** Why the latest POST has failed. */
@@ -90,13 +90,28 @@ export class Requests {
   last: Promise<unknown> = Promise.resolve();
   /** The number of POSTs and stops that have not settled. */
   pending = 0;
-  readonly #reads = new Set<Scope>();
+  /** The open reads, each with its `Chat` if that is known. */
+  readonly #reads = new Map<Scope, Shown | undefined>();
   readonly #waitingStops = new Set<WaitingStop>();
   /** A read since the last POST has not reached its answer's end. */
   #hasCutRead = false;
 
   get isUnused(): boolean {
     return this.chats.size + this.pending + this.#reads.size + this.#waitingStops.size === 0;
+  }
+
+  /** Returns the followed `Chat` that makes a request. The AI SDK passes its own array of messages. */
+  senderOf(question: Question): Shown | undefined {
+    return [...this.chats].find(({ messages }) => messages === question.messages);
+  }
+
+  /** Returns the open reads, except those that are known to belong to another `Chat`. */
+  readsOf(chat: Shown | undefined): Scope[] {
+    const reads: Scope[] = [];
+    for (const [read, owner] of this.#reads) {
+      if (chat === undefined || owner === undefined || owner === chat) reads.push(read);
+    }
+    return reads;
   }
 
   /**
@@ -124,7 +139,7 @@ export class Requests {
    * be stored.
    */
   send<C>(question: Question, post: Post<C>): Promise<ReadableStream<C>> {
-    const chat = [...this.chats.values()].find(({ messages }) => messages === question.messages);
+    const chat = this.senderOf(question);
     // With an empty queue, the page has been told of the failure, and the user has chosen to go on.
     if (this.pending === 0) this.failure = undefined;
     // These requests reach the transport at once, so a waiting stop was called before them.
@@ -132,7 +147,7 @@ export class Requests {
       for (const stop of this.#waitingStops) this.#enqueueStop(stop);
     }
 
-    for (const read of this.#reads) read.abort();
+    for (const read of this.readsOf(chat)) read.abort();
     const followsCutRead = this.#hasCutRead;
     this.#hasCutRead = false;
     if (followsCutRead || skipsUnfinishedPart(question)) this.gaps++;
@@ -144,18 +159,19 @@ export class Requests {
         return this.#post(post, chat, reading);
       });
     };
-    return this.read(question.abortSignal, open) as Promise<ReadableStream<C>>;
+    return this.read(chat, question.abortSignal, open) as Promise<ReadableStream<C>>;
   }
 
   /**
    * Returns the chunks of `open`. They end with an `AbortError` at the next `send`, which the AI SDK does not report.
    */
   async read<C>(
+    chat: Shown | undefined,
     parent: AbortSignal | undefined,
     open: (signal: AbortSignal) => Promise<ReadableStream<C> | null>,
   ): Promise<ReadableStream<C> | null> {
     parent?.throwIfAborted();
-    const read = this.#beginRead(parent);
+    const read = this.#beginRead(chat, parent);
     try {
       const chunks = await abortable(open(read.signal), read.signal);
       if (chunks) return this.#relay(chunks.getReader(), read);
@@ -191,16 +207,16 @@ export class Requests {
     } catch (error) {
       this.failure = asError(error);
       // After `chat.stop()`, the AI SDK awaits neither this request nor a later one, and would show no error.
-      const isAwaited = !reading.aborted || this.#reads.size > 0;
+      const isAwaited = !reading.aborted || this.readsOf(chat).length > 0;
       if (!isAwaited) setStatus(chat, "error", this.failure);
       throw error;
     }
   }
 
   /** Registers a read. It counts as cut if it is aborted before `#completeRead`. */
-  #beginRead(parent: AbortSignal | undefined): Scope {
+  #beginRead(chat: Shown | undefined, parent: AbortSignal | undefined): Scope {
     const read = new Scope(parent);
-    this.#reads.add(read);
+    this.#reads.set(read, chat);
     read.signal.addEventListener("abort", () => {
       if (this.#reads.has(read)) this.#hasCutRead = true;
       this.#reads.delete(read);

@@ -1,18 +1,12 @@
 // A page's requests to the routes of `chatHandler`.
 import { type BackendOptions, combine, resolve } from "../answer/backend.js";
 import { BackendError } from "../answer/refusal.js";
-import { answerHeader } from "../answer/request.js";
 import { json } from "../media.js";
 import type { History } from "./log.js";
 import { Requests } from "./requests.js";
 
-/** How many of the page's own answers a client remembers. Forgetting one costs a load. */
-const maxSeen = 1000;
-
 /** The handler's routes. */
 export class Routes {
-  /** The answers that this page has started or read. */
-  readonly seen = new Set<string>();
   readonly #requests = new Map<string, Requests>();
 
   constructor(private readonly options: Pick<BackendOptions, "api" | "headers" | "credentials" | "fetch">) {}
@@ -28,15 +22,6 @@ export class Routes {
   url(chatId: string, action: string): string {
     return (this.options.api ?? "/api/chat").replace(/\/?(?=[?#]|$)/, () => `/${encodeURIComponent(chatId)}/${action}`);
   }
-
-  /** Is the transport's `fetch`. A POST that fails may have started an answer, which the page has not seen. */
-  readonly fetch: typeof fetch = async (url, init) => {
-    const answer = new Headers(init?.headers).get(answerHeader);
-    const sent = (this.options.fetch ?? fetch)(url, init);
-    if (answer !== null && (await sent).status === 200) this.seen.add(answer);
-    for (const oldest of [...this.seen].slice(0, -maxSeen)) this.seen.delete(oldest);
-    return sent;
-  };
 
   async ask(method: string, chatId: string, action: string, signal?: AbortSignal): Promise<Response> {
     const [own, credentials] = await Promise.all([resolve(this.options.headers), resolve(this.options.credentials)]);
