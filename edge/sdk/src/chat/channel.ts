@@ -1,12 +1,12 @@
 // The transport of one `Chat`, and what that `Chat` has received through it.
 import type { BackendOptions, Question } from "../answer/backend.js";
-import type { Chunk } from "../answer/format.js";
+import type { Chunk, Message } from "../answer/format.js";
 import type { ResumeOptions } from "../answer/reader.js";
 import { answerHeader, type ChatRequest } from "../answer/request.js";
 import { chatTransport, type Transport } from "../answer/transport.js";
 import type { Shown } from "./requests.js";
 import type { Routes } from "./routes.js";
-import { slimmed } from "./upload.js";
+import { followUpOf, slimmed, StoredOutputs } from "./upload.js";
 
 /** How many answers a channel remembers. Forgetting one costs a load. */
 const maxSeen = 1000;
@@ -18,6 +18,7 @@ const maxSeen = 1000;
 export class Channel {
   /** The answers that were started or read. */
   readonly #seen = new Set<string>();
+  readonly #outputs = new StoredOutputs();
   readonly #transport: Transport<Question, Chunk>;
 
   constructor(
@@ -26,6 +27,10 @@ export class Channel {
     readonly chat?: Shown,
   ) {
     this.#transport = chatTransport<Chunk>({
+      // The transport compares the whole message with the stored one, so a follow-up is reduced only in the body.
+      prepareSendMessagesRequest: ({ body, id, messages, trigger, messageId }) => ({
+        body: { ...body, id, messages: this.#uploaded(id, messages as Message[]), trigger, messageId },
+      }),
       ...options,
       fetch: (url, init) => this.#fetch(url, init),
       prepareReconnectToStreamRequest: ({ id }) => ({ api: routes.url(id, "stream") }),
@@ -36,17 +41,47 @@ export class Channel {
     return this.#seen.has(answer);
   }
 
+  /** Takes note that a load has replaced the messages of the `Chat`. */
+  loaded(): void {
+    this.#outputs.clear();
+  }
+
   send(question: Question): Promise<ReadableStream<Chunk>> {
     const requests = this.routes.requestsOf(question.chatId);
     const slim = slimmed(question);
-    return requests.send(question, (abortSignal) => this.#transport.sendMessages({ ...slim, abortSignal }));
+    return requests.send(question, async (abortSignal) => {
+      const chunks = await this.#transport.sendMessages({ ...slim, abortSignal });
+      return this.#noteOutputs(question.chatId, chunks);
+    });
   }
 
   resume(request: ChatRequest): Promise<ReadableStream<Chunk> | null> {
     const requests = this.routes.requestsOf(request.chatId);
-    return requests.read(this.chat, request.abortSignal, (abortSignal) =>
-      this.#transport.reconnectToStream({ ...request, abortSignal }),
+    return requests.read(this.chat, request.abortSignal, async (abortSignal) => {
+      const chunks = await this.#transport.reconnectToStream({ ...request, abortSignal });
+      return chunks && this.#noteOutputs(request.chatId, chunks);
+    });
+  }
+
+  #uploaded(chatId: string, messages: Message[]): Message[] {
+    return messages.map((message) =>
+      message.role === "assistant" ? followUpOf(message, chatId, this.#outputs) : message,
     );
+  }
+
+  #noteOutputs(chatId: string, chunks: ReadableStream<Chunk>): ReadableStream<Chunk> {
+    const source = chunks.getReader();
+    const pull = async (controller: ReadableStreamDefaultController<Chunk>): Promise<void> => {
+      const next = await source.read();
+      if (next.done) {
+        controller.close();
+        return;
+      }
+      this.#outputs.note(chatId, next.value);
+      controller.enqueue(next.value);
+    };
+    // The transport merges the chunks that wait for the page, so nothing may read ahead.
+    return new ReadableStream({ pull, cancel: (reason) => source.cancel(reason) }, { highWaterMark: 0 });
   }
 
   /** A POST that fails may have started an answer, which the page has not seen. */

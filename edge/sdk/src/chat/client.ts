@@ -49,7 +49,7 @@ export interface ChatClient<C extends Chunk = never> extends Transport<Question,
 
 /**
  * Returns the page's transport for a backend that uses `chatHandler`. It is a `chatTransport` that uploads only the
- * last message, and has methods for the handler's other routes.
+ * question, or the approvals and results of a follow-up, and has methods for the handler's other routes.
  */
 export function chatClient<C extends Chunk = never>(options: ChatClientOptions = {}): ChatClient<C> {
   const routes = new Routes(options);

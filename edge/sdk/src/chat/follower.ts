@@ -103,6 +103,7 @@ export class Follower<M extends { id: string }> {
     const { chat } = this;
     chat.messages = history.messages;
     this.#offset = history.offset;
+    this.connection.channel.loaded();
     chat.clearError();
     const resumed = history.resume === undefined ? undefined : this.#resume(history.resume);
     this.onLoad(history);
