@@ -4,6 +4,7 @@ import type { Chunk, Message } from "../answer/format.js";
 import type { ResumeOptions } from "../answer/reader.js";
 import { answerHeader, type ChatRequest } from "../answer/request.js";
 import { chatTransport, type Transport } from "../answer/transport.js";
+import { Edits } from "./edits.js";
 import type { Shown } from "./requests.js";
 import type { Routes } from "./routes.js";
 import { followUpOf, slimmed, StoredOutputs } from "./upload.js";
@@ -19,13 +20,16 @@ export class Channel {
   /** The answers that were started or read. */
   readonly #seen = new Set<string>();
   readonly #outputs = new StoredOutputs();
+  readonly #edits: Edits | undefined;
   readonly #transport: Transport<Question, Chunk>;
 
   constructor(
     private readonly routes: Routes,
-    private readonly options: BackendOptions & ResumeOptions,
+    private readonly options: BackendOptions & ResumeOptions & { cutIsEdit?: boolean },
     readonly chat?: Shown,
   ) {
+    this.#edits = options.cutIsEdit && chat ? new Edits() : undefined;
+    this.#edits?.remember(chat?.messages as Message[]);
     this.#transport = chatTransport<Chunk>({
       // The transport compares the whole message with the stored one, so a follow-up is reduced only in the body.
       prepareSendMessagesRequest: ({ body, id, messages, trigger, messageId }) => ({
@@ -41,14 +45,27 @@ export class Channel {
     return this.#seen.has(answer);
   }
 
-  /** Takes note that a load has replaced the messages of the `Chat`. */
+  /** Returns the ID under which a message of the `Chat` is stored. */
+  storedId(id: string): string {
+    return this.#edits?.storedId(id) ?? id;
+  }
+
+  /** Takes note that a load has replaced all messages of the `Chat`. */
   loaded(): void {
     this.#outputs.clear();
+    this.repaired();
+  }
+
+  /** Takes note that a load has replaced the messages before the last answer. */
+  repaired(): void {
+    this.#edits?.remember(this.chat?.messages as Message[]);
   }
 
   send(question: Question): Promise<ReadableStream<Chunk>> {
     const requests = this.routes.requestsOf(question.chatId);
-    const slim = slimmed(question);
+    const { request, isRenamed } = this.#edits?.translate(question) ?? { request: question, isRenamed: false };
+    if (isRenamed) requests.gaps++; // the follower then gives the page the stored ID
+    const slim = slimmed(request);
     return requests.send(question, async (abortSignal) => {
       const chunks = await this.#transport.sendMessages({ ...slim, abortSignal });
       return this.#noteOutputs(question.chatId, chunks);

@@ -14,7 +14,16 @@ export type { FollowChatOptions, FollowedChat };
 
 /** The options of `chatClient`. */
 export type ChatClientOptions = Pick<BackendOptions, "api" | "headers" | "body" | "credentials" | "fetch"> &
-  ResumeOptions;
+  ResumeOptions & {
+    /**
+     * If the page removes the last messages of a followed `Chat` and then asks, the question replaces the removed turns
+     * in the stored chat. assistant-ui edits in that way. The question is stored under the ID of the first removed
+     * question, and gets that ID in the page once its answer has ended.
+     *
+     * By default, and in a `Chat` that is not followed, a question with a new ID is added at the end.
+     */
+    cutIsEdit?: boolean;
+  };
 
 /**
  * A transport for the AI SDK's `Chat` that can also load, follow, stop and delete chats.
@@ -52,6 +61,8 @@ export interface ChatClient<C extends Chunk = never> extends Transport<Question,
  * question, or the approvals and results of a follow-up, and has methods for the handler's other routes.
  */
 export function chatClient<C extends Chunk = never>(options: ChatClientOptions = {}): ChatClient<C> {
+  if (options.cutIsEdit !== undefined && typeof options.cutIsEdit !== "boolean")
+    throw new TypeError("cutIsEdit must be true or false");
   const routes = new Routes(options);
   const sharedChannel = new Channel(routes, options);
   const followings = new WeakMap<object, unknown>();

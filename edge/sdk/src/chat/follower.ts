@@ -93,6 +93,7 @@ export class Follower<M extends { id: string }> {
         chat.messages = history.messages.map((stored) =>
           stored === last ? (chat.messages.findLast(({ id }) => id === stored.id) ?? stored) : stored,
         );
+        this.connection.channel.repaired();
         this.onLoad(history);
       });
       await this.#idle();
@@ -122,7 +123,7 @@ export class Follower<M extends { id: string }> {
   #isNew({ answer, question }: Entry): boolean {
     const { channel, sharedChannel } = this.connection;
     if (!channel.hasSeen(answer) && !sharedChannel.hasSeen(answer)) return true;
-    return question !== undefined && !this.chat.messages.some(({ id }) => id === question.id);
+    return question !== undefined && !this.chat.messages.some(({ id }) => channel.storedId(id) === question.id);
   }
 
   /** Returns when the log has an entry that the chat lacks, or is closed, or when its URL has expired. */
