@@ -14,6 +14,15 @@ export {
   type FollowedChat,
   type FollowChatOptions,
 } from "./chat/client.js";
+export {
+  type ChatStore,
+  chatStore,
+  type ChatStoreOptions,
+  type ChatUpdate,
+  type ListChatsOptions,
+} from "./chat/collection.js";
 export { type ChatContext, chatHandler, type ChatHandlerOptions, type ChatRun } from "./chat/handler.js";
 export type { History as ChatHistory } from "./chat/log.js";
+export type { ChatPage, ListedChat } from "./chat/paging.js";
+export type { Reindexed } from "./chat/reindex.js";
 export type { ChatAnswer } from "./chat/source.js";

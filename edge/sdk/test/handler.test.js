@@ -270,9 +270,9 @@ test("a full chat, and a log of a later version, are refused", async () => {
   const log = bucket.stream(`${prefix}log`);
   await log.appendAll(Array.from({ length: 2000 }, (_, n) => ({ v: 1, answer: `a${n}`, question: question("q") })), { create: true });
   assert.match(await (await ask("b", [question("more")])).text(), /full/);
-  await log.append({ v: 2 });
+  await log.append({ v: 3 });
   assert.equal((await ask("b", [question("more")])).status, 500);
-  assert.match(errors[0].message, /version 2/);
+  assert.match(errors[0].message, /version 3/);
   assert.deepEqual([prompts, await namesIn(prefix)], [[], ["log"]]);
 });
 

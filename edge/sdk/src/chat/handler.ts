@@ -3,18 +3,17 @@ import { closeIfStale } from "../answer/abandoned.js";
 import type { Message } from "../answer/format.js";
 import { answerHeader } from "../answer/request.js";
 import { type Generate, writeAnswer } from "../answer/writer.js";
-import { Bucket } from "../bucket.js";
-import { encodeText } from "../bytes.js";
 import type { ConnectionOptions } from "../connection.js";
 import { hasCode } from "../errors.js";
-import { signUrl } from "../sign.js";
-import { builtIn } from "../urls.js";
-import { checkSite, originsOf, readBody, withHeaders } from "./http.js";
-import { isAnswerId, prefixOf } from "./names.js";
+import type { Sign } from "./files.js";
+import { checkSite, ConsumedBodyError, originsOf, readBody, withHeaders } from "./http.js";
+import { isAnswerId, userPrefixOf } from "./names.js";
 import { parsePosted, type Tools } from "./posted.js";
 import { Refusal } from "./refusal.js";
 import { type ChatAnswer, openSource } from "./source.js";
-import { StoredChat } from "./store.js";
+import { startAnswer } from "./start.js";
+import { ChatStorage } from "./storage.js";
+import type { StoredChat } from "./store.js";
 
 /** The options of `streamText` that the handler supplies. Convert `messages`, and pass on the others. */
 export interface ChatRun<M, T = never> {
@@ -63,11 +62,24 @@ export interface ChatHandlerOptions<M = never, T extends Tools = Tools> extends 
   answer: (run: ChatRun<M, T>, context: ChatContext) => ChatAnswer | PromiseLike<ChatAnswer>;
   /** The chat's tools, which are passed on to `answer`. The page may supply the results of tools without `execute`. */
   tools?: T;
+  /**
+   * Keeps a list of each user's chats, which `chatStore` reads. If chats were stored without this option, call
+   * `ChatStore.reindex` once to add them.
+   */
+  list?: boolean;
+  /**
+   * Stores attachments beside the chat's log, and deletes them with the chat. Pages get signed URLs. The value says
+   * what the model gets: `"bytes"` for `data:` URLs, or `"urls"` for signed URLs, which its provider must be able to
+   * reach. With this option, the files of a new question must have `data:` URLs.
+   *
+   * Release 0.9 cannot read a chat that has such a file, so upgrade all backends before you set the option.
+   */
+  files?: "bytes" | "urls";
   /** The origins of pages, if they differ from the backend's. */
   origin?: string | readonly string[];
   /**
-   * Receives the work that continues after a response. A serverless platform needs it, for example `after` from
-   * `next/server`.
+   * Receives the work that continues after a response, such as writing the answer. Pass, for example, `after` from
+   * `next/server`. Without it, a serverless platform ends the answer with the response, and a shutdown does not wait.
    */
   waitUntil?: (work: Promise<void>) => void;
   /**
@@ -91,6 +103,10 @@ const expectedCodes = ["stream-closed", "record-mismatch", "stream-not-found", "
 /** How long a request retries Ursula. The writer of an answer has no such limit. */
 const requestMs = 60_000;
 
+/** The limits of a POST's body, without and with the option `files`. */
+const maxBodyBytes = 8 * 1024 * 1024;
+const maxBodyBytesWithFiles = 32 * 1024 * 1024;
+
 const noContent = (): Response => new Response(null, { status: 204 });
 
 function decoded(segment: string): string | undefined {
@@ -102,28 +118,29 @@ function decoded(segment: string): string | undefined {
 }
 
 class Handler<M, T extends Tools> {
-  readonly #bucket: Bucket;
+  readonly #storage: ChatStorage;
+  readonly #sign: Sign;
   readonly #origins: readonly string[];
-  readonly #publicServer: string;
-  readonly #secret: string;
+  readonly #urlSeconds: number;
+  #hasWarnedOfReference = false;
 
   constructor(private readonly options: ChatHandlerOptions<M, T>) {
-    const { server, publicServer, secret, user, answer, origin, urlSeconds = 600, staleSeconds = 180 } = options;
-    if (!server) throw new TypeError('server must be Ursula\'s URL, such as "http://localhost:4437"');
-    if (typeof secret !== "string" || encodeText(secret.trim()).length < 32)
-      throw new TypeError("secret must be a line of the server's --url-key file, of at least 32 bytes");
+    const { secret, user, answer, list = false, files, origin, urlSeconds = 600, staleSeconds = 180 } = options;
+    this.#storage = new ChatStorage(options);
+    this.#sign = this.#storage.signerWith(secret);
     if (typeof user !== "function" || typeof answer !== "function")
       throw new TypeError("user and answer must be functions");
     if (!(Number.isFinite(urlSeconds) && urlSeconds > 0)) throw new TypeError("urlSeconds must be a positive number");
     if (!(staleSeconds > 2)) throw new TypeError("staleSeconds must be more than 2, the interval of heartbeats");
-    this.#bucket = new Bucket(server, options);
+    if (typeof list !== "boolean") throw new TypeError("list must be true or false");
+    if (![undefined, "bytes", "urls"].includes(files)) throw new TypeError('files must be "bytes" or "urls"');
     this.#origins = originsOf(origin);
-    this.#publicServer = publicServer ?? server;
-    this.#secret = secret;
+    this.#urlSeconds = urlSeconds;
   }
 
   async handle(request: Request): Promise<Response> {
     const response = await this.#route(request).catch((error: unknown) => {
+      if (error instanceof ConsumedBodyError) this.#report(error);
       if (error instanceof Refusal) return new Response(error.message, { status: error.status });
       this.#report(error);
       return new Response("Something went wrong. Try again.", { status: 500 });
@@ -148,7 +165,7 @@ class Handler<M, T extends Tools> {
       case "GET stream":
         return this.#resume(await chat(), request.headers.get(answerHeader));
       case "GET messages":
-        return Response.json(await (await chat()).history());
+        return Response.json(await (await chat()).history(this.#sign));
       case "POST follow":
         return this.#follow(await chat());
       case "POST stop":
@@ -161,42 +178,62 @@ class Handler<M, T extends Tools> {
   }
 
   async #start(request: Request, user: string): Promise<Response> {
-    const { answer, tools } = this.options;
+    const { tools = {}, list = false, files } = this.options;
     const id = request.headers.get(answerHeader);
     if (!isAnswerId(id))
       throw new Refusal(
         400,
         `The header ${answerHeader} must have 1 to 64 letters, digits, "_" or "-". The transports of @ursula/sdk/ai send it.`,
       );
-    const body = await readBody(request);
+    const body = await readBody(request, files ? maxBodyBytesWithFiles : maxBodyBytes);
     const chat = await this.#chat(user, body.id);
     const response = await this.#locate(chat.answerName(id));
-    const write = (messages: Message[] | undefined): Promise<void> | undefined => {
-      const generate: Generate = (writerSignal, stored) => {
-        const call = (abortSignal: AbortSignal): ChatAnswer | PromiseLike<ChatAnswer> => {
-          const run: ChatRun<M, T> = {
-            messages: messages as M[],
-            tools,
-            abortSignal,
-            experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId),
-          };
-          return answer(run, { user, chatId: body.id as string, request, body });
-        };
-        return openSource(call, {
-          id,
-          abortSignal: writerSignal,
-          background: (work) => {
-            this.#background(work);
-          },
-        });
-      };
-      return messages && writeAnswer(chat.answer(id), generate, { messages });
+    const posted = parsePosted(body);
+    if (posted.hadReference) this.#warnOfReference();
+    const started = startAnswer(chat, { id, posted, tools, keepsList: list, movesFiles: files !== undefined });
+    const write = async (messages: Message[] | undefined): Promise<void> => {
+      if (messages) await this.#write(chat, id, messages, { user, chatId: chat.id, request, body });
     };
-    const started = chat.start(id, parsePosted(body), tools ?? {});
     // A platform may end a request whose page has left, also between the entry and the answer's first chunk.
     this.#background(started.then(write, () => undefined));
     await started;
+    if (list) this.#background(chat.list.compactIfLong());
     return response;
+  }
+
+  /** Calls the application's `answer`, and stores the chunks. `messages` are those of the log, without their files. */
+  async #write(chat: StoredChat, id: string, messages: Message[], context: ChatContext): Promise<void> {
+    const { answer, tools, files } = this.options;
+    const generate: Generate = async (writerSignal, stored) => {
+      const sign = files === "urls" ? this.#sign : undefined;
+      const withFiles = await chat.files({ signal: writerSignal }).forModel(messages, sign);
+      const call = (abortSignal: AbortSignal): ChatAnswer | PromiseLike<ChatAnswer> => {
+        const run: ChatRun<M, T> = {
+          messages: withFiles as M[],
+          tools,
+          abortSignal,
+          experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId),
+        };
+        return answer(run, context);
+      };
+      return openSource(call, {
+        id,
+        abortSignal: writerSignal,
+        background: (work) => {
+          this.#background(work);
+        },
+      });
+    };
+    await writeAnswer(chat.answer(id), generate, { messages });
+  }
+
+  /** Any page can cause the warning, so a handler logs it once. */
+  #warnOfReference(): void {
+    if (this.#hasWarnedOfReference) return;
+    this.#hasWarnedOfReference = true;
+    console.warn(
+      "ursula: chatHandler has dropped the providerReference of a file, because a page could name any file in the provider's account. The model gets the file's url.",
+    );
   }
 
   async #resume(chat: StoredChat, id: string | null): Promise<Response> {
@@ -218,17 +255,11 @@ class Handler<M, T extends Tools> {
   }
 
   async #chat(user: string, chatId: unknown): Promise<StoredChat> {
-    return new StoredChat(this.#bucket, await prefixOf(user, chatId), { signal: AbortSignal.timeout(requestMs) });
+    return this.#storage.chat(await userPrefixOf(user), chatId, { signal: AbortSignal.timeout(requestMs) });
   }
 
   async #locate(name: string): Promise<Response> {
-    const { bucket, urlSeconds: seconds } = this.options;
-    const url = await signUrl(this.#publicServer, this.#secret, {
-      name,
-      seconds,
-      ...(bucket !== undefined && bucket !== builtIn && { bucket }),
-    });
-    return new Response(null, { headers: { Location: url } });
+    return new Response(null, { headers: { Location: await this.#sign(name, this.#urlSeconds) } });
   }
 
   #background(work: Promise<unknown>): void {

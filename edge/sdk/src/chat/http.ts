@@ -4,16 +4,38 @@ import { isJson } from "../media.js";
 import { isObject } from "./fold.js";
 import { Refusal } from "./refusal.js";
 
-const maxBodyBytes = 8 * 1024 * 1024;
-
-export async function readBody({ body }: Request): Promise<Record<string, unknown>> {
-  const [reader, pieces] = [body?.getReader(), [] as Uint8Array[]];
-  for (let size = 0, next; reader && !(next = await reader.read()).done; pieces.push(next.value)) {
-    if ((size += next.value.length) > maxBodyBytes) throw new Refusal(413, "The message is too large.");
+async function bytesOf(request: Request, maxBytes: number): Promise<Uint8Array> {
+  const reader = request.body?.getReader();
+  const pieces: Uint8Array[] = [];
+  let size = 0;
+  while (reader) {
+    const { done, value } = await reader.read();
+    if (done) break;
+    size += value.length;
+    if (size > maxBytes) throw new Refusal(413, "The message is too large.");
+    pieces.push(value);
   }
+  return concat(pieces);
+}
+
+/** The application has passed a request whose body it has consumed. Both the page and `onError` get this error. */
+export class ConsumedBodyError extends Refusal {
+  constructor() {
+    super(
+      500,
+      "The request's body was read before it reached chatHandler. Mount the handler before any body parser, or give the parser a request.clone().",
+    );
+  }
+}
+
+export async function readBody(request: Request, maxBytes: number): Promise<Record<string, unknown>> {
+  if (request.bodyUsed || request.body?.locked) throw new ConsumedBodyError();
+  const bytes = await bytesOf(request, maxBytes);
+  // From a request that a middleware has read, an adapter for Node may build a body that is unused but empty.
+  if (bytes.length === 0 && Number(request.headers.get("Content-Length")) > 0) throw new ConsumedBodyError();
   let value: unknown;
   try {
-    value = JSON.parse(new TextDecoder().decode(concat(pieces)));
+    value = JSON.parse(new TextDecoder().decode(bytes));
     JSON.stringify(value); // throws if it is nested too deeply
   } catch {
     value = undefined;

@@ -19,17 +19,20 @@ export interface Posted {
   known: Set<unknown>;
   /** The page sends the message for the first time: the request is no edit, regeneration or retry. */
   isFirst: boolean;
+  /** A file of the question had a `providerReference`, which `message` lacks. */
+  hadReference: boolean;
 }
 
 /** The AI SDK's tools by name. Only those without `execute` are client-side. */
 export type Tools = Record<string, { execute?: unknown }>;
 
+/** `Uploads` decides which of these URLs a chat accepts. */
 function questionPart({ type, text, url, mediaType, filename, id, data }: Fields): Fields {
   if (type === "text" && typeof text === "string") return { type, text };
   if (
     type === "file" &&
     typeof url === "string" &&
-    /^(data|https):/.test(url) &&
+    /^(data|https?):/.test(url) &&
     URL.canParse(url) &&
     typeof mediaType === "string"
   ) {
@@ -71,10 +74,11 @@ export function parsePosted({ messages, messageId, trigger }: Record<string, unk
   if (isDeeper({ metadata, parts }, maxDepth)) throw new Refusal(400, "The message is nested too deeply.");
   const known = new Set(list.map((message) => message.id));
   const isFirst = trigger === "submit-message" && messageId == null;
-  if (role === "assistant") return { message: { id, role, parts }, known, isFirst };
+  if (role === "assistant") return { message: { id, role, parts }, known, isFirst, hadReference: false };
   if (role !== "user") throw new Refusal(400, 'A question must have the role "user".');
   if (parts.length === 0) throw new Refusal(400, "The question is empty.");
-  return { message: { id, role, metadata, parts: parts.map(questionPart) }, known, isFirst };
+  const hadReference = parts.some((part) => part.type === "file" && part.providerReference != null);
+  return { message: { id, role, metadata, parts: parts.map(questionPart) }, known, isFirst, hadReference };
 }
 
 const toolNameOf = ({ type, toolName }: Fields): string =>

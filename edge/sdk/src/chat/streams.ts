@@ -1,0 +1,99 @@
+// The operations on streams that a chat's log, list and files share.
+import type { Bucket } from "../bucket.js";
+import type { Bytes } from "../bytes.js";
+import type { Cancel } from "../connection.js";
+import { hasCode, hasStatus } from "../errors.js";
+import { json } from "../media.js";
+import { isCreated } from "../proofs.js";
+import { clientOf, type Stream } from "../stream.js";
+
+/** How many requests of one call are in flight at a time. */
+const concurrency = 16;
+
+export interface Contents<T> {
+  records: T[];
+  offset: string;
+  closed: boolean;
+}
+
+/** The response to a HEAD has no code. The 410 of a trimmed stream is no absence. */
+export const isMissing = (error: unknown): boolean => hasStatus(error, 404) || hasCode(error, "stream-gone");
+
+export function unlessMissing(error: unknown): undefined {
+  if (!isMissing(error)) throw error;
+  return undefined;
+}
+
+/** Like `unlessMissing`, but only if Ursula itself says so. A proxy's 404 must not pass for a deletion. */
+export function unlessAbsent(error: unknown): undefined {
+  if (!hasCode(error, "stream-not-found", "stream-gone")) throw error;
+  return undefined;
+}
+
+/** Returns what a JSON stream has now, if it exists. */
+export async function contentsOf<T>(stream: Stream<T>, { signal }: Cancel): Promise<Contents<T> | undefined> {
+  let contents: Contents<T> = { records: [], offset: "-1", closed: false };
+  try {
+    for await (const { messages, offset, closed } of stream.read({ record: 0, signal }))
+      contents = { records: contents.records.concat(messages), offset, closed };
+  } catch (error) {
+    unlessMissing(error);
+    return undefined;
+  }
+  return contents;
+}
+
+/** Creates a JSON stream, and reports whether it is open. A stream that exists may have attributes. */
+export async function createOpen(stream: Stream, cancel: Cancel): Promise<boolean> {
+  try {
+    await stream.create({ contentType: json, ...cancel });
+    return true;
+  } catch (error) {
+    if (!hasStatus(error, 409)) throw error;
+    const { closed } = await stream.head(cancel);
+    return !closed;
+  }
+}
+
+/** Creates a closed stream with its bytes in one request, and reports whether the stream is closed. */
+export async function createClosed(
+  stream: Stream,
+  { contentType, bytes }: { contentType: string; bytes?: Bytes },
+  cancel: Cancel,
+): Promise<boolean> {
+  const headers = { "Content-Type": contentType, "Stream-Closed": "true" };
+  try {
+    await clientOf(stream).connection.request(stream.url, {
+      method: "PUT",
+      headers,
+      body: bytes,
+      proof: isCreated,
+      ...cancel,
+    });
+    return true;
+  } catch (error) {
+    if (!hasStatus(error, 409)) throw error;
+    const { closed } = await stream.head(cancel);
+    return closed;
+  }
+}
+
+/** Calls `work` for each item, for a few items at a time, and returns the results in order. */
+export async function mapInBatches<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [];
+  for (let at = 0; at < items.length; at += concurrency) {
+    const batch = items.slice(at, at + concurrency);
+    results.push(...(await Promise.all(batch.map(work))));
+  }
+  return results;
+}
+
+export async function namesBelow(bucket: Bucket, prefix: string, cancel: Cancel): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of bucket.list(prefix, cancel)) names.push(name);
+  return names;
+}
+
+export async function deleteAll(bucket: Bucket, names: readonly string[], cancel: Cancel): Promise<void> {
+  await mapInBatches(names, (name) => bucket.stream(name).delete({ missingOk: true, ...cancel }));
+}

@@ -1,0 +1,176 @@
+// chatStore, and the handler's option `list`. handler-races.test.js has the crashes.
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import { chatHandler, chatStore } from "@ursula/sdk/ai";
+import { all, asUser, base, namesIn, question, site, textsOf } from "./handler-site.js";
+import { bucket, fresh, json, server, token } from "./setup.js";
+import { ignoreStalls } from "./stalls.js";
+
+beforeEach(ignoreStalls);
+
+/** Returns a new user with a backend and a store. */
+function account(options = { list: true }, user = fresh()) {
+  const [backend, requests, headers] = [site(options), [], asUser(user)];
+  const store = chatStore({ server, token, fetch: (url, init) => (requests.push(String(url)), fetch(url, init)) });
+  const ask = (id, message, more) => backend.ask(fresh(), [message], { id, headers, ...more });
+  const titles = async () => (await store.list(user)).chats.map(({ id, title }) => `${id}: ${title}`);
+  return { ...backend, user, headers, store, requests, ask, titles, prefix: `chats/${user}/` };
+}
+
+/** Returns all that the streams below a prefix give a reader. */
+async function readable(prefix) {
+  const texts = [];
+  for (const { name, attrs } of await all(bucket.list(prefix, { attrs: true }))) {
+    const { snapshot, retainedOffset } = await bucket.stream(name).bootstrap();
+    const batches = await all(bucket.stream(name).read({ offset: retainedOffset }));
+    texts.push(JSON.stringify([attrs, batches.map(({ messages }) => messages)]), new TextDecoder().decode(snapshot?.data));
+  }
+  return texts.join();
+}
+
+test("the list has the most recently used chat first, and the title of its current first question", async () => {
+  const { store, user, ask, titles, route, headers, errors } = account();
+  assert.deepEqual(await store.list(user), { chats: [] });
+  await ask("a", question("q1", " first\n words "));
+  await ask("b", question("q1", "😀".repeat(81)));
+  await route("POST", "follow", headers, "only visited");
+  assert.deepEqual(await titles(), [`b: ${"😀".repeat(80)}`, "a: first words"]);
+  await ask("a", question("q2", "later"));
+  assert.equal((await titles())[0], "a: first words");
+  await ask("b", question("q1", "edited"));
+  assert.deepEqual([await titles(), errors], [["b: edited", "a: first words"], []]);
+});
+
+test("update sets and removes each field by itself, and does not move the chat", async () => {
+  const { store, user, ask, titles } = account();
+  await ask("a", question("q", "one"));
+  await ask("b", question("q", "two"));
+  await store.update(user, "a", { title: "Renamed" });
+  await store.update(user, "a", { metadata: { pinned: true } });
+  assert.deepEqual([await titles(), (await store.list(user)).chats[1].metadata], [["b: two", "a: Renamed"], { pinned: true }]);
+  await ask("a", question("q2"));
+  assert.equal((await titles())[0], "a: Renamed");
+  await store.update(user, "a", { title: null, metadata: null });
+  assert.deepEqual([(await titles())[0], (await store.list(user)).chats[0].metadata], ["a: one", {}]);
+});
+
+test("bad input is refused, and changes nothing", async () => {
+  const { store, user, ask, prefix } = account();
+  await ask("a", question("q"));
+  const before = await readable(prefix);
+  const long = "é".repeat(1100);
+  for (const change of [undefined, {}, { title: 1 }, { title: long }, { metadata: [] }, { metadata: { long } }, { title: "t", deleted: true }])
+    await assert.rejects(store.update(user, "a", change), { status: 400 });
+  await assert.rejects(store.update(user, "missing", { title: "t" }), { status: 404 });
+  for (const options of [{ limit: 0 }, { limit: "5" }, { after: "!" }, { after: "" }, { after: 1 }]) await assert.rejects(store.list(user, options), { status: 400 });
+  await assert.rejects(store.delete(user, undefined), { status: 400 });
+  for (const args of [[user, "a"], [undefined], [""]]) await assert.rejects(store.erase(...args), TypeError);
+  assert.throws(() => site({ list: "yes" }), TypeError);
+  assert.throws(() => chatStore({ server, secret: "short" }), TypeError);
+  assert.equal(await readable(prefix), before);
+});
+
+test("pages of 5,000 chats take one request each, and have every chat once", async () => {
+  const { store, user, prefix, requests, ask } = account();
+  const rows = Array.from({ length: 5000 }, (_, n) => ({ id: `c${n}`, time: n >> 2, start: "s".repeat(80) }));
+  const list = bucket.stream(`${prefix}~list`);
+  await list.appendAll(rows, { create: true });
+  await ask("new", question("q"));
+  const { firstRecord, nextRecord } = await list.head();
+  assert.equal(firstRecord, nextRecord, "a question compacts a long list");
+  const chats = [];
+  for (let page = {}; page.next || chats.length === 0; chats.push(...page.chats)) page = await store.list(user, { limit: 999, after: page.next });
+  assert.deepEqual([chats.length, new Set(chats.map(({ id }) => id)).size, chats[0].id, requests.length], [5001, 5001, "new", 6]);
+  assert.deepEqual(chats, chats.toSorted((a, b) => b.time - a.time));
+});
+
+test("a full list refuses new chats and metadata, but not questions or deletions", async () => {
+  const { store, user, prefix, ask } = account();
+  await ask("old", question("q"));
+  await bucket.stream(`${prefix}~list`).append({ id: "large", time: 1, start: "s".repeat(6 << 20) });
+  assert.deepEqual([(await ask("new", question("q"))).status, (await ask("old", question("q2"))).status], [409, 200]);
+  await assert.rejects(store.update(user, "old", { title: "t" }), { status: 409 });
+  await store.delete(user, "large");
+  assert.equal((await ask("new", question("q"))).status, 200);
+});
+
+test("messages lack what was edited away, and reading creates nothing", async () => {
+  const { store, user, ask, prefix } = account();
+  assert.deepEqual([await store.messages(user, "a"), await namesIn(prefix)], [[], []]);
+  for (const message of [question("q1", "one"), question("q2", "secret"), question("q2", "two")]) await ask("a", message);
+  assert.deepEqual(textsOf(await store.messages(user, "a")), ["one", "re one", "two", "re two"]);
+});
+
+for (const by of ["the store", "a backend without the option"]) {
+  test(`a deletion by ${by} erases the chat's title, metadata and attributes`, async () => {
+    const { store, user, ask, prefix, titles, headers, route } = account();
+    await ask("a", question("q", "secret"));
+    await ask("b", question("q", "kept"));
+    await store.update(user, "a", { title: "secret", metadata: { secret: 1 } });
+    for (const name of await namesIn(`${prefix}a/`)) await bucket.stream(`${prefix}a/${name}`).setAttrs({ title: "secret" });
+    assert.deepEqual([(await route("POST", "follow", headers, "a")).status, (await ask("a", question("q2"))).status], [200, 200]);
+    if (by === "the store") await store.delete(user, "a");
+    else assert.equal((await site().route("DELETE", "messages", headers, "a")).status, 204);
+    assert.doesNotMatch(await readable(prefix), /secret/);
+    assert.deepEqual(await titles(), ["b: kept"]);
+    await assert.rejects(store.update(user, "a", { title: "t" }), { status: 410 });
+    await assert.rejects(store.messages(user, "a"), { status: 410 });
+  });
+}
+
+test("a proxy's 404 during a question deletes nothing", async () => {
+  let refusals = 0;
+  const flaky = (url, init) => (String(url).endsWith("/log") && init.method !== "PUT" && refusals-- > 0 ? new Response(null, { status: 404 }) : fetch(url, init));
+  const { store, user, ask, titles } = account({ list: true, fetch: flaky });
+  await ask("a", question("q1"));
+  refusals = 2; // the append, and the HEAD after it
+  assert.equal((await ask("a", question("q2"))).status, 500);
+  assert.deepEqual([refusals <= 0, textsOf(await store.messages(user, "a")), await titles()], [true, ["q1", "re q1"], ["a: q1"]]);
+});
+
+test("erase leaves no stream of the user, spares others, and fails while a fork reads one", async () => {
+  const { store, user, ask, prefix } = account();
+  const other = account(undefined, `${user}2`);
+  await Promise.all([ask("a", question("q")), ask("b", question("q")), other.ask("a", question("q"))]);
+  await store.delete(user, "b");
+  const fork = await bucket.stream(`${prefix}a/log`).fork(bucket.stream(fresh()));
+  await assert.rejects(store.erase(user), { status: 409, message: /fork/ });
+  await fork.delete();
+  while (await store.erase(user).catch(({ status }) => status === 409 || assert.fail(String(status))));
+  assert.deepEqual([await namesIn(prefix), await other.titles()], [[], ["a: q"]]);
+});
+
+test("reindex lists chats that were stored without the option, and can be repeated", async () => {
+  const { store, user, ask, prefix, titles } = account({});
+  const listing = account(undefined, user);
+  const long = "é".repeat(60);
+  for (const id of ["plain", "a b/é", long]) await ask(id, question("q", "one"));
+  assert.ok(!(await namesIn(prefix)).includes("~list"));
+  for (const id of ["edited", "closed"]) await listing.ask(id, question("q", "secret"));
+  await ask("edited", question("q", "two"));
+  await bucket.stream(`${prefix}closed/log`).close(); // as release 0.9 begins a deletion
+  await bucket.stream(`${prefix}foreign/log`).append({ other: "program" }, { create: true });
+  // Other tests share the bucket, so the listing shows only this user.
+  const narrowed = (url, init) => fetch(String(url).replace("prefix=chats%2F", `prefix=${encodeURIComponent(prefix)}`), init);
+  const reindex = () => chatStore({ server, token, fetch: narrowed }).reindex();
+  assert.deepEqual(await reindex(), { added: 3, removed: 1, skipped: 2 });
+  assert.deepEqual(await titles(), ["edited: two", "a b/é: one", "plain: one"]);
+  assert.doesNotMatch(await readable(`${prefix}~list`), /secret/);
+  assert.deepEqual(await reindex(), { added: 0, removed: 0, skipped: 2 });
+  await listing.ask(long, question("q2"));
+  assert.equal((await store.list(user)).chats[0].id, long);
+});
+
+test("a body that a middleware has read gets an error that says so", async () => {
+  const errors = [];
+  const handler = chatHandler({ server, token, secret: "s".repeat(32), user: () => "ann", answer: assert.fail, onError: (error) => errors.push(error) });
+  const post = (body) => new Request(base, { method: "POST", headers: { "Content-Type": json, "Answer-Id": "a", "Content-Length": "2" }, body });
+  const used = post("{}");
+  await used.json();
+  for (const request of [used, post("")]) {
+    const response = await handler(request);
+    assert.equal(response.status, 500);
+    assert.match(await response.text(), /body was read before/);
+  }
+  assert.equal(errors.length, 2);
+});
