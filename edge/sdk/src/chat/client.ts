@@ -8,6 +8,7 @@ import { Channel } from "./channel.js";
 import type { FollowedChat } from "./follower.js";
 import { type FollowChatOptions, Following } from "./following.js";
 import type { History } from "./log.js";
+import { renaming } from "./rename.js";
 import { Routes } from "./routes.js";
 
 export type { FollowChatOptions, FollowedChat };
@@ -75,17 +76,24 @@ export function chatClient<C extends Chunk = never>(options: ChatClientOptions =
     return followings.get(chat) as Following<M>;
   }
 
+  /** Returns the chats that may show what a channel reads. */
+  function chatsOf({ chat }: Channel, chatId: string): Iterable<{ messages: unknown }> {
+    return chat ? [chat] : routes.requestsOf(chatId).chats;
+  }
+
   return {
     resumeStreamIsReplay: true,
     sendMessages(question) {
       const sender = routes.requestsOf(question.chatId).senderOf(question) as FollowedChat<Message> | undefined;
       const channel = sender ? followingOf(sender).connection.channel : sharedChannel;
-      return channel.send(question) as Promise<ReadableStream<C>>;
+      const sent = channel.send(question) as Promise<ReadableStream<C>>;
+      return sent.then((chunks) => renaming(chunks, () => chatsOf(channel, question.chatId), false));
     },
     reconnectToStream(request) {
       const { metadata } = request as Question;
       const channel = metadata instanceof Channel ? metadata : sharedChannel;
-      return channel.resume(request) as Promise<ReadableStream<C> | null>;
+      const resumed = channel.resume(request) as Promise<ReadableStream<C> | null>;
+      return resumed.then((chunks) => chunks && renaming(chunks, () => chatsOf(channel, request.chatId), true));
     },
     follow: (chat, callbacks = {}) => followingOf(chat).join(callbacks),
     history: (chatId, { signal } = {}) => routes.history(chatId, signal),
