@@ -176,6 +176,9 @@ class Builder {
   }
 }
 
+/** The error of an answer that was cut by anything but a stop. */
+export const interrupted = "The answer was interrupted.";
+
 /** What an answer has come to. */
 export interface Outcome {
   /** An answer that has failed before its first part may have none. */
@@ -196,6 +199,7 @@ export function fold(stored: readonly Fields[], closed: boolean): Outcome | unde
       error = String(chunk.errorText);
       break;
     }
+    if (chunk.type === "abort") error ??= interrupted; // release 0.9 stored no error after it
     builder.add(given({ ...chunk, seq: undefined }) as Fields);
   }
   const { id, metadata, parts } = builder;
