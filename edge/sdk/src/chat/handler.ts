@@ -10,6 +10,7 @@ import { checkSite, ConsumedBodyError, originsOf, readBody, withHeaders } from "
 import { isAnswerId, userPrefixOf } from "./names.js";
 import { parsePosted, type Tools } from "./posted.js";
 import { Refusal } from "./refusal.js";
+import { withContinuedForModel } from "./settled.js";
 import { type ChatAnswer, openSource } from "./source.js";
 import { startAnswer } from "./start.js";
 import { ChatStorage } from "./storage.js";
@@ -209,7 +210,7 @@ class Handler<M, T extends Tools> {
       const withFiles = await chat.files({ signal: writerSignal }).forModel(messages, sign);
       const call = (abortSignal: AbortSignal): ChatAnswer | PromiseLike<ChatAnswer> => {
         const run: ChatRun<M, T> = {
-          messages: withFiles as M[],
+          messages: withContinuedForModel(withFiles) as M[],
           tools,
           abortSignal,
           experimental_onToolCallStart: ({ toolCall }) => stored(toolCall.toolCallId),

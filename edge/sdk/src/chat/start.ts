@@ -6,7 +6,7 @@ import type { Row } from "./list.js";
 import { type Entry, filesVersion, messagesOf, summaryOf, turnsOf, version } from "./log.js";
 import { continued, type Posted, type Tools } from "./posted.js";
 import { deleted, Refusal } from "./refusal.js";
-import { settled } from "./settled.js";
+import { forModel, settled } from "./settled.js";
 import type { Latest, StoredChat } from "./store.js";
 import { type Upload, Uploads } from "./uploads.js";
 
@@ -33,6 +33,8 @@ interface Plan {
   uploads: Upload[];
   messages: Message[];
 }
+
+const promptOf = (entries: readonly Entry[]): Message[] => messagesOf(turnsOf(entries).map(forModel));
 
 /** A follow-up's entry lacks its `message`, which the entry of the next question must store. */
 function checkRoom(entries: readonly Entry[], message?: Message): void {
@@ -123,7 +125,7 @@ class Attempt {
       checkFileRoom([...this.log, entry]);
     }
     if (storedFilesIn(messagesIn([entry])).length > 0) entry.v = filesVersion;
-    return { entry, uploads: files.pending, messages: messagesOf(turnsOf([...this.log, entry])) };
+    return { entry, uploads: files.pending, messages: promptOf([...this.log, entry]) };
   }
 
   /** Returns the outcome of the last turn. An answer in progress is stopped, if the page has seen its question. */
