@@ -205,6 +205,7 @@ class Handler<M, T extends Tools> {
   /** Calls the application's `answer`, and stores the chunks. `messages` are those of the log, without their files. */
   async #write(chat: StoredChat, id: string, messages: Message[], context: ChatContext): Promise<void> {
     const { answer, tools, files } = this.options;
+    const closing: Promise<unknown>[] = [];
     const generate: Generate = async (writerSignal, stored) => {
       const sign = files === "urls" ? this.#sign : undefined;
       const withFiles = await chat.files({ signal: writerSignal }).forModel(messages, sign);
@@ -217,15 +218,9 @@ class Handler<M, T extends Tools> {
         };
         return answer(run, context);
       };
-      return openSource(call, {
-        id,
-        abortSignal: writerSignal,
-        background: (work) => {
-          this.#background(work);
-        },
-      });
+      return openSource(call, { id, abortSignal: writerSignal, background: (work) => void closing.push(work) });
     };
-    await writeAnswer(chat.answer(id), generate, { messages });
+    await writeAnswer(chat.answer(id), generate, { messages }).finally(() => Promise.all(closing));
   }
 
   /** Any page can cause the warning, so a handler logs it once. */
