@@ -275,3 +275,11 @@ test("the cut turns that release 0.9 has stored reach the model without their pr
   await ask("d", [question("t")]);
   assert.deepEqual(prompts[0].filter(({ role }) => role === "assistant").map(summaryOf), [[], ["text"], []]);
 });
+
+test("a follow-up gives the model what it accepts of an earlier turn's cut answer", async () => {
+  const { ask, runs } = scripted([...whole("reasoning", "Hm", item("rs")), { type: "abort" }]);
+  await ask("a", [question("q")]);
+  await ask("b", [question("r")]);
+  await ask("c", [{ id: "answer-b", role: "assistant", parts: [] }]);
+  assert.deepEqual(summaryOf(runs[2][1]), []);
+});

@@ -68,7 +68,7 @@ class Attempt {
     if (last?.answer !== this.request.id) return undefined;
     const latest = await this.chat.latest(last);
     if (latest.begun || !latest.open) return undefined;
-    return last.question ? messagesOf(turnsOf(this.log)) : this.#followUpMessages(latest);
+    return last.question ? promptOf(this.log) : this.#followUpMessages(latest);
   }
 
   /** Stores the POST's entry, and returns the messages for the model. It returns nothing if another POST was first. */
@@ -101,7 +101,7 @@ class Attempt {
       throw new Refusal(409, "This message is not the chat's last. Reload to see the chat.");
     const message = continued(latest.message, latest.error !== undefined, posted.message, tools);
     checkRoom(this.log, message);
-    return [...messagesOf(turnsOf(this.log)), message];
+    return [...promptOf(this.log), message];
   }
 
   async #planQuestion(): Promise<Plan> {
