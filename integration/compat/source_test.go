@@ -66,7 +66,8 @@ func isolateGoClientTests(t *testing.T, root string) string {
 	command(t, ".", "cp", filepath.Join(root, "cmd/ursula/server/client_test.go"), dir)
 	helpers, err := os.ReadFile("testdata/process_test.go")
 	must(t, err)
-	if _, err := os.Stat(filepath.Join(root, "integration/harness")); err == nil { // its path up to release 0.8
+	// Up to release 0.8, the harness had another import path.
+	if _, err := os.Stat(filepath.Join(root, "integration/harness")); err == nil {
 		helpers = bytes.Replace(helpers, []byte("integration/lib/harness"), []byte("integration/harness"), 1)
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "process_test.go"), helpers, 0o600))
