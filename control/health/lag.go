@@ -1,16 +1,10 @@
 package health
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"log/slog"
-	"slices"
 	"time"
 
 	"ursula/control/placement"
 	"ursula/control/stores"
-	"ursula/core/cold"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
 )
@@ -46,16 +40,20 @@ type storeLag struct {
 	status   func() placement.Status
 }
 
-// age is that of the oldest change that is not in the store, in the groups for which no other node
-// reports it. It is reported in whole seconds, and is at least one, so that 0 means that the store
-// is known to have everything.
+// age returns the age of the oldest change that is not in the store. It covers the groups that this
+// node leads, and those whose leader is unreachable: every other leader reports its own groups.
+//
+// Reports have whole seconds, and 0 must mean that the store is known to have everything. So a
+// change of 200 ms ago counts as one second, and so does a lag that is unknown.
 func (l *storeLag) age(now time.Time) (age time.Duration) {
 	status := l.status()
-	if l.store.Remaining() > 0 || l.unmeasured(status) {
+	if l.store.Remaining() > 0 || l.hasUnmeasuredGroup(status) {
 		age = time.Second
 	}
 	for _, e := range l.replicas.Replicas() {
-		if leader, _ := status.Member(l.leaders.Leader(e.Group())); leader.Reachable && !l.leaders.Leads(e.Group()) {
+		leader, _ := status.Member(l.leaders.Leader(e.Group()))
+		reportedByLeader := leader.Reachable && !l.leaders.Leads(e.Group())
+		if reportedByLeader {
 			continue
 		}
 		if oldest := e.Replica().Stored().Oldest; oldest != 0 {
@@ -65,23 +63,33 @@ func (l *storeLag) age(now time.Time) (age time.Duration) {
 	return age
 }
 
-// unmeasured reports whether the lag of some group may be unknown to all members. Its leader runs
-// release 0.2 or writes to another store, or it has none.
-func (l *storeLag) unmeasured(status placement.Status) bool {
-	return slices.ContainsFunc(status.Groups, func(g placement.GroupStatus) bool {
-		if l.leaders.Leads(g.ID) {
-			return false
+// hasUnmeasuredGroup reports whether the lag of some group may be unknown to all members.
+func (l *storeLag) hasUnmeasuredGroup(status placement.Status) bool {
+	for _, g := range status.Groups {
+		if !l.isMeasured(g, status) {
+			return true
 		}
-		leader, _ := status.Member(g.Leader)
-		if !leader.Reachable {
-			return l.replicas.Replica(g.ID) == nil
-		}
-		return leader.Health.LagLimit == 0 || leader.Cold.Store != l.store.Location().URL
-	})
+	}
+	return false
 }
 
-// followLeaders tells the followers on this node what their leaders have stored. A leader that
-// does not report it, such as one of an earlier release, flushes all bytes with each checkpoint.
+// isMeasured reports whether this node or the leader of g measures how far this node's store is
+// behind g.
+func (l *storeLag) isMeasured(g placement.GroupStatus, status placement.Status) bool {
+	if l.leaders.Leads(g.ID) {
+		return true
+	}
+	leader, _ := status.Member(g.Leader)
+	if !leader.Reachable {
+		return l.replicas.Replica(g.ID) != nil // age then uses this node's replica
+	}
+	return reportsLag(leader) && leader.Cold.Store == l.store.Location().URL
+}
+
+// reportsLag reports whether a member says what its groups have stored. Release 0.2 does not.
+func reportsLag(member placement.MemberStatus) bool { return member.Health.LagLimit != 0 }
+
+// followLeaders tells the followers on this node what their leaders have stored.
 func (l *storeLag) followLeaders() {
 	status := l.status()
 	for _, g := range status.Groups {
@@ -91,15 +99,22 @@ func (l *storeLag) followLeaders() {
 			continue
 		}
 		stored := group.StorePosition(g.Stored)
-		if leader.Health.LagLimit == 0 {
-			applied := e.Applied()
-			stored = group.StorePosition{}
-			if e.Replica().Flushed() {
-				stored.Index = applied
-			}
+		if !reportsLag(leader) {
+			stored = inferStored(e)
 		}
 		e.Replica().Backlog().Learn(stored)
 	}
+}
+
+// inferStored returns the position in the store of a follower whose leader does not report it. Such
+// a leader flushes all bytes with each checkpoint. So if the follower has no unflushed bytes, all
+// entries that it has applied count as stored.
+func inferStored(e *raftgroup.Engine) group.StorePosition {
+	applied := e.Applied() // read first: a later entry may add unflushed bytes
+	if !e.Replica().Flushed() {
+		return group.StorePosition{}
+	}
+	return group.StorePosition{Index: applied}
 }
 
 // groups returns each replica's position in the object store.
@@ -118,91 +133,4 @@ func (l *storeLag) resume(all map[uint32]group.StorePosition) {
 			e.Replica().Backlog().Learn(stored)
 		}
 	}
-}
-
-const (
-	healthFileName = "health.json"
-	// saveHealthEvery is the time between two comparisons of the file with what is known.
-	saveHealthEvery = 2 * time.Second
-)
-
-// Directory keeps small files in the data directory.
-type Directory interface {
-	Save(file string, content []byte) error
-	// Load returns nil if there is no such file.
-	Load(file string) ([]byte, error)
-}
-
-// healthFile keeps the age of unstored changes over a restart. Only
-// reports depend on it, so a file that cannot be read or written is no reason to stop.
-type healthFile struct {
-	directory Directory
-	lag       *storeLag // nil without checkpoints
-	report    func(cold.Damage)
-	log       *slog.Logger
-
-	saved  []byte
-	failed bool // the last write failed
-}
-
-// savedHealth is the content of the file (docs/internals/formats/node.md).
-type savedHealth struct {
-	Groups map[uint32]group.StorePosition `json:"groups,omitempty"`
-	// Objects is only read. Releases up to 0.6 have no other record of damage.
-	Objects []cold.Damage `json:"objects,omitempty"`
-}
-
-func (f *healthFile) load() {
-	f.saved = []byte("{}")
-	content, err := f.directory.Load(healthFileName)
-	var h savedHealth
-	if err == nil && content != nil {
-		f.saved, err = content, json.Unmarshal(content, &h)
-	}
-	if err != nil {
-		f.log.Warn("ignoring "+healthFileName, "error", err)
-		return
-	}
-	for _, d := range h.Objects {
-		f.report(d)
-	}
-	if f.lag != nil {
-		f.lag.resume(h.Groups)
-	}
-}
-
-// run keeps the file current until ctx ends.
-func (f *healthFile) run(ctx context.Context) {
-	tick := time.NewTicker(saveHealthEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		}
-		if f.lag != nil {
-			f.lag.followLeaders()
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		f.save()
-	}
-}
-
-func (f *healthFile) save() {
-	var h savedHealth
-	if f.lag != nil {
-		h.Groups = f.lag.groups()
-	}
-	content, err := json.Marshal(h)
-	if err == nil && !bytes.Equal(content, f.saved) {
-		err = f.directory.Save(healthFileName, content)
-	}
-	if err == nil {
-		f.saved = content
-	} else if !f.failed {
-		f.log.Warn("failed to save "+healthFileName, "error", err)
-	}
-	f.failed = err != nil
 }
