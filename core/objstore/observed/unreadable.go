@@ -29,7 +29,7 @@ func (s *Store) Unreadable() (found []Unreadable) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for key, r := range u.keys {
-		if r.archived || u.lastRead.After(r.first) {
+		if r.archived || u.deliveredSince(r) {
 			found = append(found, Unreadable{key, r.err})
 		}
 	}
@@ -39,6 +39,11 @@ func (s *Store) Unreadable() (found []Unreadable) {
 
 // unreadable remembers the keys whose last read was refused. S3 says "access denied" both of one
 // object and of a whole bucket, so only the reads of other keys tell which it is.
+//
+// For example, a read of key A is refused at 10:00:00. The whole bucket may be denied, so A is not
+// yet listed as Unreadable. A read of B that began at 09:59:59 and now succeeds changes nothing,
+// because the bucket's policy may have changed in between. But once a read that began at 10:00:01
+// succeeds, the store is known to work, and A is listed.
 type unreadable struct {
 	mu   sync.Mutex
 	keys map[string]refusal
@@ -47,54 +52,74 @@ type unreadable struct {
 	lastRead time.Time
 }
 
+// refusal describes the consecutive refused reads of one key.
 type refusal struct {
-	first, last time.Time
-	err         error
-	archived    bool
+	first    time.Time // time of the first refusal
+	last     time.Time // time of the latest refusal or probe
+	err      error     // error of the latest refusal
+	archived bool      // the store said that the object is archived, which concerns no other object
 }
 
-// narrow records the outcome of a call, and says of a refusal how far it reaches, if that is known.
+// keyHistory is what earlier calls say about a refused read. For other calls, it is zero.
+type keyHistory struct {
+	repeated bool // the key was refused before
+	alone    bool // the store has delivered another object since the key's first refusal
+}
+
+// narrow records the outcome of a call. It turns refused into refusedAlone if only this object is
+// affected, and into refusedAll if all objects seem to be.
 func (c *call) narrow(o outcome, err error) outcome {
-	repeated, alone := false, false
+	var history keyHistory
 	if c.op != List {
-		repeated, alone = c.store.unreadable.record(c, o, err)
+		history = c.store.unreadable.record(c, o, err)
 	}
 	switch {
 	case o != refused:
 		return o
-	case alone:
+	case history.alone:
 		return refusedAlone
 	// One retrying reader must not take every trial, and so keep the breaker open.
-	case !repeated && c.store.health.readsFail():
+	case !history.repeated && c.store.health.readsFail():
 		return refusedAll
 	}
 	return refused
 }
 
-// record reports whether a refused read's key was refused before, and whether another object has
-// been read since.
-func (u *unreadable) record(c *call, o outcome, err error) (repeated, alone bool) {
+// record remembers the key of a refused read, and forgets a key that was read, replaced or is gone.
+func (u *unreadable) record(c *call, o outcome, err error) keyHistory {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	switch read := kindOf(c.op) == reads; {
-	case o == succeeded, o == notFound:
-		delete(u.keys, c.key)
-		if read && o == succeeded && c.sent.After(u.lastRead) {
-			u.lastRead = c.sent
-		}
-	case read && (o == refused || o == archived):
-		now := time.Now()
-		r, known := u.keys[c.key]
-		if !known {
-			r.first = now
-			u.makeRoom()
-		}
-		u.keys[c.key] = refusal{r.first, now, err, o == archived}
-		return known, u.lastRead.After(r.first)
+	isRead := kindOf(c.op) == reads
+	if isRead && (o == refused || o == archived) {
+		return u.addRefusal(c.key, err, o == archived)
 	}
-	return false, false
+	if o == succeeded || o == notFound {
+		delete(u.keys, c.key)
+	}
+	if isRead && o == succeeded && c.sent.After(u.lastRead) {
+		u.lastRead = c.sent
+	}
+	return keyHistory{}
 }
 
+// addRefusal records a refused read. u.mu is held.
+func (u *unreadable) addRefusal(key string, err error, isArchived bool) keyHistory {
+	now := time.Now()
+	r, repeated := u.keys[key]
+	if !repeated {
+		r.first = now
+		u.makeRoom()
+	}
+	r.last, r.err, r.archived = now, err, isArchived
+	u.keys[key] = r
+	return keyHistory{repeated: repeated, alone: u.deliveredSince(r)}
+}
+
+// deliveredSince reports whether a read that began after the first refusal of r has delivered an
+// object. u.mu is held.
+func (u *unreadable) deliveredSince(r refusal) bool { return u.lastRead.After(r.first) }
+
+// makeRoom prepares u.keys for one more key. u.mu is held.
 func (u *unreadable) makeRoom() {
 	if u.keys == nil {
 		u.keys = make(map[string]refusal)
@@ -121,7 +146,8 @@ func (u *unreadable) due(now time.Time) (keys []string) {
 			break
 		}
 		r.last = now
-		u.keys[key], keys = r, append(keys, key)
+		u.keys[key] = r
+		keys = append(keys, key)
 	}
 	return keys
 }
