@@ -30,29 +30,37 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 		listed.Heads, err = g.heads(q.Names)
 		return listed, err
 	case q.Metadata:
-	case q.Leftovers != "" || q.ForksOf != "":
+		return g.listMetadata(q)
+	case q.Leftovers != "":
 		return g.search(ctx, q)
+	case q.ForksOf != "":
+		return g.searchInTurn(ctx, q)
 	case q.Charged != "":
 		return g.charged(ctx, q)
 	case len(q.Sources) > 0:
 		return g.forks(ctx, q)
-	case q.Bucket == "":
+	case q.Bucket != "":
+		return g.bucketUsage(q.Bucket)
+	default:
 		return g.stamped(ctx, q)
 	}
-	g.View(func(m *stream.Machine) {
-		if q.Metadata {
-			err = m.CheckHome(q.Home)
-			listed = listMetadata(m, q)
-			return
-		}
-		listed.Children, listed.Usage = Children(m), new(m.BucketUsage(q.Bucket, g.Now()))
-		err = Unavailable(m.Err())
-	})
-	return listed, err
 }
 
-// stamped answers a query for the streams with a prefix. A log in memory may begin again, so it has
-// no valid stamps.
+// bucketUsage answers a query for a bucket's usage in this group.
+func (g *Group) bucketUsage(bucket string) (listed forward.Listed, err error) {
+	g.View(func(m *stream.Machine) {
+		listed.Children = Children(m)
+		listed.Usage = new(m.BucketUsage(bucket, g.Now()))
+		err = m.Err()
+	})
+	return listed, Unavailable(err)
+}
+
+// stamped answers a query for the streams with a prefix, and adds the group's stamp. A caller that
+// passes this stamp as q.After of a later query gets only the streams that have changed since.
+//
+// A log in memory may begin again, so it has no valid stamps. Its group always lists all streams,
+// with the stamp 0.
 func (g *Group) stamped(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
 	var stamp uint64
 	if g.Log != nil {
@@ -67,40 +75,51 @@ func (g *Group) stamped(ctx context.Context, q forward.List) (listed forward.Lis
 	return listed, err
 }
 
-// changed takes one step of a listing of changed streams. It gives up as awaitDisk does.
+// changed takes one step of a listing of changed streams.
 func (g *Group) changed(q forward.List) (forward.Listed, error) {
-	var listed forward.Listed // not a named result: an abandoned read may still write it
-	if _, err := g.awaitDisk(func() (err error) {
-		g.View(func(m *stream.Machine) {
-			listed.Streams, listed.Next = m.ListChanged(q.Prefix, q.First, *q.After, MaxListed)
-			listed.Children, err = Children(m), m.Err()
-		})
-		return err
-	}); err != nil {
-		return forward.Listed{}, err
-	}
-	return listed, nil
+	return g.takeStep(q.First, MaxListed, func(m *stream.Machine, first stream.Name, step int) ([]stream.Info, stream.Name) {
+		return m.ListChanged(q.Prefix, first, *q.After, step)
+	})
 }
 
 // listMetadata answers a query for metadata entries.
-func listMetadata(m *stream.Machine, q forward.List) (listed forward.Listed) {
+func (g *Group) listMetadata(q forward.List) (listed forward.Listed, err error) {
+	g.View(func(m *stream.Machine) {
+		err = m.CheckHome(q.Home)
+		listed = selectMetadata(m, q)
+	})
+	return listed, err
+}
+
+// selectMetadata returns the metadata entries that q asks for, or their number.
+func selectMetadata(m *stream.Machine, q forward.List) (listed forward.Listed) {
 	listed.MetadataStamp = m.MetadataStamp()
+	// If the machine does not remember all changes since q.MetadataAfter, the answer is a full one.
 	changed, remembered := m.ChangedMetadata(q.Prefix, q.MetadataAfter)
 	switch {
 	case q.Count:
 		listed.Count = new(m.CountMetadata(q.Prefix))
 	case remembered:
-		listed.Metadata, listed.Partial = entries(m, changed), true
+		listed.Metadata = entries(m, changed) // includes the deleted ones
+		listed.Partial = true
 	case len(q.Keys) > 0:
-		listed.Metadata = slices.DeleteFunc(entries(m, q.Keys), func(e forward.Entry) bool { return e.Version == 0 })
+		listed.Metadata = slices.DeleteFunc(entries(m, q.Keys), isMissingEntry)
 	default:
-		m.EachMetadataAfter(q.Prefix, q.AfterKey, func(key string, value []byte, version uint64) bool {
-			listed.Metadata = append(listed.Metadata, forward.Entry{Key: key, Value: value, Version: version})
-			return len(listed.Metadata) != q.MaxEntries
-		})
+		listed.Metadata = metadataPage(m, q)
 	}
 	return listed
 }
+
+// metadataPage returns the entries after q.AfterKey: at most q.MaxEntries, or all if that is 0.
+func metadataPage(m *stream.Machine, q forward.List) (page []forward.Entry) {
+	m.EachMetadataAfter(q.Prefix, q.AfterKey, func(key string, value []byte, version uint64) (more bool) {
+		page = append(page, forward.Entry{Key: key, Value: value, Version: version})
+		return len(page) != q.MaxEntries
+	})
+	return page
+}
+
+func isMissingEntry(e forward.Entry) bool { return e.Version == 0 }
 
 // entries returns the metadata entry of each key. A missing one has version 0.
 func entries(m *stream.Machine, keys []string) (found []forward.Entry) {
@@ -117,31 +136,39 @@ func (g *Group) heads(names []stream.Name) ([]forward.Head, error) {
 	heads := make([]forward.Head, 0, len(names))
 	for _, name := range names {
 		now := g.Now()
-		if err := g.ViewStream(name, func(m *stream.Machine) {
-			info, err := m.Stat(name, now)
-			if err == nil {
-				info.Touched, info.Attributes = m.Touched(name), ""
-			}
-			unsettled := m.NeedsExpire(name, now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex)
-			heads = append(heads, forward.Head{Info: info, Unsettled: unsettled})
-		}); err != nil {
+		err := g.ViewStream(name, func(m *stream.Machine) { heads = append(heads, headOf(m, name, now)) })
+		if err != nil {
 			return nil, err
 		}
 	}
 	return heads, nil
 }
 
+func headOf(m *stream.Machine, name stream.Name, now int64) forward.Head {
+	info, err := m.Stat(name, now)
+	if err == nil {
+		info.Touched = m.Touched(name)
+		info.Attributes = ""
+	}
+	unsettled := m.NeedsExpire(name, now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex)
+	return forward.Head{Info: info, Unsettled: unsettled}
+}
+
+// searchInTurn is search for ForksOf. All groups get that query at once, and would take all cores,
+// so the groups of a node take turns.
+func (g *Group) searchInTurn(ctx context.Context, q forward.List) (forward.Listed, error) {
+	select {
+	case g.set.searching <- struct{}{}:
+		defer func() { <-g.set.searching }()
+		return g.search(ctx, q)
+	case <-ctx.Done():
+		return forward.Listed{}, errAbandoned(ctx)
+	}
+}
+
 // search answers a query for Leftovers or ForksOf. That can take seconds, so it reads a snapshot
 // while appends go on.
 func (g *Group) search(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
-	if q.Leftovers == "" { // all groups are asked at once, and would take all cores
-		select {
-		case g.set.searching <- struct{}{}:
-			defer func() { <-g.set.searching }()
-		case <-ctx.Done():
-			return listed, errAbandoned(ctx)
-		}
-	}
 	var state *stream.Snapshot
 	g.Maintain(func(m *stream.Machine) { listed.Children, state = Children(m), m.Freeze() })
 	defer state.Release()
@@ -151,7 +178,7 @@ func (g *Group) search(ctx context.Context, q forward.List) (listed forward.List
 	} else {
 		listed.Streams = state.ForeignForks(q.ForksOf, MaxListed, more)
 	}
-	if !more() {
+	if ctx.Err() != nil {
 		return forward.Listed{}, errAbandoned(ctx)
 	}
 	return listed, Unavailable(state.Err())
@@ -175,32 +202,46 @@ func (g *Group) Streams(ctx context.Context, prefix string, first stream.Name, l
 // listStep examines at most step streams from first on, like stream.Machine.List.
 type listStep func(m *stream.Machine, first stream.Name, step int) (found []stream.Info, next stream.Name)
 
-// collect repeats list until it has limit streams or reaches the end. Commands go on between steps.
-func (g *Group) collect(ctx context.Context, first stream.Name, limit int, list listStep) (forward.Listed, error) {
+// takeStep runs list once, under the replica's lock. It gives up as awaitDisk does.
+func (g *Group) takeStep(first stream.Name, step int, list listStep) (forward.Listed, error) {
 	var listed forward.Listed // not a named result: an abandoned read may still write it
+	read := func() (err error) {
+		g.View(func(m *stream.Machine) {
+			listed.Children = Children(m)
+			listed.Streams, listed.Next = list(m, first, step)
+			err = m.Err()
+		})
+		return err
+	}
+	if _, err := g.awaitDisk(read); err != nil {
+		return forward.Listed{}, err
+	}
+	return listed, nil
+}
+
+// collect repeats list until it has limit streams or reaches the end. Commands go on between steps.
+//
+// A step may find nothing, because the streams that it examines may be deleted or expired. Each
+// step seeks in all tables of the index, so the steps double: with a limit of 10, they examine 10,
+// 20, 40 and so on, up to MaxListed streams.
+func (g *Group) collect(ctx context.Context, first stream.Name, limit int, list listStep) (forward.Listed, error) {
 	if limit < 1 || limit > MaxListed {
 		limit = MaxListed
 	}
+	var streams []stream.Info
 	for step := limit; ; step = min(2*step, MaxListed) {
-		// Each step seeks in all tables of the index.
-		if _, err := g.awaitDisk(func() (err error) {
-			g.View(func(m *stream.Machine) {
-				listed.Children = Children(m)
-				var found []stream.Info
-				found, first = list(m, first, step)
-				listed.Streams, err = append(listed.Streams, found...), m.Err()
-			})
-			return err
-		}); err != nil {
+		found, err := g.takeStep(first, step, list)
+		if err != nil {
 			return forward.Listed{}, err
 		}
-		if first == "" || len(listed.Streams) >= limit {
-			listed.Streams = listed.Streams[:min(len(listed.Streams), limit)]
-			return listed, nil
+		streams = append(streams, found.Streams...)
+		if found.Next == "" || len(streams) >= limit {
+			return forward.Listed{Streams: streams[:min(len(streams), limit)], Children: found.Children}, nil
 		}
 		if ctx.Err() != nil {
 			return forward.Listed{}, errAbandoned(ctx)
 		}
+		first = found.Next
 	}
 }
 
