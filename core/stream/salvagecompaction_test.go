@@ -41,7 +41,7 @@ func TestASalvageUndoesACompactionWhoseObjectIsSwept(t *testing.T) {
 
 func TestAnUndoneCompactionKeepsTheEndsOfItsRange(t *testing.T) {
 	old := compacted{from: 10, ranges: []coldRange{{20, 1, 100, 2}, {30, 2, 200, 4}, {40, 3, 300, 6}, {50, 4, 400, 8}}}
-	got := old.appendPart(nil, 23, coldRange{35, 9, 13, 5})
+	got := old.earlierLocations(23, coldRange{35, 9, 13, 5})
 	if want := []coldRange{{30, 2, 203, 4}, {35, 3, 300, 5}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
