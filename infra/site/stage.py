@@ -45,12 +45,14 @@ def resolve(page: Path, link: str) -> Path:
 
 def page_of(source: Path) -> Path:
     """Returns the path that a file or directory has among the site's pages."""
+    # Zensical ignores hidden directories, such as .ci.
+    page = Path(*(part.removeprefix(".") for part in source.parts))
     if source.is_dir():
-        return source / "README.md"
+        return page / "README.md"
     if source.suffix == ".md" or DOWNLOADS.search(str(source)):
-        return source
+        return page
     # With its dot, the page of an index.html would replace that of its directory.
-    return source.with_name(source.name.replace(".", "-") + ".md")
+    return page.with_name(source.name.replace(".", "-") + ".md")
 
 
 def markdown(source: Path) -> str:
