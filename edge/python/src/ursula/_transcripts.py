@@ -54,11 +54,14 @@ def utf16(text: str) -> bytes:
 
 
 def segment(text: str) -> str:
-    """Return a segment of a stream's name that no other text has."""
+    """Return a segment of a stream's name that no other text has.
+
+    Other characters than letters, digits, _ and - become ~ and a UTF-16 code unit, so
+    "a/b" is "a~002fb". The empty text is "~". A result that would be too long is
+    shortened, and ends with its hash.
+    """
     check_text("a session ID, project key or subpath", text)
-    escaped = re.sub(
-        r"[^A-Za-z0-9_-]+", lambda run: "~" + utf16(run[0]).hex("~", 2), text
-    )
+    escaped = re.sub(r"[^A-Za-z0-9_-]+", _escape, text)
     if len(escaped) > MAX_SEGMENT:
         return f"{escaped[:128]}~~{hashlib.sha256(escaped.encode()).hexdigest()}"
     return escaped or "~"
@@ -66,22 +69,31 @@ def segment(text: str) -> str:
 
 def text_of(name: str) -> str | None:
     """Invert segment. The result is None for a shortened or foreign name."""
-
-    def unescape(run: re.Match[str]) -> str:
-        units = bytes.fromhex(run[0].replace("~", ""))
-        return units.decode("utf-16-be", "surrogatepass")
-
-    text = "" if name == "~" else re.sub(r"(~[0-9a-f]{4})+", unescape, name)
+    text = "" if name == "~" else re.sub(r"(~[0-9a-f]{4})+", _unescape, name)
     return text if segment(text) == name else None
 
 
+def _escape(run: re.Match[str]) -> str:
+    return "~" + utf16(run[0]).hex("~", 2)
+
+
+def _unescape(run: re.Match[str]) -> str:
+    units = bytes.fromhex(run[0].replace("~", ""))
+    return units.decode("utf-16-be", "surrogatepass")
+
+
 def is_missing(error: UrsulaError) -> bool:
-    """Unlike trimmed data, which is 410 too. The refusal of a HEAD has no code."""
+    """Report whether a request failed because its stream does not exist.
+
+    The status alone does not tell: a read of trimmed data gets 410 too, with another
+    code. A response to HEAD has no body, so its code is empty.
+    """
     codes = "stream-not-found", "stream-gone", ""
     return error.status in (404, 410) and error.code in codes
 
 
 async def head_of(stream: AsyncStream) -> Head | None:
+    """Return the state of a stream, or None if the stream does not exist."""
     try:
         return await stream.head()
     except UrsulaError as error:
@@ -134,7 +146,8 @@ async def read_range(stream: AsyncStream, start: int, end: int) -> list[Any]:
     """Return the messages from start to end-1, or to the tail if that is earlier."""
     connection, path = stream._connection, stream._path
     messages: list[Any] = []
-    while (record := start + len(messages)) < end:
+    while start + len(messages) < end:
+        record = start + len(messages)
         query = {"record": record, "max_records": end - record}
         request = read_request(connection, path, query)
         page = Batch.of(await connection.request(request, read_proof(path, query)))
@@ -152,13 +165,20 @@ class Conflicts:
         self._last: tuple[str | None, int] | None = None
 
     async def pause(self, count: int, identity: str | None = None) -> None:
-        """Wait, so that the writers do not collide again. Raise if none was the cause."""
-        if self._last == (identity, count):
+        """Wait after a refusal, so that the writers do not collide again.
+
+        count and identity are the refused condition. If another writer was the cause,
+        the next attempt sees a new count or identity. So the same condition twice
+        means that this client cannot see the tail, and pause raises.
+        """
+        condition = identity, count
+        if condition == self._last:
             detail = (
                 "reads miss the stream's tail: does the token have the permission read?"
             )
             raise UrsulaError(412, "", detail)
-        self._number, self._last = self._number + 1, (identity, count)
+        self._last = condition
+        self._number += 1
         await asyncio.sleep(random.uniform(0, 0.002 * min(self._number, 50)))
 
 
@@ -172,13 +192,25 @@ class Appended:
 
 @dataclass(frozen=True)
 class _Attempt:
-    id: str
-    digest: bytes
-    record: int
+    """An append that the server may or may not have stored."""
+
+    id: str  # the field "append" of its messages
+    digest: bytes  # the hash of its fields
+    record: int  # the number of its first message, if it was stored
 
 
 class Appends:
-    """Appends on the condition of a record count, and recognizes repeated calls."""
+    """Appends on the condition of a record count, and recognizes repeated calls.
+
+    A framework calls its store again after an error, although the server may have
+    stored the first append. For example:
+
+    1. A stream has 7 messages. An append with the ID "a1" times out, and stays noted.
+    2. The framework repeats the call. Its equal content marks it as a repeat.
+    3. If message 7 now has the ID "a1", the repeat succeeds without writing.
+    4. Otherwise the repeat appends, again as "a1". Should the first attempt still
+       arrive, the stream no longer has 7 messages, and refuses it.
+    """
 
     def __init__(self, ttl_seconds: float | None) -> None:
         self._ttl_seconds = ttl_seconds
@@ -228,16 +260,14 @@ class Appends:
     ) -> Appended | None:
         """Append if the stream has this identity and count messages, or return None."""
         digest = hashlib.sha256(encode(fields, stream._default)).digest()
-        failed, append_id = self._failed.get(stream.name), secrets.token_hex(8)
-        if failed and failed.digest == digest:
-            if failed.record < count and await _is_stored(failed, stream):
+        earlier = self._failed_attempt(stream, digest)
+        if earlier and earlier.record < count:
+            stored = await _is_stored(earlier, stream)
+            if stored:
                 return Appended()
-            append_id = failed.id
-        self.forget(stream)
-        with self._lock:
-            self._failed[stream.name] = _Attempt(append_id, digest, count)
-            if len(self._failed) > MAX_FAILURES:
-                del self._failed[next(iter(self._failed))]
+        append_id = earlier.id if earlier else secrets.token_hex(8)
+        self._note(stream, _Attempt(append_id, digest, count))
+
         stamp = {"append": append_id, "time": time.time_ns() // 1_000_000}
         body = encode([{**stamp, **message} for message in fields], stream._default)
         create = {"ttl_seconds": self._ttl_seconds, **(options or {})}
@@ -250,10 +280,25 @@ class Appends:
             )
         except UrsulaError as error:
             # The attempt stays noted: its predecessor may have won the race.
-            if error.status == 412 or ((count or identity) and is_missing(error)):
+            deleted_meanwhile = bool(count or identity) and is_missing(error)
+            if error.status == 412 or deleted_meanwhile:
                 return None
             raise
         return Appended(body, offset)
+
+    def _failed_attempt(self, stream: AsyncStream, digest: bytes) -> _Attempt | None:
+        """Return the stream's last append, if that has failed and had this content."""
+        failed = self._failed.get(stream.name)
+        return failed if failed and failed.digest == digest else None
+
+    def _note(self, stream: AsyncStream, attempt: _Attempt) -> None:
+        """Count an attempt as failed, until forget is called."""
+        self.forget(stream)  # so that the new entry is the last
+        with self._lock:
+            self._failed[stream.name] = attempt
+            if len(self._failed) > MAX_FAILURES:
+                oldest = next(iter(self._failed))
+                del self._failed[oldest]
 
     def forget(self, stream: AsyncStream) -> None:
         """Make the next append to the stream a new one, whatever its content."""
@@ -262,6 +307,7 @@ class Appends:
 
 
 async def _is_stored(attempt: _Attempt, stream: AsyncStream) -> bool:
+    """Report whether the stream has the attempt's first message."""
     try:
         messages = await read_range(stream, attempt.record, attempt.record + 1)
     except UrsulaError as error:
