@@ -176,10 +176,12 @@ docs: integration/manual/api/node_modules/.package-lock.json $(SDK)/node_modules
 	go test -vet=off -count=1 ./cmd/ursula ./cmd/ursula/config ./infra/otel ./infra/bench/cost ./integration/lib/harness -run '^TestDocumentLists' -rewrite
 
 .PHONY: site
-site: $(PYTHON_SITE_DIR)/.installed infra/site/node_modules/.package-lock.json ## build the manual as a static site with search in bin/site/html; a broken link fails it
+site: $(PYTHON_SITE_DIR)/.installed infra/site/node_modules/.package-lock.json ## build the manual as a static site with search in bin/site/html; a broken link or a missed search fails it
 	rm -rf bin/site
 	python3 infra/site/stage.py bin/site
 	PYTHONPATH=$(call absolute,$(PYTHON_SITE_DIR)) python3 -m zensical build --strict --config-file bin/site/mkdocs.yml
+	for worker in bin/site/html/assets/javascripts/workers/search.*.js; do cat infra/site/search.js >> $$worker; done
+	node --test infra/site/search.test.js
 	@echo 'To read it at http://127.0.0.1:8000/, run: python3 -m http.server --bind 127.0.0.1 --directory bin/site/html'
 
 GO_FILES := git ls-files -co --exclude-standard '*.go'
