@@ -961,8 +961,8 @@ paths:
         - name: deleted
           in: query
           description: |
-            Like `usage`, but list only the deleted or expired streams that forks still pin. Servers up to 0.7 ignore both
-            parameters, so check `deleted` in the response.
+            Like `usage`, but list only the deleted or expired streams that forks still pin. The response
+            confirms this with `"deleted": true`.
           schema: { type: boolean, default: false }
         - &prefixParameter
           name: prefix
