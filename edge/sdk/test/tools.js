@@ -7,10 +7,13 @@ import { bucket, fresh, secret, server, token } from "./setup.js";
 
 const checkout = `${process.env.URSULA_TEST_SDK}/../..`;
 
+/** "-lowest" selects the oldest versions of the AI SDK that the manual names. */
+const aiSuffix = process.env.URSULA_TEST_AI_SUFFIX ?? "";
+
 /** Returns a package of the AI SDK, and the pasted handlers with it. `edit` changes their text. */
 export async function stackOf(name, edit = (code) => code) {
   Object.assign(process.env, { URSULA_URL: server, URSULA_TOKEN: token, URL_SECRET: secret });
-  const entry = pathToFileURL(createRequire(`${checkout}/integration/client/`).resolve(name)).href;
+  const entry = pathToFileURL(createRequire(`${checkout}/integration/client/`).resolve(name + aiSuffix)).href;
   const code = readFileSync(new URL("fixtures/chat-backend-0.8.txt", import.meta.url), "utf8");
   const file = new URL(`handlers-${fresh()}.mjs`, import.meta.url);
   writeFileSync(file, edit(code).replace('from "ai"', `from "${entry}"`));
