@@ -81,6 +81,7 @@ class Reindex {
     );
     const deletedMeanwhile = (await mapInBatches(findings, (finding) => this.#ifDeleted(finding))).flat();
     const deleted = [...deletedBefore, ...deletedMeanwhile];
+    for (const id of deleted) await this.#finishDeletion(userPrefix, id);
     // The compaction also finishes a removal that an earlier call had begun.
     if (deleted.length > 0) await list.remove(deleted);
     else await list.compact();
@@ -133,6 +134,13 @@ class Reindex {
   async #ifDeleted({ change, logName }: Finding): Promise<string[]> {
     const tail = await this.storage.bucket.stream(logName).last(1, this.cancel).catch(unlessAbsent);
     return !tail || tail.closed ? [change.id] : [];
+  }
+
+  /** A deletion may have crashed after closing the log. Without the chat's row, its user could not repeat it. */
+  async #finishDeletion(userPrefix: string, id: string): Promise<void> {
+    const chat = await this.storage.chat(userPrefix, id, this.cancel);
+    const tail = await this.storage.bucket.stream(chat.logName).last(1, this.cancel).catch(unlessAbsent);
+    if (tail?.closed && tail.messages.length > 0) await chat.delete();
   }
 }
 
