@@ -127,7 +127,8 @@ func leftOut() []string {
 		// These have a fake server, or none.
 		"TestSDK/node/gather", "TestSDK/node/slow", "TestSDK/node/types",
 		// These start earlier servers or pages.
-		"TestChatPageOfRelease", "TestCheckOfReleases", "TestSDKWithReleases", "TestSDKSubscriptions/worker_with_0.4",
+		"TestChatPageOfRelease", "TestChatRollingDeploy", "TestCheckOfReleases", "TestSDKWithReleases",
+		"TestSDKSubscriptions/worker_with_0.4",
 		// This skips itself, because a release's tests run at their usual size.
 		"TestChatReplayCPU",
 		// The console comes from the server.
