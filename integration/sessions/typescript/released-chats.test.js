@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { chatHandler } from "@ursula/sdk/ai";
-import { server } from "./setup.js";
+import * as sdk from "@ursula/sdk/ai"; // release 0.9, which runs this file too, has no chatStore
+import { bucket, server } from "./setup.js";
 
 const base = "http://backend.invalid/api/chat";
+const user = "ann@example.com";
 const [talk, stopped, deleted] = ["é.😀/~", "é".repeat(100), "deleted"]; // the second ID is shortened
 const call = { toolCallId: "call", input: { city: "Köln" } };
 const modelFailure = "the model has failed";
@@ -26,17 +27,18 @@ async function* answerTo({ messages, abortSignal }) {
 }
 
 const work = [];
-const handler = chatHandler({
+const options = {
   server,
   secret: "a secret of the tests with 32 bytes or more",
-  user: () => "ann@example.com",
+  user: () => user,
   tools: { weather: {} }, // without `execute`, so the page supplies its result
   answer: (run) => ReadableStream.from(answerTo(run)),
   waitUntil: (promise) => work.push(promise),
   onError(error) {
     if (error.message !== modelFailure) console.error(error);
   },
-});
+};
+let handler = sdk.chatHandler(options);
 
 function send(method, path, headers, body) {
   return handler(new Request(base + path, { method, headers: { "Content-Type": "application/json", ...headers }, body }));
@@ -95,5 +97,32 @@ if (process.env.URSULA_TEST_PHASE === "write") {
   test("a deleted chat stays deleted", async () => {
     assert.equal((await route("GET", deleted, "messages")).status, 410);
     assert.equal((await post(deleted, "b", question("again"))).status, 410);
+  });
+
+  const store = sdk.chatStore({ server });
+  const messagesOf = async (chat) => JSON.parse(JSON.stringify(await store.messages(user, chat)));
+  const titles = async () => Object.fromEntries((await store.list(user)).chats.map(({ id, title }) => [id, title]));
+
+  test("reindex lists the chats, except the one whose ID was shortened", async () => {
+    assert.deepEqual(await store.reindex(), { added: 1, removed: 0, skipped: 1 });
+    assert.deepEqual(await titles(), { [talk]: "edited" });
+    assert.deepEqual(await messagesOf(talk), (await history(talk)).messages);
+  });
+
+  test("a log of version 1 is continued with a stored file, which lists its chat", async () => {
+    handler = sdk.chatHandler({ ...options, list: true, files: "bytes" });
+    const before = await messagesOf(stopped);
+    const photo = question("photo");
+    photo.parts.push({ type: "file", mediaType: "image/png", url: "data:image/png;base64,cGhvdG8=" });
+    await ask(stopped, "b", photo);
+    const messages = await messagesOf(stopped);
+    assert.deepEqual(messages.slice(before.length), [photo, reply("b", textPart("re photo"))]);
+    assert.deepEqual(messages.slice(0, before.length).map(({ parts }) => parts[0].text), ["hold", "re hold"]);
+    assert.deepEqual(await titles(), { [talk]: "edited", [stopped]: "hold" });
+  });
+
+  test("erase leaves no stream of the chats", async () => {
+    await store.erase(user);
+    for await (const { name } of bucket.list("chats/")) assert.fail(`${name} is left`);
   });
 }
