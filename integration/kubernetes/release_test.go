@@ -44,7 +44,8 @@ kubectl label namespace %[2]s pod-security.kubernetes.io/enforce=restricted
 kubectl create secret generic s3 --from-literal=AWS_{{ACCESS_KEY_ID,SECRET_ACCESS_KEY}=%[3]s,REGION=us-east-1,EC2_METADATA_DISABLED=true}`, c.buckets, r.namespace, s3Key))
 	t.Cleanup(r.remove)
 	r.useChart(v)
-	r.follow("Install", 0, "helm install", "helm install --values values.yaml", newImage, v.image)
+	r.follow("Install", 0, "helm install", "helm install --values values.yaml", newImage, v.image,
+		"~/ursula-secrets", ".")
 	r.load = startLoad(t, "ursula."+r.namespace+".svc.cluster.local.", r.shell("cat backend.token"))
 	return r
 }
