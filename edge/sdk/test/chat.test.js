@@ -12,6 +12,7 @@ import { answers, manyParts } from "./answers.js";
 import { replay, textOf } from "./chat.js";
 import { load, serve } from "./devices.js";
 import { launch } from "./engines.js";
+import { listingsOf, loadApplication, routeFile, writeApplication } from "./guides.js";
 import { create, fresh, json, secret, server, until } from "./setup.js";
 import { Backend, scriptOf, stackOf, withHandler } from "./tools.js";
 
@@ -42,20 +43,18 @@ const guideOf = (name) => readFileSync(`${process.env.URSULA_TEST_SDK}/../../doc
 
 /** Serves the backend and the page of a guide, with the package `name` as the AI SDK. Returns the page's URL. */
 async function serveGuide(guide, name, alias, model) {
-  const file = fresh();
-  const [route, component] = ["js", "jsx"].map((language) => new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(guideOf(guide))[1]);
-  const write = (suffix, text) => writeFileSync(new URL(file + suffix, import.meta.url), text);
-  globalThis.model = model;
-  write("-model.js", "export const { model } = globalThis;");
-  write("-route.js", route.replace('"ai"', JSON.stringify(resolve(name))).replace('"zod"', JSON.stringify(resolve("zod"))).replace("../../../model.js", `./${file}-model.js`));
-  write(".jsx", `${component}
-    import * as React from "react";
+  const listings = listingsOf(`use/${guide}`);
+  const methods = (await loadApplication(listings, name, model))[routeFile];
+  const entry = `${fresh()}.js`;
+  const application = writeApplication({ ...listings, "main.jsx": `
+    import { StrictMode } from "react";
     import { createRoot } from "react-dom/client";
-    createRoot(document.body.appendChild(document.createElement("div"))).render(<React.StrictMode><Conversation id="${file}" /></React.StrictMode>);
-    window.texts = () => [...document.querySelectorAll("p, output")].map((element) => element.textContent).join("|");`);
-  const methods = await import(`./${file}-route.js`);
-  write(".js", `import "./${file}.jsx";`);
-  return serve(`${file}.js`, (incoming, outgoing) => incoming.url.startsWith("/api/") && respond(incoming, outgoing, methods[incoming.method]), { alias });
+    import { Conversation } from "./app/conversation.jsx";
+    createRoot(document.body.appendChild(document.createElement("div"))).render(<StrictMode><Conversation id="${fresh()}" /></StrictMode>);
+    window.texts = () => [...document.querySelectorAll("p, output")].map((element) => element.textContent).join("|");` });
+  writeFileSync(new URL(entry, import.meta.url), `import ${JSON.stringify(`${application.directory}/main.jsx`)};`);
+  const backend = (incoming, outgoing) => incoming.url.startsWith("/api/") && respond(incoming, outgoing, methods[incoming.method]);
+  return serve(entry, backend, { jsx: "automatic", alias: { ...alias, ...application.alias } });
 }
 
 const shows = (page, want) => until(async () => (await page.evaluate(() => window.texts())) === want);
@@ -110,6 +109,26 @@ for (const [version, name, alias] of versions) test(`AI SDK ${version}: the guid
   await shows(await load(second, site, "texts"), "One|The END|Two|The |");
   held = false;
   for (const page of [first, second]) await shows(page, "One|The END|Two|The END|");
+});
+
+test("the guide's page attaches a photo, and shows it from Ursula after a reload", async (t) => {
+  const [stack, browser] = [await stackOf("ai"), await launch()];
+  t.after(() => browser.close());
+  const site = await serveGuide("ai-product.md", "ai", {}, new Backend(stack, { turns: [[]] }).model);
+  const page = await load(await (await browser.newContext()).newPage(), site, "texts");
+  await page.waitForFunction(() => document.forms[0], undefined, { polling: 20 });
+  await page.evaluate(async () => {
+    const canvas = Object.assign(document.createElement("canvas"), { width: 3, height: 2 });
+    const picked = new DataTransfer();
+    picked.items.add(new File([await new Promise((done) => canvas.toBlob(done))], "a.png", { type: "image/png" }));
+    document.querySelector("[type=file]").files = picked.files;
+  });
+  await ask(page, "Look");
+  await shows(page, "Look|The END|");
+  await shows(await load(page, site, "texts"), "Look|The END|");
+  await page.waitForFunction(() => document.images[0].complete, undefined, { polling: 20 });
+  const [origin, width] = await page.evaluate(() => [new URL(document.images[0].src).origin, document.images[0].naturalWidth]);
+  assert.deepEqual([origin, width], [new URL(server).origin, 3]);
 });
 
 for (const [version, , alias] of versions) test(`AI SDK ${version}: the guide's page with its own history repeats no part when it resumes within a tool's input`, async (t) => {
