@@ -1,6 +1,8 @@
 package client
 
 import (
+	"os"
+	"strings"
 	"testing"
 
 	"ursula/integration/lib/harness"
@@ -23,5 +25,18 @@ func TestSDKRequiresNoAI(t *testing.T) {
 	sdk := readManifest(t, harness.Path(t, "edge", "sdk"))
 	if accepted := sdk.Dependencies["ai"] + sdk.PeerDependencies["ai"]; accepted != "" {
 		t.Errorf("the SDK requires ai %s", accepted)
+	}
+}
+
+func TestGuideNamesTheLowestAI(t *testing.T) {
+	guide, err := os.ReadFile(harness.Path(t, "docs", "use", "ai-chat.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, alias := range []string{"ai-lowest", "ai7-lowest"} {
+		version := readManifest(t, harness.Path(t, "integration", "client", "node_modules", alias)).Version
+		if !strings.Contains(string(guide), version) {
+			t.Errorf("ai-chat.md does not name version %s of ai, the oldest that is tested", version)
+		}
 	}
 }
