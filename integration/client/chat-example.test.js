@@ -6,7 +6,8 @@ import { createServer, request } from "node:http";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { chromium } from "playwright";
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vitest";
+import { toListener } from "../../docs/examples/chat/adapter.js";
 import { replyTo } from "../../docs/examples/chat/model.js";
 
 const server = `http://${process.env.URSULA_LISTEN}`;
@@ -35,7 +36,7 @@ const passOn = (_, forward) => forward();
 
 beforeAll(async () => {
   await once(proxy.listen(0, "127.0.0.1"), "listening");
-  const env = { ...process.env, PRIVATE_SERVER: `http://127.0.0.1:${proxy.address().port}`, WORD_MS: "4", URL_SECONDS: "3" };
+  const env = { ...process.env, PRIVATE_SERVER: `http://127.0.0.1:${proxy.address().port}`, WORD_MS: "4", URL_SECONDS: "3", SHUTDOWN_SECONDS: "600" };
   browser = await chromium.launch({ executablePath: process.env.URSULA_TEST_CHROMIUM, chromiumSandbox: process.getuid() !== 0, args: ["--disable-gpu"] });
   example = spawn("../../docs/examples/run.sh", ["chat"], { env, detached: true, stdio: ["ignore", "pipe", "inherit"] });
   for await (const line of createInterface({ input: example.stdout })) {
@@ -60,7 +61,8 @@ beforeEach(async () => {
 });
 afterEach(() => context.close());
 
-const kill = (name) => process.kill(Number(readFileSync(pidFiles[name], "utf8")), "SIGKILL");
+const pidOf = (name) => Number(readFileSync(pidFiles[name], "utf8"));
+const kill = (name, signal = "SIGKILL") => process.kill(pidOf(name), signal);
 const status = (page, text) => page.locator("#status", { hasText: text }).waitFor();
 const rows = (page) => page.locator("#messages p").allTextContents();
 const conversation = (...questions) => questions.flatMap((question, n) => [question, replyTo(questions.slice(0, n + 1))]);
@@ -75,6 +77,30 @@ async function ask(page, question) {
   await status(page, "Ready");
   await page.getByLabel("Message", { exact: true }).fill(question);
   await page.getByRole("button", { name: "Send" }).click();
+}
+
+const pixel = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
+const photo = { name: "photo.png", mimeType: "image/png", buffer: Buffer.from(pixel, "base64") };
+const notes = { name: "<b>notes.txt", mimeType: "text/plain", buffer: Buffer.from("Buy milk.") };
+
+async function attach(page, ...files) {
+  const chooser = page.waitForEvent("filechooser");
+  await page.getByRole("button", { name: "Attach files" }).press("Enter");
+  await (await chooser).setFiles(files);
+}
+
+const patiently = { timeout: 300_000 };
+const titles = (page) => page.locator("#chats a").allTextContents();
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+const focused = (page) => page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
+const listed = async () => (await (await fetch(`${address}api/chats`)).json()).chats;
+
+// Starts a chat without a page. Its question gets the model's short answer.
+async function createChat(id) {
+  const headers = { "Content-Type": "application/json", "Answer-Id": "first" };
+  const messages = [{ id: "question", role: "user", parts: [{ type: "text", text: `Pay ${id}` }] }];
+  const body = JSON.stringify({ id, messages, trigger: "submit-message" });
+  expect((await fetch(`${address}api/chat`, { method: "POST", headers, body })).status).toBe(200);
 }
 
 // Waits until the page has nothing more to read, and compares all its text.
@@ -224,11 +250,12 @@ test("two tabs show the same chat, with its history and with text as text", asyn
   await expectRows(first, conversation("Why?", markup));
 });
 
-test("a tab that asks second gets its text back", async () => {
+test("a tab that asks second gets its text and its file back", async () => {
   const late = await visit();
   await status(late, "Ready");
   const first = await visit(late.url());
   const sent = new Promise((resolve) => late.route("**/api/chat", resolve, { times: 1 }));
+  await attach(late, notes);
   await ask(late, "And?");
   const route = await sent;
   await new Promise((resolve, reject) => {
@@ -240,8 +267,9 @@ test("a tab that asks second gets its text back", async () => {
   intercept = passOn;
   await expectRows(first, conversation("Why?"));
   await expectRows(late, conversation("Why?"));
-  expect(await late.getByRole("alert").textContent()).toContain("Another tab has asked first.");
+  expect(await late.locator("#notice").textContent()).toContain("Another tab has asked first.");
   expect(await late.getByLabel("Message", { exact: true }).inputValue()).toBe("And?");
+  expect(await late.locator("#attached button").allTextContents()).toEqual([notes.name]);
 });
 
 test("a tool runs once after its approval, whatever tabs and reloads do, and not after a denial", async () => {
@@ -272,4 +300,134 @@ test("a tool runs once after its approval, whatever tabs and reloads do, and not
   await expectRows(second, want);
   await second.reload();
   await expectRows(second, want);
+});
+
+test("after SIGTERM the old backend finishes its answer and exits, while a new one serves", async () => {
+  const { page, release } = await midAnswer();
+  const old = pidOf("backend");
+  kill("backend", "SIGTERM");
+  await expect.poll(() => pidOf("backend"), patiently).not.toBe(old);
+  release();
+  await expectRows(page, conversation("Why?"));
+  await vi.waitFor(() => expect(() => process.kill(old, 0)).toThrow("ESRCH"), patiently);
+  await page.reload();
+  await expectRows(page, conversation("Why?"));
+});
+
+test("on a phone, the keyboard renames and deletes a chat, whose title is text", async () => {
+  const markup = "<img src=x onerror=document.write(1)> &amp;";
+  const page = await visit();
+  await page.setViewportSize({ width: 360, height: 640 });
+  await ask(page, "Which title?");
+  await expectRows(page, conversation("Which title?"));
+  const other = await visit(page.url());
+  await expectRows(other, conversation("Which title?"));
+  await expect.poll(async () => (await titles(page))[0], patiently).toBe("Which title?");
+
+  await button(page, "Chats").press("Enter");
+  for (const name of ["New chat", "Which title?", "Rename Which title?"]) {
+    await page.keyboard.press("Tab");
+    expect(await focused(page)).toBe(name);
+  }
+  await page.keyboard.press("Enter");
+  await page.keyboard.insertText(markup);
+  await page.keyboard.press("Enter");
+  await expect.poll(() => focused(page), patiently).toBe(`Rename ${markup}`);
+  expect((await titles(page))[0]).toBe(markup);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(360);
+
+  await button(page, `Delete ${markup}`).press("Enter");
+  await page.keyboard.press("Escape");
+  await other.reload();
+  await expectRows(other, conversation("Which title?"));
+  await expect.poll(() => titles(other), patiently).toContain(markup);
+
+  await button(page, `Delete ${markup}`).press("Enter");
+  await button(page, "Delete").press("Enter");
+  await page.getByText("Ask anything").waitFor();
+  await status(other, "Unavailable");
+  expect(await rows(other)).toEqual([]);
+  await expect.poll(() => titles(other), patiently).not.toContain(markup);
+});
+
+test("the sidebar shows further pages, and moves a chat to the top with its next question", async () => {
+  const oldest = await visit();
+  await ask(oldest, "Oldest?");
+  await expectRows(oldest, conversation("Oldest?"));
+  const ids = Array.from({ length: 20 }, (_, n) => `paged-${n}`);
+  await Promise.all(ids.map(createChat));
+  const page = await visit();
+  await button(page, "Show more").waitFor();
+  expect((await titles(page)).toSorted()).toEqual(ids.map((id) => `Pay ${id}`).toSorted());
+  await button(page, "Show more").press("Enter");
+  await expect.poll(() => focused(page), patiently).toBe("Oldest?");
+  await page.keyboard.press("Enter");
+  await expectRows(page, conversation("Oldest?"));
+  await ask(page, "And?");
+  await expect.poll(async () => (await titles(page))[0], patiently).toBe("Oldest?");
+});
+
+test("attachments reach the model, survive a reload, and are deleted with their chat", async () => {
+  const page = await visit();
+  await attach(page, photo, notes, { ...notes, name: "wrong.txt" });
+  await button(page, "Remove wrong.txt").click();
+  await ask(page, "What is this?");
+  const want = ["", notes.name, "What is this?", replyTo(["What is this?"], [photo.name, notes.name])];
+  await expectRows(page, want);
+  await page.reload();
+  await expectRows(page, want);
+  await expect.poll(() => page.getByAltText(photo.name).evaluate((image) => image.naturalWidth), patiently).toBe(1);
+  const url = await page.getByRole("link", { name: notes.name }).getAttribute("href");
+  expect(new URL(url).origin).toBe(server);
+  expect(await (await fetch(url)).text()).toBe("Buy milk.");
+
+  await button(page, "Delete What is this?").click();
+  await button(page, "Delete").click();
+  await page.getByText("Ask anything").waitFor();
+  expect([404, 410]).toContain((await fetch(url)).status);
+});
+
+test("a rename from another site, or with a bad body, changes nothing", async () => {
+  await createChat("guarded");
+  const rename = async (headers, change) => {
+    const body = JSON.stringify({ id: "guarded", title: "Renamed", ...change });
+    const init = { method: "PATCH", headers: { "Content-Type": "application/json", ...headers }, body };
+    return (await fetch(`${address}api/chats`, init)).status;
+  };
+  const title = async () => (await listed()).find(({ id }) => id === "guarded").title;
+  expect(await rename({ "Sec-Fetch-Site": "cross-site" })).toBe(403);
+  expect(await rename({ "Sec-Fetch-Site": "same-site" })).toBe(403);
+  expect(await rename({ Origin: "http://localhost:1" })).toBe(403);
+  expect(await rename({ "Content-Type": "text/plain" })).toBe(415);
+  expect(await rename({}, { title: 1 })).toBe(400);
+  expect(await rename({}, { title: "x".repeat(3000) })).toBe(400);
+  expect(await rename({}, { title: "x".repeat(5000) })).toBe(413);
+  expect(await rename({}, { id: "unknown" })).toBe(404);
+  expect(await title()).toBe("Pay guarded");
+  expect(await rename({ Origin: new URL(address).origin })).toBe(204);
+  expect(await title()).toBe("Renamed");
+  expect(await rename({}, { title: null })).toBe(204);
+  expect(await title()).toBe("Pay guarded");
+
+  const { headers } = await fetch(`${address}api/chats`, { headers: { Origin: "http://localhost:1" } });
+  expect(headers.get("Access-Control-Allow-Origin")).toBeNull();
+  expect(headers.get("Cache-Control")).toBe("no-store");
+  expect((await fetch(`${address}api/chats?after=nonsense`)).status).toBe(400);
+});
+
+test("the adapter says so if a middleware has read the body", async ({ onTestFinished }) => {
+  const log = vi.spyOn(console, "error").mockImplementation(() => undefined);
+  const listener = toListener(async (request) => new Response(await request.text()));
+  const backend = createServer(async (incoming, outgoing) => {
+    await buffer(incoming);
+    await listener(incoming, outgoing);
+  });
+  onTestFinished(() => {
+    log.mockRestore();
+    backend.close();
+  });
+  await once(backend.listen(0, "127.0.0.1"), "listening");
+  const response = await fetch(`http://127.0.0.1:${backend.address().port}`, { method: "POST", body: "{}" });
+  expect([response.status, await response.text()]).toEqual([500, expect.stringContaining("body was already read")]);
+  expect(log).toHaveBeenCalledOnce();
 });

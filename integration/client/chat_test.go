@@ -14,7 +14,7 @@ import (
 // TestChatExample runs docs/examples/chat in Chromium, and kills its server and its backend.
 func TestChatExample(t *testing.T) {
 	testtier.In(t, testtier.Browsers)
-	const tests = 11
+	const tests = 17
 	harness.ParallelBrowser(t)
 	_, port, _ := net.SplitHostPort(harness.Address(t, "127.0.0.1"))
 	report := vitest.Run(t, ".", []string{"chat-example.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t), "PORT="+port,

@@ -1,29 +1,63 @@
 // The backend. It keeps no state, so any number of instances can run.
+import { once } from "node:events";
 import { createServer } from "node:http";
-import { Readable } from "node:stream";
-import { chatHandler } from "@ursula/sdk/ai";
+import { chatHandler, chatStore } from "@ursula/sdk/ai";
 import { convertToModelMessages, stepCountIs, streamText } from "ai";
+import { toListener } from "./adapter.js";
+import { listHandler } from "./list.js";
 import { model } from "./model.js";
 import { tools } from "./tools.js";
 
 // Pages reach Ursula at SERVER. The backend may have a private address for it.
-const { SERVER: publicServer, PRIVATE_SERVER: server = publicServer, BACKEND_TOKEN: token, URL_SECRET: secret, URL_SECONDS = 10 } = process.env;
+const { SERVER: publicServer, PRIVATE_SERVER: server = publicServer } = process.env;
+const { BACKEND_TOKEN: token, URL_SECRET: secret, URL_SECONDS = 10, SHUTDOWN_SECONDS = 25 } = process.env;
 
 // With these times, URLs expire during an answer, and a dead backend is noticed after 5 s, so that you need not wait.
 // In production keep the defaults, with which an answer survives an outage of two minutes.
 const impatient = { urlSeconds: Number(URL_SECONDS), staleSeconds: 5, timeoutMs: 3000, backoff: { maxDelay: 1000 } };
 
-const chat = chatHandler({
-  server, publicServer, token, secret, tools, ...impatient,
-  user: () => "ann", // a real backend takes it from the request's session
-  answer: async ({ messages, ...run }) => streamText({ ...run, model, stopWhen: stepCountIs(10), messages: await convertToModelMessages(messages) }),
-});
+const user = () => "ann"; // a real backend takes it from the request's session
 
-// Node's server has no Request and Response. Frameworks such as Next.js and Hono take the handler as it is.
-createServer(async (incoming, outgoing) => {
-  const { method = "GET", url, headers } = incoming;
-  const init = /** @type {RequestInit} */ ({ method, headers, body: method === "POST" ? Readable.toWeb(incoming) : undefined, duplex: "half" });
-  const response = await Promise.resolve().then(() => chat(new Request(`http://localhost${url}`, init))).catch(() => new Response(null, { status: 400 }));
-  outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
-}).listen(process.argv[2], () => process.send?.("listening"));
+/** The answers that are still being written. @type {Set<Promise<void>>} */
+const running = new Set();
+const deadline = new AbortController();
+
+const chat = chatHandler({
+  server, publicServer, token, secret, user, tools, ...impatient,
+  list: true,
+  files: "bytes", // "urls" if the model's provider can reach Ursula
+  waitUntil(work) {
+    running.add(work);
+    work.finally(() => running.delete(work));
+  },
+  answer: async ({ messages, abortSignal, ...run }) => streamText({
+    ...run,
+    model,
+    messages: await convertToModelMessages(messages),
+    abortSignal: AbortSignal.any([abortSignal, deadline.signal]),
+    stopWhen: stepCountIs(10),
+  }),
+});
+const list = listHandler(chatStore({ server, token }), user);
+
+/** @param {Request} request */
+const route = (request) => (new URL(request.url).pathname === "/api/chats" ? list(request) : chat(request));
+
+/** Sends main.js a message, unless it has exited. @param {"listening" | "draining"} state */
+const report = (state) => process.send?.(state, () => undefined);
+
+// The backend ends with main.js, which may have exited while this module was loading.
+if (process.connected === false) process.exit();
 process.on("disconnect", () => process.exit());
+
+const http = createServer(toListener(route)).listen(process.argv[2], () => report("listening"));
+
+// A deploy lets running answers finish. Those that miss the deadline are marked as interrupted.
+process.once("SIGTERM", async () => {
+  setTimeout(() => deadline.abort(), Number(SHUTDOWN_SECONDS) * 1000);
+  http.close();
+  report("draining");
+  await once(http, "close");
+  while (running.size > 0) await Promise.all(running);
+  process.exit();
+});

@@ -4,8 +4,13 @@ import { MockLanguageModelV3 } from "ai/test";
 
 const wordMs = Number(process.env.WORD_MS ?? 120);
 
-/** Returns what the model says to the last of a chat's questions. @param {string[]} questions */
-export const replyTo = (questions) => `Question ${questions.length} was: “${questions.at(-1)}”
+/**
+ * Returns what the model says to the last of a chat's questions.
+ * @param {string[]} questions
+ * @param {string[]} files the names of the last question's files
+ */
+export const replyTo = (questions, files = []) => `Question ${questions.length} was: “${questions.at(-1)}”\
+${files.map((name) => `\nYou attached ${name}.`).join("")}
 
 I am a mock model, so I always explain the same thing. Each word of this answer is appended to a stream before you see it. \
 Reload the page, open it in a second tab, or kill the server while I talk: you will get every word, and get it once.
@@ -14,8 +19,11 @@ To make that easy to check, I will count: ${Array.from({ length: 80 }, (_, n) =>
 
 /** Returns the text and the tool call with which the model answers a prompt. @param {import("@ai-sdk/provider").LanguageModelV3Prompt} prompt */
 function respond(prompt) {
-  const questions = prompt.flatMap((message) => (message.role === "user" ? message.content : [])).map((part) => (part.type === "text" ? part.text : ""));
-  if (prompt.at(-1)?.role !== "user" || !/\bpay\b/i.test(questions.at(-1) ?? "")) return { text: replyTo(questions) };
+  const contents = prompt.filter((message) => message.role === "user").map(({ content }) => content);
+  const questions = contents.map((parts) => parts.map((part) => (part.type === "text" ? part.text : "")).join(""));
+  const files = contents.at(-1)?.filter((part) => part.type === "file").map(({ filename }) => filename ?? "a file");
+  const wantsToPay = prompt.at(-1)?.role === "user" && /\bpay\b/i.test(questions.at(-1) ?? "");
+  if (!wantsToPay) return { text: replyTo(questions, files) };
   return { text: "I need your approval for that.", call: { toolCallId: generateId(), toolName: "pay", input: JSON.stringify({ euros: 20 }) } };
 }
 

@@ -1,7 +1,9 @@
 // The chat in a page. `follow` covers the history, reloads and other tabs.
 import { chatClient } from "@ursula/sdk/ai";
 import { AbstractChat, generateId, lastAssistantMessageIsCompleteWithApprovalResponses } from "ai";
-import { draw, onDecision, onSubmit } from "./view.js";
+import { onSubmit } from "./composer.js";
+import { Sidebar } from "./sidebar.js";
+import { draw, onDecision } from "./view.js";
 
 /** @import { ChatState, UIMessage } from "ai" */
 
@@ -19,7 +21,10 @@ const update = (change) => draw(Object.assign(view, change));
 const state = {
   error: undefined,
   get status() { return view.status; },
-  set status(status) { update({ status }); },
+  set status(status) {
+    update({ status });
+    if (status === "streaming") sidebar.refresh(); // the question is stored, so this chat is now first in the list
+  },
   get messages() { return view.messages; },
   set messages(messages) { update({ messages }); },
   pushMessage: (message) => update({ messages: [...view.messages, message] }),
@@ -32,6 +37,7 @@ const state = {
 class Chat extends AbstractChat {}
 
 const client = chatClient({ api: "/api/chat", onStalled: (stalled) => update({ stalled }) });
+const sidebar = new Sidebar(id, client);
 const chat = new Chat({
   id, state, transport: client,
   sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
@@ -39,15 +45,26 @@ const chat = new Chat({
 });
 
 client.follow(chat, {
-  onLoad: ({ errors }) => update({ errors, loaded: true }),
-  onError: ({ message }) => update({ loaded: false, notice: `This chat cannot be opened. ${message}` }),
+  onLoad({ errors }) {
+    update({ errors, loaded: true });
+    sidebar.refresh();
+  },
+  onError({ message }) {
+    update({ messages: [], loaded: false, notice: `This chat cannot be opened. ${message}` });
+    sidebar.refresh();
+  },
 });
 
 onDecision((approval, approved) => chat.addToolApprovalResponse({ id: approval, approved }));
 
-onSubmit(async (text) => {
+onSubmit(async (text, files) => {
   update({ notice: "" });
-  await chat.sendMessage({ text });
+  try {
+    await chat.sendMessage(text ? { text, files } : { files });
+  } catch {
+    update({ notice: "A file could not be read. Attach it again." });
+    return false;
+  }
   // An error with a status is the backend's refusal.
   if (!chat.error || !("status" in chat.error) || chat.lastMessage?.role !== "user") return true;
   update({ messages: chat.messages.slice(0, -1), notice: chat.error.message });

@@ -1,5 +1,6 @@
 // Draws the chat. All text is set as text, never as HTML.
 import { getToolName, isToolUIPart } from "ai";
+import { byId, setText } from "./dom.js";
 
 /**
  * @typedef {object} View
@@ -11,11 +12,12 @@ import { getToolName, isToolUIPart } from "ai";
  * @property {string} notice
  */
 
-/** @param {string} id */
-const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
-const form = /** @type {HTMLFormElement} */ (byId("composer"));
-const draft = /** @type {HTMLTextAreaElement} */ (byId("draft"));
+/** @typedef {{ kind: string, text: string, file?: import("ai").FileUIPart }} Row */
+
 const send = /** @type {HTMLButtonElement} */ (byId("send"));
+
+/** The URL of each file's element, so that a redraw does not load the file again. @type {WeakMap<Element, string>} */
+const shownUrls = new WeakMap();
 
 /** @param {import("ai").ToolUIPart | import("ai").DynamicToolUIPart} part */
 function describe(part) {
@@ -26,18 +28,21 @@ function describe(part) {
   return part.approval ? `${call}: ${part.approval.approved ? "approved" : "denied"}` : call;
 }
 
-/** Returns the kind and text of each row. @param {View} view */
+/** @param {View} view */
 function rowsOf({ messages, errors }) {
+  /** @type {Row[]} */
   const rows = [];
   let question = "";
   for (const [index, { id, role, parts }] of messages.entries()) {
     if (role === "user") question = id;
     for (const part of parts) {
-      if (part.type === "text" && part.text) rows.push([role, part.text]);
-      if (isToolUIPart(part)) rows.push(["tool", describe(part)]);
+      if (part.type === "text" && part.text) rows.push({ kind: role, text: part.text });
+      if (part.type === "file") rows.push({ kind: `file from-${role}`, text: part.filename ?? "File", file: part });
+      if (isToolUIPart(part)) rows.push({ kind: "tool", text: describe(part) });
     }
     const failure = errors[question];
-    if (failure !== undefined && messages[index + 1]?.role !== "assistant") rows.push(["failure", failure]);
+    const endsTurn = messages[index + 1]?.role !== "assistant";
+    if (failure !== undefined && endsTurn) rows.push({ kind: "failure", text: failure });
   }
   return rows;
 }
@@ -49,9 +54,18 @@ function statusOf({ loaded, status, stalled, notice }) {
   return status === "submitted" || status === "streaming" ? "Answering" : "Ready";
 }
 
-/** Changes only what differs, which keeps the user's selection. @param {Element} element @param {string} text */
-function setText(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+/**
+ * Shows a photo, or a link to any other file. The URL is a data: URL until the chat is loaded again, and then a signed one.
+ * @param {Element} row @param {string} name @param {import("ai").FileUIPart} file
+ */
+function setFile(row, name, { url, mediaType }) {
+  if (!/^(data|https?):/.test(url)) return setText(row, name);
+  if (shownUrls.get(row.firstElementChild ?? row) === url) return;
+  const element = /^image\/(png|jpeg|gif|webp|avif)$/.test(mediaType)
+    ? Object.assign(document.createElement("img"), { src: url, alt: name })
+    : Object.assign(document.createElement("a"), { href: url, download: name, target: "_blank", textContent: name });
+  shownUrls.set(element, url);
+  row.replaceChildren(element);
 }
 
 /** @param {View} view */
@@ -59,10 +73,11 @@ export function draw(view) {
   const [scroller, list, rows, status] = [byId("scroller"), byId("messages"), rowsOf(view), statusOf(view)];
   const atEnd = scroller.scrollHeight - scroller.scrollTop - scroller.clientHeight < 60;
   while (list.children.length > rows.length) list.lastElementChild?.remove();
-  for (const [index, [kind, text]] of rows.entries()) {
+  for (const [index, { kind, text, file }] of rows.entries()) {
     const row = list.children[index] ?? list.appendChild(document.createElement("p"));
     row.className = kind;
-    setText(row, text);
+    if (file) setFile(row, text, file);
+    else setText(row, text);
   }
   list.ariaBusy = String(status === "Answering");
   document.body.dataset.status = status;
@@ -79,21 +94,4 @@ export function draw(view) {
 /** Calls `decide` when the user approves or denies a tool call. @param {(approval: string, approved: boolean) => unknown} decide */
 export function onDecision(decide) {
   for (const name of ["approve", "deny"]) byId(name).addEventListener("click", () => decide(byId("decision").dataset.approval ?? "", name === "approve"));
-}
-
-/** Calls `ask` with each message. If it returns false, the user gets the text back. @param {(text: string) => Promise<boolean>} ask */
-export function onSubmit(ask) {
-  draft.addEventListener("keydown", (event) => {
-    if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
-    event.preventDefault();
-    form.requestSubmit();
-  });
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    const text = draft.value.trim();
-    if (!text || send.disabled) return;
-    draft.value = "";
-    byId("scroller").scrollTop = byId("scroller").scrollHeight;
-    if (!(await ask(text))) draft.value = `${text}\n${draft.value}`.trim();
-  });
 }
