@@ -56,6 +56,7 @@ const http = createServer(toListener(route)).listen(process.argv[2], () => repor
 process.once("SIGTERM", async () => {
   setTimeout(() => deadline.abort(), Number(SHUTDOWN_SECONDS) * 1000);
   http.close();
+  setInterval(() => http.closeIdleConnections(), 100); // or a busy proxy would keep its connections for ever
   report("draining");
   await once(http, "close");
   while (running.size > 0) await Promise.all(running);

@@ -2,6 +2,7 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { rmSync, writeFileSync } from "node:fs";
+import { globalAgent } from "node:http";
 import { createServer } from "vite";
 
 const { URSULA_DATA: data, PORT: port = 5173 } = process.env;
@@ -33,7 +34,8 @@ const pages = await createServer({
     port: Number(port),
     cors: false, // by default, Vite lets pages on other local ports read the backend's responses
     forwardConsole: false,
-    proxy: { "/api": { target: { socketPath, host: "localhost", port: 80 } } },
+    // The agent keeps connections open. Without it, a quick response can fail the proxy's last write with EPIPE.
+    proxy: { "/api": { agent: globalAgent, target: { socketPath, host: "localhost", port: 80 } } },
   },
 });
 await Promise.all([pages.listen(), startBackend()]);
