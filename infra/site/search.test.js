@@ -44,7 +44,9 @@ async function locationsOf(input) {
 
 // What a user types, and the page of the first result.
 const firstPages = {
+  attachment: "docs/use/ai-product/",
   backup: "docs/operate/backup/",
+  "delete user": "docs/use/ai-product/",
   fork: "docs/use/forks/",
   install: "docs/operate/install/",
   kubernetes: "docs/operate/kubernetes/",
