@@ -87,6 +87,18 @@ test("without the option, files stay in the log, and a stored https: file surviv
   assert.deepEqual([urlsOf(after.prompts[0]), (await filesOf(before)).length], [urlsOf(posted), 1]);
 });
 
+test("the work for a question's https: files does not grow with the files in the log", async (t) => {
+  const backend = site();
+  const links = (name) => Array.from({ length: 300 }, (_, n) => ({ type: "file", mediaType: "image/png", url: `https://example.com/${name}${n}` }));
+  await backend.ask("a", asking("q1", ...links("a")));
+  let reads = 0;
+  const { parse } = JSON;
+  const counted = (_, value) => (value?.url?.startsWith?.("https://example.com/a") ? new Proxy(value, { get: (part, field) => (reads++, part[field]) }) : value);
+  t.mock.method(JSON, "parse", (text) => parse(text, counted));
+  assert.equal((await backend.ask("b", asking("q2", ...links("b")))).status, 200);
+  assert.ok(reads > 0 && reads < 300 * 100, `${reads} reads of stored parts`);
+});
+
 test("a model's file leaves the log too, and returns to the model as bytes", async () => {
   const [image, prompts] = [file("image/png", everyByte), []];
   const backend = site({ files: "urls", answer: ({ messages }) => (prompts.push(messages), ReadableStream.from([{ type: "start" }, image])) });

@@ -37,17 +37,26 @@ function asStored(part: Fields, stored: StoredFile): Fields {
   return { ...part, url: undefined, stored };
 }
 
+function foreignUrlsIn(log: readonly Entry[]): Set<unknown> {
+  const questions = messagesIn(log).filter(({ role }) => role === "user");
+  const urls = questions.flatMap(({ parts }) => parts.filter(isFilePart).map(({ url }) => String(url)));
+  return new Set(urls.filter((url) => url.startsWith("https:")));
+}
+
 /** Collects the new files of one entry. It stores nothing itself, so a refused question leaves no file. */
 export class Uploads {
   readonly #known: Map<string, StoredFile>;
+  /** A question that was stored without the option `files` keeps its foreign URLs through a regeneration. */
+  readonly #urlsInLog: Set<unknown>;
   readonly #uploads = new Map<string, Upload>();
 
   /** `movesFiles` is the handler's option `files`. Without it, only files that the chat has already are referred to. */
   constructor(
-    private readonly log: readonly Entry[],
+    log: readonly Entry[],
     private readonly movesFiles: boolean,
   ) {
     this.#known = filesIn(log);
+    this.#urlsInLog = foreignUrlsIn(log);
   }
 
   get pending(): Upload[] {
@@ -82,7 +91,7 @@ export class Uploads {
     }
     const known = this.#knownAt(url);
     if (known) return asStored(part, known);
-    if (this.#isInLog(url)) return part;
+    if (this.#urlsInLog.has(url)) return part;
     if (this.movesFiles) throw new Refusal(400, "A new file must have a data: URL.");
     if (!url.startsWith("https:")) throw new Refusal(400, "A file must have a data: or https: URL.");
     return part;
@@ -92,12 +101,6 @@ export class Uploads {
   #knownAt(url: string): StoredFile | undefined {
     const [, hash] = /\/answers\/~files\/([\da-f]{64})$/.exec(new URL(url).pathname) ?? [];
     return hash === undefined ? undefined : this.#known.get(hash);
-  }
-
-  /** A question that was stored without the option `files` keeps its foreign URLs through a regeneration. */
-  #isInLog(url: string): boolean {
-    const questions = messagesIn(this.log).filter(({ role }) => role === "user");
-    return questions.some(({ parts }) => parts.some((part) => isFilePart(part) && part.url === url));
   }
 
   /** Returns the part with a hash in place of its URL, or nothing unless the URL has a well-formed file. */
