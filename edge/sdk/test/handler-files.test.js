@@ -99,6 +99,13 @@ test("the work for a question's https: files does not grow with the files in the
   assert.ok(reads > 0 && reads < 300 * 100, `${reads} reads of stored parts`);
 });
 
+test("a stored file that is posted again needs a well-formed type", async () => {
+  const backend = site({ files: "bytes" });
+  await backend.ask("a", asking("q", file("image/png", "x")));
+  const [part] = (await backend.history()).messages[0].parts;
+  assert.equal((await backend.ask("b", asking("q2", { ...part, mediaType: "a,b" }))).status, 400);
+});
+
 test("a model's file leaves the log too, and returns to the model as bytes", async () => {
   const [image, prompts] = [file("image/png", everyByte), []];
   const backend = site({ files: "urls", answer: ({ messages }) => (prompts.push(messages), ReadableStream.from([{ type: "start" }, image])) });

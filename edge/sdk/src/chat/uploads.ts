@@ -90,6 +90,8 @@ export class Uploads {
       return moved;
     }
     const known = this.#knownAt(url);
+    if (known && !isMediaType(essenceOf(String(part.mediaType))))
+      throw new Refusal(400, "A file's media type is malformed.");
     if (known) return asStored(part, known);
     if (this.#urlsInLog.has(url)) return part;
     if (this.movesFiles) throw new Refusal(400, "A new file must have a data: URL.");
