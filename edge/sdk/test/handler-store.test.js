@@ -41,6 +41,28 @@ test("the list has the most recently used chat first, and the title of its curre
   assert.deepEqual([await titles(), errors], [["b: edited", "a: first words"], []]);
 });
 
+test("a question that an edit overtakes does not bring back the title that was edited away", async () => {
+  const { user, ask, titles } = account();
+  await ask("a", question("q1", "secret"));
+  const editFirst = async (url, init) => {
+    if (String(url).endsWith("/~list") && init.method === "POST" && edits.length === 0) edits.push(await editor.post("edit", [question("q1", "hold")], { id: "a", headers: editor.headers }));
+    return fetch(url, init);
+  };
+  const [edits, editor, late] = [[], account(undefined, user), account({ list: true, fetch: editFirst }, user)];
+  const { status } = await late.ask("a", question("q2"));
+  await editor.route("POST", "stop", editor.headers, "a");
+  await editor.idle();
+  assert.deepEqual([status, await titles()], [409, ["a: hold"]]);
+});
+
+test("an edit that Ursula refuses does not become the title", async () => {
+  const strict = (url, init) => (String(url).endsWith("/log") && init.method === "POST" ? new Response(null, { status: 413 }) : fetch(url, init));
+  const { user, ask, titles } = account();
+  await ask("a", question("q1", "stored"));
+  const { status } = await account({ list: true, fetch: strict }, user).ask("a", question("q1", "refused"));
+  assert.deepEqual([status, await titles()], [413, ["a: stored"]]);
+});
+
 test("update sets and removes each field by itself, and does not move the chat", async () => {
   const { store, user, ask, titles } = account();
   await ask("a", question("q", "one"));

@@ -9,7 +9,7 @@ import type { Stream } from "../stream.js";
 import { ChatFiles, type Sign } from "./files.js";
 import { fold, type Outcome } from "./fold.js";
 import type { ChatList, Row } from "./list.js";
-import { checkVersion, type Entry, type History, messagesOf, turnsOf, version } from "./log.js";
+import { checkVersion, type Entry, type History, messagesOf, summaryOf, turnsOf, version } from "./log.js";
 import { deleted, Refusal } from "./refusal.js";
 import {
   type Contents,
@@ -123,9 +123,20 @@ export class StoredChat {
       const isOpen = await createOpen(this.answer(entry.answer), this.cancel);
       isStored = isOpen && (await this.#appendEntry(entry, count));
     } finally {
+      if (!isStored && row) await this.#correctRow();
       if (!isStored) await this.#refuseIfDeleted();
     }
     return isStored;
+  }
+
+  /** A row whose entry was not stored may have a title that the log lacks, or that an edit has just replaced. */
+  async #correctRow(): Promise<void> {
+    try {
+      const { records } = await this.load();
+      if (records.length > 0) await this.list.add([{ id: this.id, ...summaryOf(records) }]);
+    } catch {
+      // The request has a failure of its own to report. The chat's next question, or `reindex`, corrects the row.
+    }
   }
 
   /** Changes the chat's title or metadata. */
@@ -156,7 +167,8 @@ export class StoredChat {
     await deleteAll(this.bucket, answers, this.cancel);
     await this.#log.setAttrs({}, this.cancel);
     await this.#emptyLog();
-    // The row goes last. A full bucket has room for its removal by now, and a chat that is half deleted stays listed.
+    // The row goes last, so that a chat that is half deleted stays listed. Its removal is an append, which a full
+    // bucket refuses unless the steps above have made room.
     await this.list.remove([this.id]);
   }
 
