@@ -196,3 +196,12 @@ test("a body that a middleware has read gets an error that says so", async () =>
   }
   assert.equal(errors.length, 2);
 });
+
+test("the option tools may be null", async () => {
+  const call = { toolCallId: "c", toolName: "pay" };
+  const chunks = [{ type: "start", messageId: "m" }, { type: "tool-input-available", ...call, input: {} }, { type: "tool-approval-request", ...call, approvalId: "p" }];
+  const { ask, errors } = account({ tools: null, answer: ({ messages }) => ReadableStream.from(messages.length === 1 ? chunks : []) });
+  await ask("a", question("q"));
+  const approved = { id: "m", role: "assistant", parts: [{ type: "tool-pay", toolCallId: "c", approval: { id: "p", approved: true } }] };
+  assert.deepEqual([(await ask("a", approved)).status, errors], [200, []]);
+});

@@ -179,7 +179,8 @@ class Handler<M, T extends Tools> {
   }
 
   async #start(request: Request, user: string): Promise<Response> {
-    const { tools = {}, list = false, files } = this.options;
+    const { list = false, files } = this.options;
+    const tools = this.options.tools ?? {};
     const id = request.headers.get(answerHeader);
     if (!isAnswerId(id))
       throw new Refusal(
