@@ -205,3 +205,13 @@ test("the option tools may be null", async () => {
   const approved = { id: "m", role: "assistant", parts: [{ type: "tool-pay", toolCallId: "c", approval: { id: "p", approved: true } }] };
   assert.deepEqual([(await ask("a", approved)).status, errors], [200, []]);
 });
+
+test("a backend without the option list deletes with a token that is limited to the chat's streams", async () => {
+  const forbidden = () => new Response('{"code":"not-allowed"}', { status: 403, headers: { "Content-Type": "application/problem+json" } });
+  const limited = (url, init) => (String(url).includes("~list") ? forbidden() : fetch(url, init));
+  const { user, ask, route, headers, errors } = account({ fetch: limited });
+  await ask("a", question("q"));
+  assert.deepEqual([(await route("DELETE", "messages", headers, "a")).status, errors], [204, []]);
+  assert.equal((await site({ list: true, fetch: limited }).route("DELETE", "messages", headers, "a")).status, 500);
+  await assert.rejects(chatStore({ server, token, fetch: limited }).delete(user, "a"), { status: 403 });
+});

@@ -127,7 +127,7 @@ class Handler<M, T extends Tools> {
 
   constructor(private readonly options: ChatHandlerOptions<M, T>) {
     const { secret, user, answer, list = false, files, origin, urlSeconds = 600, staleSeconds = 180 } = options;
-    this.#storage = new ChatStorage(options);
+    this.#storage = new ChatStorage(options, { isListOptional: !list });
     this.#sign = this.#storage.signerWith(secret);
     if (typeof user !== "function" || typeof answer !== "function")
       throw new TypeError("user and answer must be functions");

@@ -1,7 +1,7 @@
 // A user's list of chats: a JSON stream of changes, and a snapshot of their sum. See docs/internals/formats/chat.md.
 import { decodeText, encodeText } from "../bytes.js";
 import type { Cancel } from "../connection.js";
-import { hasCode } from "../errors.js";
+import { hasCode, hasStatus } from "../errors.js";
 import { json } from "../media.js";
 import type { Stream } from "../stream.js";
 import { Refusal } from "./refusal.js";
@@ -102,9 +102,11 @@ function rowsIn(data: Uint8Array): Row[] {
 
 /** Any number of backends may change and compact a list at the same time. */
 export class ChatList {
+  /** `isOptional` is for a backend that keeps no list. Its token may be limited to the streams of one chat. */
   constructor(
     private readonly stream: Stream<Row>,
     private readonly cancel: Cancel,
+    private readonly isOptional: boolean,
   ) {}
 
   /** Reads the whole list in one request. */
@@ -124,7 +126,10 @@ export class ChatList {
   /** Marks chats as deleted, and erases their titles and metadata. It creates no list. */
   async remove(ids: readonly string[]): Promise<void> {
     const changes = ids.map((id): Row => ({ id, deleted: true }));
-    const appended = await this.stream.appendAll(changes, this.cancel).catch(unlessAbsent);
+    const appended = await this.stream.appendAll(changes, this.cancel).catch((error: unknown) => {
+      const isOutOfReach = this.isOptional && hasStatus(error, 403);
+      if (!isOutOfReach) unlessAbsent(error);
+    });
     if (appended) await this.compact();
   }
 

@@ -19,12 +19,14 @@ interface Location {
 export class ChatStorage {
   readonly bucket: Bucket;
   readonly #publicServer: string;
+  readonly #isListOptional: boolean;
 
-  constructor(options: Location & ConnectionOptions) {
+  constructor(options: Location & ConnectionOptions, { isListOptional = false } = {}) {
     const { server, publicServer } = options;
     if (!server) throw new TypeError('server must be Ursula\'s URL, such as "http://localhost:4437"');
     this.bucket = new Bucket(server, options);
     this.#publicServer = publicServer ?? server;
+    this.#isListOptional = isListOptional;
   }
 
   /** Checks the option `secret`, and returns the function that signs with it. */
@@ -36,7 +38,7 @@ export class ChatStorage {
   }
 
   list(userPrefix: string, cancel: Cancel): ChatList {
-    return new ChatList(this.bucket.stream(listNameOf(userPrefix)), cancel);
+    return new ChatList(this.bucket.stream(listNameOf(userPrefix)), cancel, this.#isListOptional);
   }
 
   async chat(userPrefix: string, id: unknown, cancel: Cancel): Promise<StoredChat> {
