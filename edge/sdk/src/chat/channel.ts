@@ -7,7 +7,7 @@ import { chatTransport, type Transport } from "../answer/transport.js";
 import { Edits } from "./edits.js";
 import type { Shown } from "./requests.js";
 import type { Routes } from "./routes.js";
-import { followUpOf, slimmed, StoredOutputs } from "./upload.js";
+import { followUpOf, slimmed, StoredOutputs } from "./slimmed.js";
 
 /** How many answers a channel remembers. Forgetting one costs a load. */
 const maxSeen = 1000;
