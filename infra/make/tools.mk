@@ -12,7 +12,7 @@ PYTHON_BUILD_DIR := bin/python-build
 PYTHON_AGENT_DIR := bin/python-agents
 PYTHON_SITE_DIR := bin/python-site
 CLAUDE_CLI_DIR := bin/python-claude-cli
-LONG_MODULES := integration/relays/long/node_modules integration/sessions/long/node_modules
+LONG_MODULES := integration/client/long/node_modules integration/relays/long/node_modules integration/sessions/long/node_modules
 TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
 
 .PHONY: e2e-tools
