@@ -167,13 +167,15 @@ for (const [version, { ai }] of Object.entries(stacks)) {
   });
 }
 
-test("a source without finish is interrupted only if it ends inside a part", async () => {
+test("a source without finish is interrupted only if it ends inside a part of a step", async () => {
+  const step = { type: "start-step" };
   const endings = [
     [whole("text", "Hi"), undefined],
-    [[...begun("text", "Hi"), { type: "finish" }], undefined],
-    [begun("text", "Hi"), interrupted],
-    [begun("reasoning", "Hm"), interrupted],
-    [[{ type: "tool-input-start", toolCallId: "c", toolName: "city" }], interrupted],
+    [begun("text", "Hi"), undefined],
+    [[step, ...begun("text", "Hi"), { type: "finish" }], undefined],
+    [[step, ...begun("text", "Hi")], interrupted],
+    [[step, ...begun("reasoning", "Hm")], interrupted],
+    [[step, { type: "tool-input-start", toolCallId: "c", toolName: "city" }], interrupted],
     [[...whole("text", "Hi"), { type: "abort" }, { type: "finish" }], interrupted],
   ];
   for (const [script, error] of endings) {

@@ -49,6 +49,7 @@ class Source {
   /** The texts, reasonings and tool inputs that have begun and not ended. */
   readonly #openParts = new Set<string>();
   readonly #openCalls = new Set<unknown>();
+  #hasSteps = false;
   #hasAborted = false;
 
   constructor(answer: ChatAnswer) {
@@ -60,11 +61,14 @@ class Source {
     this.#reader = chunks.getReader();
   }
 
-  /** A stream that has ended all its parts needs no `finish`. */
+  /**
+   * A stream with steps comes from `streamText`, which ends every part, so an end inside a part is a cut. An
+   * application's own chunks need neither the end of a part nor `finish`, as in release 0.9.
+   */
   async read(): Promise<IteratorResult<Chunk, undefined>> {
     const { done, value } = await this.#reader.read();
-    if (done && this.#openParts.size === 0) return { done, value: undefined };
-    if (done) return { value: interruption };
+    const isInsidePart = this.#hasSteps && this.#openParts.size > 0;
+    if (done) return isInsidePart ? { value: interruption } : { done, value: undefined };
     if (isChunk(value)) this.#note(value);
     return { value: this.#hasAborted ? interruption : value };
   }
@@ -94,6 +98,7 @@ class Source {
       else this.#openParts.delete(part);
     }
     if (type === "finish" || type === "finish-step" || type === "reset-step") this.#openParts.clear();
+    if (type === "start-step") this.#hasSteps = true;
     if (type === "abort") this.#hasAborted = true;
     if (isCall(chunk)) this.#openCalls.add(toolCallId);
     if (isResult(chunk)) this.#openCalls.delete(toolCallId);
@@ -171,7 +176,9 @@ function withAbortError(signal: AbortSignal): AbortSignal {
   const controller = new AbortController();
   const abort = (): void => {
     const error = new Error("The answer has ended.", { cause: signal.reason });
-    controller.abort(Object.assign(error, { name: "AbortError" }));
+    // An application may tell a stop from a deletion by these fields of the refusal.
+    const { status, code } = (signal.reason ?? {}) as { status?: unknown; code?: unknown };
+    controller.abort(Object.assign(error, { name: "AbortError", status, code }));
   };
   if (signal.aborted) abort();
   else signal.addEventListener("abort", abort);
