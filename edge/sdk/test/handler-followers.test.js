@@ -103,3 +103,11 @@ for (const [version, { ai }] of Object.entries(stacks)) {
     assert.deepEqual(refusals, ["a 403", "b 403"]);
   });
 }
+
+test("follow takes its callbacks from a class instance", async (t) => {
+  const backend = site();
+  const client = chatClient({ fetch: backend.send });
+  const chat = chatOf(stacks[6].ai, { id: backend.id, transport: client });
+  const history = await new Promise((resolve) => t.after(client.follow(chat, new (class { onLoad(loaded) { resolve(loaded); } })())));
+  assert.deepEqual(history.messages, []);
+});

@@ -37,8 +37,8 @@ export class Following<M extends { id: string }> {
   ) {}
 
   /** Adds a caller, and returns the function with which it leaves. */
-  join(options: FollowChatOptions<M>): () => void {
-    const caller = { ...options, isRefused: false };
+  join({ onLoad, onError }: FollowChatOptions<M>): () => void {
+    const caller = { onLoad, onError, isRefused: false };
     this.#callers.add(caller);
     this.connection.routes.requestsOf(this.chat.id).chats.add(this.chat);
     if (!this.#running) void this.#run();
