@@ -185,6 +185,21 @@ test("a source without finish is interrupted only if it ends inside a part of a 
   }
 });
 
+test("an application's fallback after an abort completes the answer", async () => {
+  const script = [{ type: "start-step" }, ...begun("reasoning", "Hm"), { type: "abort" }, ...whole("text", "Sorry")];
+  const { ask, history } = site({ answer: () => playing(start(), ...script) });
+  await ask("a", [question("q")]);
+  const { messages, errors } = await history();
+  assert.deepEqual([messages[1].parts.at(-1).text, errors], ["Sorry", {}]);
+});
+
+test("the model gets the last reasoning of a complete answer", async () => {
+  const prompts = [];
+  const { ask } = site({ answer: ({ messages }) => (prompts.push(messages), playing(start(), ...whole("text", "Hi"), ...whole("reasoning", "Hm"))) });
+  for (const id of ["q1", "q2"]) await ask(id, [question(id)]);
+  assert.deepEqual(prompts[1][1].parts.map(({ text }) => text), ["Hi", "Hm"]);
+});
+
 test("an error before any part adds no message", async () => {
   const { ask, history } = site({ answer: () => playing({ type: "error", errorText: "no" }) });
   await ask("a", [question("q")]);

@@ -69,8 +69,8 @@ export function forModel<T extends Outcome>(outcome: T): T {
   const steps = stepsOf(message.parts);
   const parts = steps.flatMap((step) => {
     const isCut = step.some(isStreaming) || step.some(isLostCall) || (error !== undefined && step === steps.at(-1));
-    const kept = isCut ? withoutCutParts(step) : step;
-    return withoutDanglingReasoning(kept.filter((part) => !isLostCall(part)));
+    if (!isCut) return error === undefined ? step : withoutDanglingReasoning(step);
+    return withoutDanglingReasoning(withoutCutParts(step).filter((part) => !isLostCall(part)));
   });
   return { ...outcome, message: { ...message, parts } };
 }
@@ -78,7 +78,10 @@ export function forModel<T extends Outcome>(outcome: T): T {
 /** Applies `forModel` to the message that a follow-up continues. The answer must store that message unchanged. */
 export function withContinuedForModel(messages: readonly Message[]): Message[] {
   const last = messages.at(-1);
-  return last?.role === "assistant" ? messages.with(-1, forModel({ message: last }).message) : [...messages];
+  if (last?.role !== "assistant") return [...messages];
+  // Such a message does not show whether its answer was cut.
+  const parts = stepsOf(forModel({ message: last }).message.parts).flatMap(withoutDanglingReasoning);
+  return messages.with(-1, { ...last, parts });
 }
 
 /**

@@ -50,6 +50,9 @@ class Source {
   readonly #openParts = new Set<string>();
   readonly #openCalls = new Set<unknown>();
   #hasSteps = false;
+  /**
+   * No new part has begun since the last `abort`. An application may go on after one, for example with another model.
+   */
   #hasAborted = false;
 
   constructor(answer: ChatAnswer) {
@@ -66,11 +69,17 @@ class Source {
    * application's own chunks need neither the end of a part nor `finish`, as in release 0.9.
    */
   async read(): Promise<IteratorResult<Chunk, undefined>> {
-    const { done, value } = await this.#reader.read();
-    const isInsidePart = this.#hasSteps && this.#openParts.size > 0;
-    if (done) return isInsidePart ? { value: interruption } : { done, value: undefined };
-    if (isChunk(value)) this.#note(value);
-    return { value: this.#hasAborted ? interruption : value };
+    for (;;) {
+      const { done, value } = await this.#reader.read();
+      if (done) {
+        const isCut = this.#hasAborted || (this.#hasSteps && this.#openParts.size > 0);
+        return isCut ? { value: interruption } : { done, value: undefined };
+      }
+      if (!isChunk(value)) return { value };
+      this.#note(value);
+      if (value.type === "abort") continue;
+      return { value: value.type === "finish" && this.#hasAborted ? interruption : value };
+    }
   }
 
   /** The AI SDK tells `onFinish` of an abort only if the chunk `abort` is read before the stream is cancelled. */
@@ -99,7 +108,11 @@ class Source {
     }
     if (type === "finish" || type === "finish-step" || type === "reset-step") this.#openParts.clear();
     if (type === "start-step") this.#hasSteps = true;
-    if (type === "abort") this.#hasAborted = true;
+    if (type === "abort") {
+      this.#hasAborted = true;
+      this.#openParts.clear();
+    }
+    if (phase === "start" || type === "file") this.#hasAborted = false;
     if (isCall(chunk)) this.#openCalls.add(toolCallId);
     if (isResult(chunk)) this.#openCalls.delete(toolCallId);
   }
