@@ -17,6 +17,7 @@ const maxChanges = 500;
 
 /** How many deleted chats a snapshot remembers. Only a request that began before a deletion can add its chat again. */
 const maxDeleted = 1000;
+const maxDeletedBytes = 1024 * 1024;
 
 /** A record of the stream, which sets the fields that it has. A row has the same form, and sums a chat's changes. */
 export interface Row {
@@ -86,8 +87,9 @@ export class Rows {
   }
 
   toSnapshot(): Snapshot {
-    const deleted = [...this.#rows.values()].filter((row) => row.deleted);
-    return { v: version, rows: [...deleted.slice(-maxDeleted), ...this.live()] };
+    let deleted = [...this.#rows.values()].filter((row) => row.deleted).slice(-maxDeleted);
+    while (sizeOf(deleted) > maxDeletedBytes) deleted = deleted.slice(Math.ceil(deleted.length / 2));
+    return { v: version, rows: [...deleted, ...this.live()] };
   }
 }
 
