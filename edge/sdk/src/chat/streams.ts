@@ -7,8 +7,8 @@ import { json } from "../media.js";
 import { isCreated } from "../proofs.js";
 import { clientOf, type Stream } from "../stream.js";
 
-/** How many requests of one call are in flight at a time. */
-const concurrency = 16;
+/** How many requests of one call are in flight at a time. Node warns of more than ten listeners on their signal. */
+const concurrency = 8;
 
 export interface Contents<T> {
   records: T[];
