@@ -2,6 +2,7 @@
 //
 //   GET   /api/chats?after=NEXT      returns a page of the user's chats
 //   PATCH /api/chats {id, title}     renames a chat; a title of null restores the default
+import { ChatRefusal } from "@ursula/sdk/ai";
 
 const pageSize = 20;
 const maxBodyBytes = 4096;
@@ -54,8 +55,7 @@ export function listHandler(store, userOf) {
       return reply(404, "The chat's backend has no such route.");
     } catch (error) {
       // The store refuses bad input, an unknown chat, a full list and a deleted chat.
-      const { status = 500, message } = /** @type {Error & { status?: number }} */ (error);
-      if ([400, 404, 409, 410].includes(status)) return reply(status, message);
+      if (error instanceof ChatRefusal) return reply(error.status, error.message);
       throw error;
     }
   };

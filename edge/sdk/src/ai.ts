@@ -26,3 +26,4 @@ export type { History as ChatHistory } from "./chat/log.js";
 export type { ChatPage, ListedChat } from "./chat/paging.js";
 export type { Reindexed } from "./chat/reindex.js";
 export type { ChatAnswer } from "./chat/source.js";
+export { Refusal as ChatRefusal } from "./chat/refusal.js";

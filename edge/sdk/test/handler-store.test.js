@@ -1,7 +1,7 @@
 // chatStore, and the handler's option `list`. handler-races.test.js has the crashes.
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
-import { chatHandler, chatStore } from "@ursula/sdk/ai";
+import { chatHandler, ChatRefusal, chatStore } from "@ursula/sdk/ai";
 import { all, asUser, base, namesIn, question, site, textsOf } from "./handler-site.js";
 import { bucket, fresh, json, server, token } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
@@ -83,7 +83,7 @@ test("bad input is refused, and changes nothing", async () => {
   const long = "é".repeat(1100);
   for (const change of [undefined, {}, { title: 1 }, { title: long }, { metadata: [] }, { metadata: { long } }, { title: "t", deleted: true }])
     await assert.rejects(store.update(user, "a", change), { status: 400 });
-  await assert.rejects(store.update(user, "missing", { title: "t" }), { status: 404 });
+  await assert.rejects(store.update(user, "missing", { title: "t" }), (error) => error instanceof ChatRefusal && error.status === 404);
   for (const options of [{ limit: 0 }, { limit: "5" }, { after: "!" }, { after: "" }, { after: 1 }]) await assert.rejects(store.list(user, options), { status: 400 });
   await assert.rejects(store.delete(user, undefined), { status: 400 });
   for (const args of [[user, "a"], [undefined], [""]]) await assert.rejects(store.erase(...args), TypeError);

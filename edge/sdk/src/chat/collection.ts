@@ -52,8 +52,8 @@ export interface ChatUpdate {
 /**
  * The chats of all users. The store checks no access, so pass only the ID of a user whom you have authenticated.
  *
- * If a page's input is the cause of a failure, the error has the `status` 400, 404, 409 or 410, and a message for the
- * user. A request to Ursula is retried 30 times by default. After any failure or crash, a call can be repeated.
+ * If a page's input is the cause of a failure, the error is a `ChatRefusal` with the `status` 400, 404, 409 or 410. A
+ * request to Ursula is retried 30 times by default. After any failure or crash, a call can be repeated.
  */
 export interface ChatStore {
   /**

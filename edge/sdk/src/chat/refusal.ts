@@ -1,4 +1,7 @@
-/** A request that the handler refuses. The message is the response's text, which a page can show. */
+/**
+ * A request or a call that the chat's rules refuse. Its message is for the user, and `status` is the HTTP status, so a
+ * route can pass both on to a page. Other errors, such as an `UrsulaError`, may have internal details.
+ */
 export class Refusal extends Error {
   constructor(
     readonly status: number,

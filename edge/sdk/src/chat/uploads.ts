@@ -33,6 +33,9 @@ async function hashOf(contentType: string, bytes: Bytes): Promise<string> {
   return toHex(new Uint8Array(digest));
 }
 
+const nameOf = ({ filename }: Fields): string =>
+  typeof filename === "string" ? `The file ${JSON.stringify(filename.slice(0, 100))}` : "A file";
+
 function asStored(part: Fields, stored: StoredFile): Fields {
   return { ...part, url: undefined, stored };
 }
@@ -86,7 +89,7 @@ export class Uploads {
     const url = String(part.url);
     if (url.startsWith("data:")) {
       const moved = this.movesFiles ? await this.#move(part) : part;
-      if (!moved) throw new Refusal(400, "A file is empty, or its data: URL or media type is malformed.");
+      if (!moved) throw new Refusal(400, `${nameOf(part)} is empty, or its data: URL or media type is malformed.`);
       return moved;
     }
     const known = this.#knownAt(url);
