@@ -27,7 +27,7 @@ type appender struct {
 	present  store.Reader
 	settings configured.Writes
 	bodies   *bodyPool
-	holds    *holds
+	waits    *earlyWaits
 	locator  *locator
 	ids      identities
 	errs     errorWriter
@@ -57,9 +57,9 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 	answer.result, answer.err = a.propose(w, r, &c, expected, toDocument)
 	if _, isEarly := missingSeq(answer.err); isEarly {
 		again := func() (stream.Result, error) { return a.propose(w, r, &c, expected, toDocument) }
-		answer = a.holds.settle(proposed{request: r, command: &c, first: answer, propose: again}, b)
+		answer = a.waits.settle(proposed{request: r, command: &c, first: answer, propose: again}, b)
 	} else if answer.err == nil {
-		a.holds.applied(c.Name, &answer.result)
+		a.waits.applied(c.Name, &answer.result)
 	}
 	b.release(answer.err == nil)
 	if answer.err == nil {
@@ -106,8 +106,8 @@ func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) (toDocum
 func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Command, answer *appendOutcome) {
 	head, result := w.Header(), &answer.result
 	if answer.streamGone && r.ProtoMajor == 1 {
-		// Requests that are pipelined behind a held append have waited with it. If they were served
-		// now, they could enter the next stream of that name.
+		// Requests that are pipelined behind an early append have waited with it. If they were
+		// served now, they could enter the next stream of that name.
 		head.Set("Connection", "close")
 	}
 	if answer.err != nil {

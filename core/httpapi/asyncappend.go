@@ -41,7 +41,7 @@ type asyncAppend struct {
 	completion async.Completion
 	grant      access.Grant
 	body       body
-	mayHold    bool         // no later request of its connection can take effect before it
+	mayWait    bool         // no later request of its connection can take effect before it
 	next       *asyncAppend // nil at the end of a pipeline
 	// earlier gets the outcome of the pipeline's previous append. It is nil unless that append, or
 	// one before it, was early.
@@ -106,22 +106,22 @@ func (p *asyncAppend) prepare(name stream.Name, data []byte) (prepared bool) {
 func (a *asyncAppender) Submit() {
 	a.completePosts()
 	if len(a.prepared) > 0 {
-		allowHolds(a.prepared)
+		allowWaits(a.prepared)
 		a.to.BeginAppends(a.prepared)
 		clear(a.prepared)
 		a.prepared = a.prepared[:0]
 	}
 }
 
-// allowHolds sets next and mayHold. A pipeline is proposed as a whole, so an append may be held
+// allowWaits sets next and mayWait. A pipeline is proposed as a whole, so an append may wait
 // only if the state machine refuses the rest of its pipeline too: if those are its producer's later
 // appends.
-func allowHolds(appends []*store.Append) {
+func allowWaits(appends []*store.Append) {
 	var next *asyncAppend // nil at the end of a pipeline
 	for _, each := range slices.Backward(appends) {
 		p, _ := each.Reply.(*asyncAppend)
 		p.next = next
-		p.mayHold = next == nil || next.mayHold && continues(&next.Command, p.Command.Producer)
+		p.mayWait = next == nil || next.mayWait && continues(&next.Command, p.Command.Producer)
 		if next = p; !p.Follows {
 			next = nil
 		}
@@ -137,7 +137,7 @@ func continues(c *stream.Command, p stream.Producer) bool {
 func (p *asyncAppend) Appended(result stream.Result, err error) {
 	first := appendOutcome{result: result, err: err}
 	_, isEarly := missingSeq(err)
-	if isEarly && p.mayHold || p.earlier != nil {
+	if isEarly && p.mayWait || p.earlier != nil {
 		done := make(chan appendOutcome, 1)
 		if p.next != nil {
 			// This is safe because the next append gets its outcome after this one.
@@ -147,7 +147,7 @@ func (p *asyncAppend) Appended(result stream.Result, err error) {
 		return
 	}
 	if err == nil {
-		p.appender.appends.holds.applied(p.Command.Name, &first.result)
+		p.appender.appends.waits.applied(p.Command.Name, &first.result)
 	}
 	p.complete(first)
 }
@@ -166,7 +166,7 @@ func (p *asyncAppend) settle(first appendOutcome, done chan<- appendOutcome) {
 		earlier = <-p.earlier
 		attempted.earlier = &earlier
 	}
-	answer := appends.holds.settle(attempted, &p.body)
+	answer := appends.waits.settle(attempted, &p.body)
 	// Only the last response of a pipeline can close the connection.
 	answer.streamGone = answer.streamGone || earlier.streamGone
 	if _, isEarly := missingSeq(first.err); isEarly {

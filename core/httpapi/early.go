@@ -62,7 +62,7 @@ func (e *earlyAppend) bind(ids identities) bool {
 		// A leader of release 0.9 or earlier does not describe the stream in a refusal. The tail in
 		// the refusal identifies the stream if the offset has the current incarnation. An inherited
 		// offset does not, because another fork of the same source has it too.
-		ctx, cancel := context.WithTimeout(e.request.Context(), holdTime)
+		ctx, cancel := context.WithTimeout(e.request.Context(), earlyWait)
 		defer cancel()
 		current, err := e.present.Head(ctx, e.command.Name)
 		if err != nil || current.CurrentIncarnation() != e.refusal.result.Next.Incarnation {
@@ -86,7 +86,7 @@ func (e *earlyAppend) missing() uint64 {
 // retry proposes the append again, unless its client has gone. Only a refusal leaves the append
 // open to another attempt, so an unknown outcome is reported as such.
 func (e *earlyAppend) retry() {
-	buggify.Delay("httpapi: before a held append is proposed again")
+	buggify.Delay("httpapi: before an early append is proposed again")
 	if conns.HasLeft(e.request.Context()) {
 		e.final = true
 		return
@@ -138,7 +138,7 @@ func (e *earlyAppend) follow(earlier appendOutcome) {
 	case earlier.err == nil && incarnationOf(&earlier.result) == e.incarnation:
 		e.retry()
 	default:
-		ctx, cancel := context.WithTimeout(e.request.Context(), holdTime)
+		ctx, cancel := context.WithTimeout(e.request.Context(), earlyWait)
 		defer cancel()
 		if e.lookUp(ctx) != nil {
 			e.retry()
@@ -151,7 +151,7 @@ func (e *earlyAppend) endAsDeleted(err error) {
 }
 
 func (e *earlyAppend) endAsReplaced() {
-	invariants.Mark("httpapi: the stream of a held append is replaced")
+	invariants.Mark("httpapi: the stream of an early append is replaced")
 	e.latest, e.final = e.refusal, true
 	e.latest.streamGone = true
 }

@@ -10,15 +10,15 @@ import (
 	"ursula/core/stream"
 )
 
-// blindTails has no watch to spare, so a held append learns nothing from the feed.
+// blindTails has no watch to spare, so an early append learns nothing from the feed.
 type blindTails struct{ Tails }
 
 func (blindTails) Watch(stream.Name) (*feed.Watch, error) { return nil, feed.ErrTooManyWaiters }
 
 func withoutWatches(o *Options) { o.Tails = blindTails{o.Tails} }
 
-// replace deletes the stream and creates it again, without a pause in which a hold could notice.
-func (h *holding) replace(identity string) {
+// replace deletes the stream and creates it again, without a pause in which a wait could notice.
+func (h *earlyFixture) replace(identity string) {
 	h.t.Helper()
 	create := stream.Command{Op: stream.OpCreate, Name: nameOf("s"), ContentType: "text/plain", Expiry: stream.Forever()}
 	create.Identity = identity
@@ -30,7 +30,7 @@ func (h *holding) replace(identity string) {
 	}
 }
 
-func (h *holding) identity() string {
+func (h *earlyFixture) identity() string {
 	h.t.Helper()
 	info, err := h.store.Head(h.t.Context(), nameOf("s"))
 	if err != nil {
@@ -40,7 +40,7 @@ func (h *holding) identity() string {
 }
 
 // expectOriginalRefusal waits for the answer to an append whose stream lacked the number 1.
-func (h *holding) expectOriginalRefusal(answered <-chan timedResponse) {
+func (h *earlyFixture) expectOriginalRefusal(answered <-chan timedResponse) {
 	h.t.Helper()
 	got := <-answered
 	if got.Code != http.StatusConflict || got.Header().Get(hProducerExpected) != "1" || got.Header().Get("Connection") != "close" {
@@ -48,7 +48,7 @@ func (h *holding) expectOriginalRefusal(answered <-chan timedResponse) {
 	}
 }
 
-func TestAHeldAppendStaysOutOfTheNextStream(t *testing.T) {
+func TestAnEarlyAppendStaysOutOfTheNextStream(t *testing.T) {
 	for name, c := range map[string]struct {
 		sameIdentity bool
 		oldLeader    bool
@@ -59,7 +59,7 @@ func TestAHeldAppendStaysOutOfTheNextStream(t *testing.T) {
 		"same identity at 0.9": {sameIdentity: true, oldLeader: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testHolding(t, withoutWatches, func(h *holding) {
+			testEarlyAppends(t, withoutWatches, func(h *earlyFixture) {
 				h.oldLeader = c.oldLeader
 				h.expect(h.produce(0, 0), http.StatusOK, 0)
 				second, third := h.produce(0, 2), h.produce(0, 3)
@@ -89,7 +89,7 @@ func TestAnAttemptThatIsOvertakenByTheNextStreamIsRefused(t *testing.T) {
 		"same identity, number early": {sameIdentity: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testHolding(t, nil, func(h *holding) {
+			testEarlyAppends(t, nil, func(h *earlyFixture) {
 				h.expect(h.produce(0, 0), http.StatusOK, 0)
 				early := h.produce(0, 2)
 				h.beforeAttempt = func() {
@@ -113,7 +113,7 @@ func TestAnAttemptThatIsOvertakenByTheNextStreamIsRefused(t *testing.T) {
 }
 
 func TestAnUnknownOutcomeIsNoRefusalInTheNextStream(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		h.expect(h.produce(0, 0), http.StatusOK, 0)
 		early := h.produce(0, 2)
 		h.beforeAttempt = func() {
@@ -129,7 +129,7 @@ func TestAnUnknownOutcomeIsNoRefusalInTheNextStream(t *testing.T) {
 func TestATurnFromBeforeTheNextStreamDoesNotLeadIntoIt(t *testing.T) {
 	for name, written := range map[string]int{"the attempt in flight is refused": 3, "it is stored": 2} {
 		t.Run(name, func(t *testing.T) {
-			testHolding(t, withoutWatches, func(h *holding) {
+			testEarlyAppends(t, withoutWatches, func(h *earlyFixture) {
 				h.expect(h.produce(0, 0), http.StatusOK, 0)
 				second, third := h.produce(0, 2), h.produce(0, 3)
 				slowAttempt, release := h.attempts.Load()+2, make(chan struct{})
@@ -156,7 +156,7 @@ func TestATurnFromBeforeTheNextStreamDoesNotLeadIntoIt(t *testing.T) {
 }
 
 // appendElsewhere is an append of the producer "p" through another server.
-func (h *holding) appendElsewhere(seq uint64) {
+func (h *earlyFixture) appendElsewhere(seq uint64) {
 	c := stream.Command{Op: stream.OpAppend, Name: nameOf("s"), Data: []byte("x"), ContentType: "text/plain"}
 	c.Producer = stream.Producer{ID: "p", Seq: seq}
 	if _, err := h.store.Append(context.Background(), &c); err != nil {
@@ -164,8 +164,8 @@ func (h *holding) appendElsewhere(seq uint64) {
 	}
 }
 
-func TestALeaderOfRelease09StillGetsHolds(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+func TestALeaderOfRelease09StillLetsEarlyAppendsWait(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		h.oldLeader = true
 		early := h.produce(0, 1)
 		time.Sleep(lateBy)
@@ -174,9 +174,9 @@ func TestALeaderOfRelease09StillGetsHolds(t *testing.T) {
 	})
 }
 
-func TestOnlyTheEndOfItsStreamClosesAHeldAppendsConnection(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
-		if got := h.expect(h.produce(0, 1), http.StatusConflict, holdTime); got.Header().Get("Connection") != "" {
+func TestOnlyTheEndOfItsStreamClosesAnEarlyAppendsConnection(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
+		if got := h.expect(h.produce(0, 1), http.StatusConflict, earlyWait); got.Header().Get("Connection") != "" {
 			t.Errorf("a gap has the headers %v, want no Connection", got.Header())
 		}
 		early := h.produce(0, 1)

@@ -128,7 +128,7 @@ func New(opts Options) *Handler {
 		writer:     o.Writer,
 		present:    o.Present,
 		bodies:     bodies,
-		holds:      newHolds(&o, ids),
+		waits:      newEarlyWaits(&o, ids),
 		locator:    locator,
 		ids:        ids,
 		errs:       errs,

@@ -32,7 +32,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 			r = s.versioned(r, false)
 		}
 		if _, isProducerError := r.Err.(*ProducerError); isProducerError {
-			// The proposer may hold an early append, and must then know which stream it is for.
+			// The proposer may let an early append wait, and must then know which stream it is for.
 			r.Info = s.infoPointer()
 		}
 		return r, events

@@ -18,9 +18,9 @@ import (
 	"ursula/core/stream"
 )
 
-// holding is a handler in virtual time, with the stream "s". Connections, clusters and event loops
-// are tested in integration/sim.
-type holding struct {
+// earlyFixture is a handler in virtual time, with the stream "s". Connections, clusters and event
+// loops are tested in integration/sim.
+type earlyFixture struct {
 	t        *testing.T
 	store    *httpapitest.Store
 	handler  *Handler
@@ -36,10 +36,10 @@ type holding struct {
 }
 
 // Append implements store.Writer.
-func (h *holding) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
+func (h *earlyFixture) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	h.attempts.Add(1)
 	if err := h.failure.Load(); err != nil {
-		time.Sleep(2 * holdTime)
+		time.Sleep(2 * earlyWait)
 		return stream.Result{}, *err
 	}
 	if h.beforeAttempt != nil {
@@ -56,13 +56,13 @@ func (h *holding) Append(ctx context.Context, c *stream.Command) (stream.Result,
 }
 
 // Allow implements access.Policy. A header names the client.
-func (*holding) Allow(r *http.Request, _ access.Operation, _ string) (access.Grant, error) {
+func (*earlyFixture) Allow(r *http.Request, _ access.Operation, _ string) (access.Grant, error) {
 	return access.Grant{Client: r.Header.Get("From")}, nil
 }
 
-func testHolding(t *testing.T, change func(*Options), test func(*holding)) {
+func testEarlyAppends(t *testing.T, change func(*Options), test func(*earlyFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &holding{t: t, store: httpapitest.New()}
+		h := &earlyFixture{t: t, store: httpapitest.New()}
 		h.Writer = h.store
 		h.handler = newHandler(h.store, func(o *Options) {
 			if o.Writer, o.Access = h, h; change != nil {
@@ -71,10 +71,10 @@ func testHolding(t *testing.T, change func(*Options), test func(*holding)) {
 		})
 		h.expect(h.start(h.t.Context(), http.MethodPut, ""), http.StatusCreated, 0)
 		test(h)
-		time.Sleep(3 * holdTime)
-		holds, memory := h.handler.appends.holds, h.handler.appends.bodies.memory.all
-		if holds.charged.Load() != 0 || len(holds.producers)+len(holds.clients)+h.store.Hub.Watches() != 0 || memory.Free() != memory.Size() {
-			t.Error("a hold has not released everything")
+		time.Sleep(3 * earlyWait)
+		waits, memory := h.handler.appends.waits, h.handler.appends.bodies.memory.all
+		if waits.charged.Load() != 0 || len(waits.producers)+len(waits.clients)+h.store.Hub.Watches() != 0 || memory.Free() != memory.Size() {
+			t.Error("a wait has not released everything")
 		}
 	})
 }
@@ -85,7 +85,7 @@ type timedResponse struct {
 }
 
 // start returns when a request has been answered, or waits.
-func (h *holding) start(ctx context.Context, method, body string, headers ...string) <-chan timedResponse {
+func (h *earlyFixture) start(ctx context.Context, method, body string, headers ...string) <-chan timedResponse {
 	r := httptest.NewRequestWithContext(ctx, method, Root+"s", strings.NewReader(body))
 	h.requests++
 	r.RemoteAddr = fmt.Sprint("192.0.2.1:", h.requests)
@@ -104,7 +104,7 @@ func (h *holding) start(ctx context.Context, method, body string, headers ...str
 }
 
 // produce starts an append of the producer "p". seq is a number or a range.
-func (h *holding) produce(epoch int, seq any, headers ...string) <-chan timedResponse {
+func (h *earlyFixture) produce(epoch int, seq any, headers ...string) <-chan timedResponse {
 	name := "Producer-Seq"
 	if _, isRange := seq.(string); isRange {
 		name = "Producer-Seq-Range"
@@ -113,7 +113,7 @@ func (h *holding) produce(epoch int, seq any, headers ...string) <-chan timedRes
 	return h.start(h.t.Context(), http.MethodPost, "x", append(own, headers...)...)
 }
 
-func (h *holding) expect(answered <-chan timedResponse, status int, took time.Duration) timedResponse {
+func (h *earlyFixture) expect(answered <-chan timedResponse, status int, took time.Duration) timedResponse {
 	h.t.Helper()
 	got := <-answered
 	if got.Code != status || got.took != took {
@@ -122,7 +122,7 @@ func (h *holding) expect(answered <-chan timedResponse, status int, took time.Du
 	return got
 }
 
-func (h *holding) expectAttempts(most int32) {
+func (h *earlyFixture) expectAttempts(most int32) {
 	h.t.Helper()
 	if got := h.attempts.Load(); got > most {
 		h.t.Errorf("%d proposals, want at most %d", got, most)
@@ -144,7 +144,7 @@ func TestAnEarlyAppendWaitsForItsPredecessor(t *testing.T) {
 		"expected offset": {0, 1, 2, []string{"Stream-Expected-Offset", offset(2)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testHolding(t, nil, func(h *holding) {
+			testEarlyAppends(t, nil, func(h *earlyFixture) {
 				h.expect(h.produce(0, 0), http.StatusOK, 0)
 				early := h.produce(c.epoch, c.early, c.headers...)
 				time.Sleep(lateBy)
@@ -156,29 +156,29 @@ func TestAnEarlyAppendWaitsForItsPredecessor(t *testing.T) {
 	}
 }
 
-func TestHeldAppendsOfANewProducerAreProposedInTurn(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
-		var held []<-chan timedResponse
-		for seq := 1; seq <= maxHeld; seq++ {
-			held = append(held, h.produce(0, seq))
+func TestEarlyAppendsOfANewProducerAreProposedInTurn(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
+		var waiting []<-chan timedResponse
+		for seq := 1; seq <= maxWaiting; seq++ {
+			waiting = append(waiting, h.produce(0, seq))
 		}
-		h.expect(h.produce(0, maxHeld+1), http.StatusConflict, 0)
+		h.expect(h.produce(0, maxWaiting+1), http.StatusConflict, 0)
 		h.expect(h.produce(0, 0), http.StatusOK, 0)
-		for _, each := range held {
+		for _, each := range waiting {
 			h.expect(each, http.StatusOK, 0)
 		}
-		h.expectAttempts(2*maxHeld + 2)
+		h.expectAttempts(2*maxWaiting + 2)
 	})
 }
 
 func TestARealGapGetsTheSameRefusalWithoutPolling(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		h.expect(h.produce(0, 0), http.StatusOK, 0)
-		got := h.expect(h.produce(0, 1+maxEarly), http.StatusConflict, holdTime)
-		h.expect(h.produce(1, 1), http.StatusBadRequest, holdTime)
+		got := h.expect(h.produce(0, 1+maxEarly), http.StatusConflict, earlyWait)
+		h.expect(h.produce(1, 1), http.StatusBadRequest, earlyWait)
 		h.expectAttempts(3)
 
-		h.handler.appends.holds.limit = 0
+		h.handler.appends.waits.limit = 0
 		want := h.expect(h.produce(0, 1+maxEarly), http.StatusConflict, 0)
 		if fmt.Sprint(got.Header(), got.Body) != fmt.Sprint(want.Header(), want.Body) || got.Header().Get(hProducerExpected) != "1" {
 			t.Errorf("got %v %s, want %v %s", got.Header(), got.Body, want.Header(), want.Body)
@@ -187,7 +187,7 @@ func TestARealGapGetsTheSameRefusalWithoutPolling(t *testing.T) {
 }
 
 func TestWhatNoPredecessorCanHelpIsRefusedAtOnce(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		h.expect(h.produce(1, "0-3"), http.StatusOK, 0)
 		h.expect(h.produce(0, 5), http.StatusForbidden, 0)
 		h.expect(h.produce(1, "3-5"), http.StatusConflict, 0)
@@ -197,13 +197,13 @@ func TestWhatNoPredecessorCanHelpIsRefusedAtOnce(t *testing.T) {
 	})
 }
 
-func TestAHoldEndsWithWhatRefusesItsAppend(t *testing.T) {
-	for status, change := range map[int]func(*holding){
-		http.StatusForbidden: func(h *holding) { h.produce(1, 0) },
-		http.StatusConflict:  func(h *holding) { push(h.t, h.store, "s", "", "", true) },
-		http.StatusNotFound:  func(h *holding) { h.start(h.t.Context(), http.MethodDelete, "") },
+func TestAnEarlyAppendsWaitEndsWithWhatRefusesItsAppend(t *testing.T) {
+	for status, change := range map[int]func(*earlyFixture){
+		http.StatusForbidden: func(h *earlyFixture) { h.produce(1, 0) },
+		http.StatusConflict:  func(h *earlyFixture) { push(h.t, h.store, "s", "", "", true) },
+		http.StatusNotFound:  func(h *earlyFixture) { h.start(h.t.Context(), http.MethodDelete, "") },
 	} {
-		testHolding(t, nil, func(h *holding) {
+		testEarlyAppends(t, nil, func(h *earlyFixture) {
 			early := h.produce(0, 1)
 			time.Sleep(lateBy)
 			change(h)
@@ -215,7 +215,7 @@ func TestAHoldEndsWithWhatRefusesItsAppend(t *testing.T) {
 func TestAPredecessorBeforeTheWatchIsNoticed(t *testing.T) {
 	var before func()
 	watchLate := func(o *Options) { o.Tails = hookedTails{o.Tails, &before} }
-	testHolding(t, watchLate, func(h *holding) {
+	testEarlyAppends(t, watchLate, func(h *earlyFixture) {
 		before = func() {
 			c := stream.Command{Op: stream.OpAppend, Name: nameOf("s"), Data: []byte("x"), ContentType: "text/plain"}
 			c.Producer.ID = "p"
@@ -236,7 +236,7 @@ func (h hookedTails) Watch(name stream.Name) (*feed.Watch, error) {
 }
 
 func TestOtherWritersPromptFewAttemptsAndDelayNone(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		write := func(d time.Duration) {
 			for range d / time.Millisecond {
 				push(t, h.store, "s", "text/plain", "y", false)
@@ -244,8 +244,8 @@ func TestOtherWritersPromptFewAttemptsAndDelayNone(t *testing.T) {
 			}
 		}
 		early := h.produce(0, 1)
-		write(holdTime)
-		h.expect(early, http.StatusConflict, holdTime)
+		write(earlyWait)
+		h.expect(early, http.StatusConflict, earlyWait)
 		h.expectAttempts(11)
 
 		early = h.produce(0, 1)
@@ -257,7 +257,7 @@ func TestOtherWritersPromptFewAttemptsAndDelayNone(t *testing.T) {
 
 // Rate limits count a request once, however often its body is written to the log.
 func TestAProducerCannotPromptAttemptsWithoutEnd(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		const small = 100
 		early := h.produce(0, "1000-1999")
 		for seq := range small {
@@ -269,18 +269,18 @@ func TestAProducerCannotPromptAttemptsWithoutEnd(t *testing.T) {
 	})
 }
 
-func TestAnUnknownOutcomeOfAHeldAppendIsNotAGap(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+func TestAnUnknownOutcomeOfAnEarlyAppendIsNotAGap(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		early := h.produce(0, 1)
 		err := store.Unavailable("the outcome is unknown")
 		h.failure.Store(&err)
 		push(t, h.store, "s", "text/plain", "y", false)
-		h.expect(early, http.StatusServiceUnavailable, 2*holdTime)
+		h.expect(early, http.StatusServiceUnavailable, 2*earlyWait)
 	})
 }
 
-func TestAHoldEndsWhenItsClientLeaves(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+func TestAnEarlyAppendsWaitEndsWhenItsClientLeaves(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		ctx, hangUp := context.WithCancel(h.t.Context())
 		early := h.start(ctx, http.MethodPost, "x", "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "1")
 		hangUp()
@@ -289,42 +289,42 @@ func TestAHoldEndsWhenItsClientLeaves(t *testing.T) {
 	})
 }
 
-func TestADrainWaitsForAHeldAppend(t *testing.T) {
-	testHolding(t, nil, func(h *holding) {
+func TestADrainWaitsForAnEarlyAppend(t *testing.T) {
+	testEarlyAppends(t, nil, func(h *earlyFixture) {
 		early, began := h.produce(0, 1), time.Now()
-		if err := h.handler.Drain(h.t.Context()); err != nil || time.Since(began) != holdTime {
+		if err := h.handler.Drain(h.t.Context()); err != nil || time.Since(began) != earlyWait {
 			t.Errorf("drained after %v: %v", time.Since(began), err)
 		}
-		h.expect(early, http.StatusConflict, holdTime)
+		h.expect(early, http.StatusConflict, earlyWait)
 	})
 }
 
-func TestOneClientCannotUseUpTheMemoryOrTheWatchesWithHolds(t *testing.T) {
+func TestOneClientCannotUseUpTheMemoryOrTheWatchesWithEarlyAppends(t *testing.T) {
 	const budget, watches = 4 << 20, 160
 	for _, size := range []int{1, 100 << 10} {
-		testHolding(t, func(o *Options) { o.InFlight, o.LiveReaders = budget, watches }, func(h *holding) {
+		testEarlyAppends(t, func(o *Options) { o.InFlight, o.LiveReaders = budget, watches }, func(h *earlyFixture) {
 			memory := h.handler.appends.bodies.memory.all
-			flood := func(client string) (held int64) {
+			flood := func(client string) (waiting int64) {
 				for i := range 40 {
 					headers := []string{"From", client, "Producer-Id", fmt.Sprint(client, i), "Producer-Epoch", "0", "Producer-Seq", "1"}
 					if len(h.start(h.t.Context(), http.MethodPost, strings.Repeat("x", size), headers...)) == 0 {
-						held++
+						waiting++
 					}
 				}
-				return held
+				return waiting
 			}
-			held := flood("greedy")
-			if used := budget - memory.Free(); held == 0 || used < held*int64(size+holdOverhead) || used > budget/holdShare/2 {
-				t.Errorf("%d held bodies of %d bytes take %d bytes", held, size, used)
+			waiting := flood("greedy")
+			if used := budget - memory.Free(); waiting == 0 || used < waiting*int64(size+waitOverhead) || used > budget/waitShare/2 {
+				t.Errorf("%d waiting bodies of %d bytes take %d bytes", waiting, size, used)
 			}
 			if flood("other") == 0 {
-				t.Error("another client's appends are not held")
+				t.Error("another client's appends do not wait")
 			}
 			for i := range 20 {
 				flood(fmt.Sprint("client", i))
 			}
-			if used := budget - memory.Free(); used > budget/holdShare || h.store.Hub.Watches() > watches/holdShare {
-				t.Errorf("holds take %d bytes and %d watches", used, h.store.Hub.Watches())
+			if used := budget - memory.Free(); used > budget/waitShare || h.store.Hub.Watches() > watches/waitShare {
+				t.Errorf("early appends take %d bytes and %d watches", used, h.store.Hub.Watches())
 			}
 		})
 	}

@@ -16,9 +16,9 @@ import (
 	"ursula/integration/lib/harness"
 )
 
-// TestAHoldEndsWithAResetButNotWithAHalfClose uses the three ways in which an HTTP/1.1 request is
-// served.
-func TestAHoldEndsWithAResetButNotWithAHalfClose(t *testing.T) {
+// TestAnEarlyAppendsWaitEndsWithAResetButNotWithAHalfClose uses the three ways in which an HTTP/1.1
+// request is served.
+func TestAnEarlyAppendsWaitEndsWithAResetButNotWithAHalfClose(t *testing.T) {
 	t.Parallel()
 	path, trust := certificate.Write(t, t.TempDir())
 	for name, change := range map[string]func(*config.Config){
@@ -30,9 +30,9 @@ func TestAHoldEndsWithAResetButNotWithAHalfClose(t *testing.T) {
 			c := plain(t)
 			change(&c)
 			s := run(t, c)[0]
-			// On a stalled machine, a hold can end by itself before the test has acted.
-			hold := func() (p *rawProducer, early rawRequest) {
-				harness.Until(t, "a held append", func() bool {
+			// On a stalled machine, a wait can end by itself before the test has acted.
+			sendEarly := func() (p *rawProducer, early rawRequest) {
+				harness.Until(t, "an early append", func() bool {
 					p = newRawProducer(t, s.url, trust.RootCAs)
 					early = p.append(2, "B")
 					for end := time.Now().Add(time.Second); s.feed.Watches() == 0 && time.Now().Before(end); {
@@ -42,18 +42,18 @@ func TestAHoldEndsWithAResetButNotWithAHalfClose(t *testing.T) {
 				})
 				return p, early
 			}
-			harness.Until(t, "an append that is held past a half-close", func() bool {
-				p, early := hold()
+			harness.Until(t, "an append that waits past a half-close", func() bool {
+				p, early := sendEarly()
 				_ = early.conn.(halfCloser).CloseWrite()
 				p.append(1, "A").expect(http.StatusOK)
 				return early.status() == http.StatusOK
 			})
 
-			p, early := hold()
+			p, early := sendEarly()
 			_ = early.socket.SetLinger(0)
 			early.socket.Close()
 			p.append(1, "A").expect(http.StatusOK)
-			// This append is held for half a second, so the other hold has ended afterwards.
+			// This append waits for half a second, so the other wait has ended afterwards.
 			p.append(4, "D").expect(http.StatusConflict)
 			p.append(2, "C").expect(http.StatusOK) // 204 if B has taken the number
 		})
@@ -75,7 +75,7 @@ type rawRequest struct {
 
 // newRawProducer creates a stream, and stores append 0.
 func newRawProducer(t *testing.T, root string, roots *x509.CertPool) *rawProducer {
-	address, _ := url.Parse(fmt.Sprint(root, "held-", time.Now().UnixNano()))
+	address, _ := url.Parse(fmt.Sprint(root, "early-", time.Now().UnixNano()))
 	p := &rawProducer{t, address, roots}
 	p.send("PUT", "", "").expect(http.StatusCreated)
 	p.append(0, "0").expect(http.StatusOK)

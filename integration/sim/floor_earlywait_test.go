@@ -15,8 +15,8 @@ import (
 	"ursula/integration/lib/wire"
 )
 
-// holdTime is how long a server holds an append that has overtaken its predecessor.
-const holdTime = 500 * time.Millisecond
+// earlyWait is how long an early append waits for its predecessor.
+const earlyWait = 500 * time.Millisecond
 
 func playOnBothFronts(t *testing.T, scenario func(*floor)) {
 	t.Parallel()
@@ -52,7 +52,7 @@ func (f *floor) startPipeline(to *Server, name string, posts []wire.Post) func()
 	}
 }
 
-func (f *floor) createForHolds(name string) (leader, follower *Server) {
+func (f *floor) createForEarlyAppends(name string) (leader, follower *Server) {
 	leader, follower = f.serversOf(name)
 	f.succeed(f.scene.client(leader).Create(context.Background(), name, nil))
 	return leader, follower
@@ -75,7 +75,7 @@ func (f *floor) requireStored(at *Server, name, want string) {
 func TestFloorOfADistantProducer(t *testing.T) {
 	const trip, every, tokens, overtaken = 80 * time.Millisecond, 25 * time.Millisecond, 120, 10
 	playFloor(t, floorPlan(time.Millisecond), time.Millisecond, func(f *floor) {
-		f.createForHolds("s")
+		f.createForEarlyAppends("s")
 		for role, servers := range map[string][]*Server{"an edge": f.Edges(), "all servers in turn": f.Servers()} {
 			delays, inFlight := make([]time.Duration, tokens), make(chan struct{}, 5)
 			began, previous := time.Now(), make(chan struct{})
@@ -121,14 +121,14 @@ func TestFloorOfADistantProducer(t *testing.T) {
 	})
 }
 
-func TestFloorOfAHoldAtEachServer(t *testing.T) {
+func TestFloorOfAnEarlyAppendAtEachServer(t *testing.T) {
 	playOnBothFronts(t, func(f *floor) {
-		for _, holder := range f.Servers() {
+		for _, receiver := range f.Servers() {
 			for _, other := range f.Servers() {
-				name := fmt.Sprint("held-at-", holder, "-for-", other)
-				f.createForHolds(name)
-				early := f.startPipeline(holder, name, numbered("p", 1, 2))
-				time.Sleep(holdTime / 5)
+				name := fmt.Sprint("waits-at-", receiver, "-for-", other)
+				f.createForEarlyAppends(name)
+				early := f.startPipeline(receiver, name, numbered("p", 1, 2))
+				time.Sleep(earlyWait / 5)
 				took := timed(func() {
 					f.requireStatuses(f.startPipeline(other, name, numbered("p", 0))(), 200)
 					f.requireStatuses(early(), 200, 200)
@@ -136,21 +136,21 @@ func TestFloorOfAHoldAtEachServer(t *testing.T) {
 				if took > 30*time.Millisecond {
 					f.must(fmt.Errorf("%s ended %v after its predecessor was sent", name, took))
 				}
-				f.requireStored(holder, name, "0 1 2 ")
+				f.requireStored(receiver, name, "0 1 2 ")
 			}
 		}
 	})
 }
 
-func TestFloorNoRequestOvertakesAHeldAppend(t *testing.T) {
+func TestFloorNoRequestOvertakesAnEarlyAppend(t *testing.T) {
 	playOnBothFronts(t, func(f *floor) {
 		plain, others := []wire.Post{{Body: []byte("x ")}}, []wire.Post{{Body: []byte("x "), Fields: wire.Producer("q", 0, 0)}}
 		conditional := []wire.Post{{Body: []byte("x "), Fields: []wire.Field{{Name: "Stream-Expected-Offset", Value: "-1"}}}}
 		for i, later := range [][]wire.Post{plain, others, conditional} {
 			name := fmt.Sprint("s", i)
-			leader, _ := f.createForHolds(name)
+			leader, _ := f.createForEarlyAppends(name)
 			early := f.startPipeline(leader, name, append(numbered("p", 1, 2), later...))
-			time.Sleep(holdTime / 5)
+			time.Sleep(earlyWait / 5)
 			f.requireStatuses(f.startPipeline(leader, name, numbered("p", 0))(), 200)
 			switch statuses := early(); {
 			case i == 2: // an event loop leaves this one for later, when the stream is not empty
@@ -158,21 +158,21 @@ func TestFloorNoRequestOvertakesAHeldAppend(t *testing.T) {
 				f.requireStored(leader, name, "0 1 2 ")
 			case statuses[0] == http.StatusOK:
 				f.requireStored(leader, name, "0 1 2 x ")
-			default: // all three were proposed together, so none was held
+			default: // all three were proposed together, so none has waited
 				f.requireStored(leader, name, "x 0 ")
 			}
 		}
 	})
 }
 
-// A refusal from before the held append would say that the stream has forgotten the producer.
-func TestFloorNoRefusalOvertakesAHeldAppend(t *testing.T) {
+// A refusal from before the waiting append would say that the stream has forgotten the producer.
+func TestFloorNoRefusalOvertakesAnEarlyAppend(t *testing.T) {
 	playOnBothFronts(t, func(f *floor) {
-		leader, _ := f.createForHolds("s")
+		leader, _ := f.createForEarlyAppends("s")
 		var first sync.WaitGroup
 		defer first.Wait()
 		first.Go(func() {
-			time.Sleep(holdTime / 5)
+			time.Sleep(earlyWait / 5)
 			f.startPipeline(leader, "s", numbered("p", 0))()
 		})
 		replies, err := f.scene.client(leader).Pipeline(context.Background(), "s", numbered("p", 1, 50))
@@ -186,7 +186,7 @@ func TestFloorNoRefusalOvertakesAHeldAppend(t *testing.T) {
 
 func TestFloorOfAPipelineAfterAGap(t *testing.T) {
 	playOnBothFronts(t, func(f *floor) {
-		leader, _ := f.createForHolds("s")
+		leader, _ := f.createForEarlyAppends("s")
 		seqs, want := make([]int, 20), "0 "
 		for i := range seqs {
 			seqs[i], want = i+1, want+fmt.Sprint(i+1, " ")
@@ -200,21 +200,21 @@ func TestFloorOfAPipelineAfterAGap(t *testing.T) {
 			took := timed(func() {
 				f.requireStatuses(f.startPipeline(leader, "s", posts)(), slices.Repeat([]int{409}, len(posts))...)
 			})
-			if took < holdTime || took > holdTime*5/4 {
+			if took < earlyWait || took > earlyWait*5/4 {
 				f.must(fmt.Errorf("%d refusals took %v", len(posts), took))
 			}
 		}
 		early := f.startPipeline(leader, "s", numbered("p", seqs...))
-		time.Sleep(holdTime / 5)
+		time.Sleep(earlyWait / 5)
 		f.requireStatuses(f.startPipeline(leader, "s", numbered("p", 0))(), 200)
 		f.requireStatuses(early(), slices.Repeat([]int{200}, len(seqs))...)
 		f.requireStored(leader, "s", want)
 	})
 }
 
-// holdUntil has a producer append to streams of every group at an edge, always the second of two
-// appends first, until a change is over. Each answer must match what the stream then has.
-func (f *floor) holdUntil(change func()) {
+// sendEarlyUntil has a producer append to streams of every group at an edge, always the second of
+// two appends first, until a change is over. Each answer must match what the stream then has.
+func (f *floor) sendEarlyUntil(change func()) {
 	ctx, edge := context.Background(), f.Edges()[0]
 	changed, stop := context.WithCancel(ctx)
 	var writers sync.WaitGroup
@@ -234,7 +234,7 @@ func (f *floor) holdUntil(change func()) {
 			var want strings.Builder
 			for seq := 0; changed.Err() == nil; seq += 2 {
 				early := f.startPipeline(edge, name, numbered("p", seq+1))
-				time.Sleep(holdTime / 3)
+				time.Sleep(earlyWait / 3)
 				insist(seq)
 				statuses := early()
 				again := insist(seq + 1)
@@ -250,25 +250,25 @@ func (f *floor) holdUntil(change func()) {
 	}
 	defer writers.Wait()
 	defer stop()
-	time.Sleep(holdTime / 2)
+	time.Sleep(earlyWait / 2)
 	change()
 	time.Sleep(2 * time.Second)
 }
 
-func TestFloorHoldsOutlastALeader(t *testing.T) {
+func TestFloorEarlyAppendsOutlastALeader(t *testing.T) {
 	playFloor(t, floorPlan(time.Millisecond), time.Millisecond, func(f *floor) {
-		f.holdUntil(func() {
+		f.sendEarlyUntil(func() {
 			f.Nodes()[1].Kill()
 			time.Sleep(5 * time.Second)
 		})
 	})
 }
 
-func TestFloorHoldsOutlastASplit(t *testing.T) {
+func TestFloorEarlyAppendsOutlastASplit(t *testing.T) {
 	p := floorPlan(time.Millisecond)
 	p.Nodes, p.PerNode, p.Config.Groups, p.Config.Cold.Store.URL = 4, 1, 2, StoreURL
 	playFloor(t, p, time.Millisecond, func(f *floor) {
-		f.holdUntil(func() {
+		f.sendEarlyUntil(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 			defer cancel()
 			if !f.Split(ctx) {
@@ -278,29 +278,29 @@ func TestFloorHoldsOutlastASplit(t *testing.T) {
 	})
 }
 
-// The appends behind a held one wait with it, whether the server has read them or not.
+// The appends behind an early one wait with it, whether the server has read them or not.
 func TestFloorNoCancelledPipelineEntersTheNextStream(t *testing.T) {
 	playOnBothFronts(t, func(f *floor) {
 		ctx := context.Background()
-		for i, holder := range f.Servers() {
+		for i, receiver := range f.Servers() {
 			name := fmt.Sprint("regenerated-", i)
-			leader, _ := f.createForHolds(name)
+			leader, _ := f.createForEarlyAppends(name)
 			old := numbered("p", 1, 2, 3, 4, 5, 6, 7)
 			for i := range old {
 				old[i].Body = []byte("old ")
 			}
 			// An event loop does not take an append with this header, nor those behind it.
 			old[4].Fields = append(old[4].Fields, wire.Field{Name: "Stream-Expected-Offset", Value: "-1"})
-			cancelled := f.startPipeline(holder, name, old)
-			time.Sleep(holdTime / 5)
-			// Another writer's append makes the hold ignore changes for a while.
+			cancelled := f.startPipeline(receiver, name, old)
+			time.Sleep(earlyWait / 5)
+			// Another writer's append makes the wait ignore changes for a while.
 			f.succeed(f.scene.client(leader).Append(ctx, name, []byte("x ")))
-			time.Sleep(holdTime / 50)
+			time.Sleep(earlyWait / 50)
 			f.succeed(f.scene.client(leader).Delete(ctx, name))
-			f.createForHolds(name)
+			f.createForEarlyAppends(name)
 			for seq := range 8 {
 				f.requireStatuses(f.startPipeline(leader, name, numbered("p", seq))(), 200)
-				time.Sleep(holdTime / 20)
+				time.Sleep(earlyWait / 20)
 			}
 			if statuses := cancelled(); len(statuses) > 4 || slices.Contains(statuses, 200) {
 				f.must(fmt.Errorf("the cancelled appends got %v, want at most four refusals", statuses))

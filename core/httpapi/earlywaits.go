@@ -16,30 +16,31 @@ import (
 )
 
 const (
-	// maxEarly is how many appends of its own length a held append may have overtaken. The official
-	// producer has five requests in flight.
+	// maxEarly is how many appends of its own length an early append may have overtaken. The
+	// official producer has five requests in flight.
 	maxEarly = 8
-	// maxHeld limits the held appends of one producer.
-	maxHeld = 128
-	// holdOverhead is the memory of a held append besides its body: a goroutine and a watch.
-	holdOverhead = 8 << 10
-	// holdShare divides the memory for request bodies, and the watches, into the part for holds.
-	holdShare = 8
+	// maxWaiting limits the waiting appends of one producer.
+	maxWaiting = 128
+	// waitOverhead is the memory of an early append besides its body: a goroutine and a watch.
+	waitOverhead = 8 << 10
+	// waitShare divides the memory for request bodies, and the watches, into the part for early
+	// appends.
+	waitShare = 8
 )
 
-// holds decides which early appends are held (see heldAppend), and tells them when a predecessor
-// has succeeded on this server. Only settle blocks.
-type holds struct {
+// earlyWaits decides which early appends may wait (see waitingAppend), and tells them when a
+// predecessor has succeeded on this server. Only settle blocks.
+type earlyWaits struct {
 	tails     Tails
 	present   store.Reader
 	ids       identities
 	limit     int64 // sum of all charges
 	minCharge int64 // makes limit bound the watches too
 
-	charged atomic.Int64 // changes under mu; saves appends the lock while nothing is held
+	charged atomic.Int64 // changes under mu; saves appends the lock while no append waits
 
 	mu        sync.Mutex
-	producers map[producerKey][]*heldAppend
+	producers map[producerKey][]*waitingAppend
 	clients   map[string]int64       // charges of each client
 	suspended map[connectionKey]bool // see suspend
 }
@@ -51,8 +52,8 @@ type producerKey struct {
 	id          string
 }
 
-func (h *heldAppend) key() producerKey {
-	return producerKey{h.command.Name, h.incarnation, h.command.Producer.ID}
+func (w *waitingAppend) key() producerKey {
+	return producerKey{w.command.Name, w.incarnation, w.command.Producer.ID}
 }
 
 // connectionKey identifies a client's connection. The address tells apart the clients behind a
@@ -62,14 +63,14 @@ type connectionKey struct {
 	address string
 }
 
-func newHolds(o *Options, ids identities) *holds {
-	return &holds{
+func newEarlyWaits(o *Options, ids identities) *earlyWaits {
+	return &earlyWaits{
 		tails:     o.Tails,
 		present:   o.Present,
 		ids:       ids,
-		limit:     o.InFlight / holdShare,
+		limit:     o.InFlight / waitShare,
 		minCharge: o.InFlight / int64(o.LiveReaders),
-		producers: make(map[producerKey][]*heldAppend),
+		producers: make(map[producerKey][]*waitingAppend),
 		clients:   make(map[string]int64),
 		suspended: make(map[connectionKey]bool),
 	}
@@ -85,8 +86,8 @@ type proposed struct {
 	earlier *appendOutcome
 }
 
-// settle returns an append's outcome. If the append is early, settle holds it.
-func (s *holds) settle(p proposed, b *body) appendOutcome {
+// settle returns an append's outcome. If the append is early, settle lets it wait.
+func (s *earlyWaits) settle(p proposed, b *body) appendOutcome {
 	if p.first.err == nil {
 		s.applied(p.command.Name, &p.first.result)
 		return p.first
@@ -115,15 +116,15 @@ func (s *holds) settle(p proposed, b *body) appendOutcome {
 	if early.final {
 		return early.latest
 	}
-	if held := s.begin(early, b); held != nil {
-		held.run(p.request.Context())
+	if waiting := s.begin(early, b); waiting != nil {
+		waiting.run(p.request.Context())
 	}
 	return early.latest
 }
 
-// begin holds an early append, and the caller must then call run. It returns nil if the append may
-// not be held.
-func (s *holds) begin(early *earlyAppend, b *body) *heldAppend {
+// begin starts the wait of an early append, and the caller must then call run. It returns nil if
+// the append may not wait.
+func (s *earlyWaits) begin(early *earlyAppend, b *body) *waitingAppend {
 	r, c, missing := early.request, early.command, early.missing()
 	// A copy reads its checkpoints with gaps, several for each stream, and never overtakes itself.
 	if configured.IsFromCopy(c) {
@@ -134,99 +135,100 @@ func (s *holds) begin(early *earlyAppend, b *body) *heldAppend {
 	if missing == 0 && strings.HasPrefix(c.Producer.ID, stream.TemporaryPrefix) {
 		return nil
 	}
-	size := max(b.mem.all, int64(len(b.data))) + holdOverhead
-	h := &heldAppend{
+	size := max(b.mem.all, int64(len(b.data))) + waitOverhead
+	w := &waitingAppend{
 		earlyAppend: early,
-		holds:       s,
+		waits:       s,
 		client:      b.mem.client,
 		conn:        connectionKey{conns.From(r.Context()), r.RemoteAddr},
 		charge:      max(size, s.minCharge),
-		deadline:    time.Now().Add(holdTime),
+		deadline:    time.Now().Add(earlyWait),
 		turn:        make(chan struct{}, 1),
 		done:        make(chan struct{}),
 	}
-	if !s.add(r, h, missing) {
+	if !s.add(r, w, missing) {
 		return nil
 	}
 	// Waiting for memory would evict the uploads of others.
 	b.mem.noWait = true
 	if b.mem.growTo(r.Context(), size) != nil {
-		s.end(h)
+		s.end(w)
 		return nil
 	}
-	return h
+	return w
 }
 
-// add registers h, unless it is too early or exceeds a limit.
-func (s *holds) add(r *http.Request, h *heldAppend, missing uint64) bool {
-	c, key := h.command, h.key()
+// add registers w, unless it is too early or exceeds a limit.
+func (s *earlyWaits) add(r *http.Request, w *waitingAppend, missing uint64) bool {
+	c, key := w.command, w.key()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	held, own := s.producers[key], s.clients[h.client]
+	waiting, own := s.producers[key], s.clients[w.client]
 	// A client gets half of what the others leave, so there is room for the next one.
-	if own+h.charge > (s.limit-s.charged.Load()+own)/2 || len(held) >= maxHeld ||
-		r.ProtoMajor == 1 && s.suspended[h.conn] {
+	if own+w.charge > (s.limit-s.charged.Load()+own)/2 || len(waiting) >= maxWaiting ||
+		r.ProtoMajor == 1 && s.suspended[w.conn] {
 		return false
 	}
-	for _, other := range held {
-		// The numbers of held appends are not missing, or a long pipeline would be cut off.
+	for _, other := range waiting {
+		// The numbers of waiting appends are not missing, or a long pipeline would be cut off.
 		if p := other.command.Producer; p.Epoch == c.Producer.Epoch && missing <= p.Seq && p.Seq < firstSeq(c) {
-			missing, h.before = p.Seq+1, other
+			missing, w.before = p.Seq+1, other
 		}
 	}
 	if firstSeq(c)-missing > maxEarly*(c.SeqSpan+1) {
 		return false
 	}
-	s.producers[key], s.clients[h.client] = append(held, h), own+h.charge
-	s.charged.Add(h.charge)
+	s.producers[key], s.clients[w.client] = append(waiting, w), own+w.charge
+	s.charged.Add(w.charge)
 	return true
 }
 
-// end removes h. Its memory stays reserved until its body is released.
-func (s *holds) end(h *heldAppend) {
-	if h.watch != nil {
-		h.watch.Close()
+// end removes w. Its memory stays reserved until its body is released.
+func (s *earlyWaits) end(w *waitingAppend) {
+	if w.watch != nil {
+		w.watch.Close()
 	}
-	key := h.key()
+	key := w.key()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.producers[key] = slices.DeleteFunc(s.producers[key], func(other *heldAppend) bool { return other == h })
+	s.producers[key] = slices.DeleteFunc(s.producers[key], func(other *waitingAppend) bool { return other == w })
 	if len(s.producers[key]) == 0 {
 		delete(s.producers, key)
 	}
-	if s.clients[h.client] -= h.charge; s.clients[h.client] == 0 {
-		delete(s.clients, h.client)
+	if s.clients[w.client] -= w.charge; s.clients[w.client] == 0 {
+		delete(s.clients, w.client)
 	}
-	s.charged.Add(-h.charge)
-	close(h.done)
+	s.charged.Add(-w.charge)
+	close(w.done)
 }
 
 // applied reports that a stream has accepted an append.
-func (s *holds) applied(name stream.Name, accepted *stream.Result) {
+func (s *earlyWaits) applied(name stream.Name, accepted *stream.Result) {
 	last := accepted.Producer
 	if last.ID == "" || s.charged.Load() == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, h := range s.producers[producerKey{name, incarnationOf(accepted), last.ID}] {
-		if epoch := h.command.Producer.Epoch; epoch < last.Epoch || epoch == last.Epoch && firstSeq(h.command) <= last.Seq+1 {
-			dirty.Wake(h.turn)
+	for _, w := range s.producers[producerKey{name, incarnationOf(accepted), last.ID}] {
+		if epoch := w.command.Producer.Epoch; epoch < last.Epoch || epoch == last.Epoch && firstSeq(w.command) <= last.Seq+1 {
+			dirty.Wake(w.turn)
 		}
 	}
 }
 
-// suspend stops holding for holdTime on the HTTP/1 connection of a request that was held in vain.
-// The requests that are pipelined behind it would otherwise each wait in turn. Refusals do not
-// extend that time, or a producer whose requests are all early would never recover.
-func (s *holds) suspend(conn connectionKey) {
+// suspend is called after an early append has waited in vain. For the duration earlyWait, no other
+// append of its HTTP/1 connection may wait. The requests that are pipelined behind it would
+// otherwise each wait in turn. Refusals do not extend that time, or a producer whose requests are
+// all early would never recover.
+func (s *earlyWaits) suspend(conn connectionKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.suspended[conn] {
 		return
 	}
 	s.suspended[conn] = true
-	time.AfterFunc(holdTime, func() {
+	time.AfterFunc(earlyWait, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.suspended, conn)
