@@ -10,7 +10,8 @@ import (
 //
 // A fork's private copy keeps its reference, by which adoptCopies recognizes it.
 func (m *Machine) forgetReferences() {
-	m.updateRetained(func(s *state) bool { return s.refCount() > 0 && !s.name.isForkCopy() }, func(s *state) {
+	hasRefs := func(s *state) bool { return s.refCount() > 0 && !s.name.isForkCopy() }
+	m.updateRetained(hasRefs, func(s *state) {
 		s.extra.refs, s.extra.refRows = nil, 0
 	})
 }
@@ -36,7 +37,7 @@ type referenceSet struct {
 // rebuildReferences gives each source the references of its forks, and removes the soft-deleted
 // streams that have none. The groups must have forgotten their references.
 func (r *reconciliation) rebuildReferences() {
-	x := referenceSet{r, NewMachine(0), NewMachine(0)}
+	x := referenceSet{reconciliation: r, rows: NewMachine(0), hidden: NewMachine(0)}
 	defer x.rows.Release()
 	defer x.hidden.Release()
 	for _, m := range r.groups {
@@ -84,7 +85,8 @@ func (x referenceSet) each(visit func(m *Machine, source Name, ref string), done
 		source, ref, _ := name.cutRefRow()
 		if source != current {
 			finish()
-			m, current = x.groups[x.groupOf(source)], source
+			m = x.groups[x.groupOf(source)]
+			current = source
 		}
 		visit(m, source, ref)
 		return true
@@ -96,12 +98,14 @@ func (x referenceSet) each(visit func(m *Machine, source Name, ref string), done
 // countForHidden fills x.hidden.
 func (x referenceSet) countForHidden() {
 	n := 0
-	x.each(func(*Machine, Name, string) { n++ }, func(m *Machine, source Name) {
+	countRef := func(*Machine, Name, string) { n++ }
+	saveCount := func(m *Machine, source Name) {
 		if s, ok := m.streams.Get(source); ok && s.deleted {
 			x.setCount(s.name, n)
 		}
 		n = 0
-	})
+	}
+	x.each(countRef, saveCount)
 }
 
 // count returns the number of references of a soft-deleted stream.
@@ -133,13 +137,19 @@ func (x referenceSet) dropHidden() {
 	unread := func(s *state) bool { return s.deleted && x.count(s.name) == 0 }
 	for _, m := range x.groups {
 		m.updateRetained(unread, func(s *state) {
-			for of := m; s != nil; {
-				of.drop(s)
-				x.forget(s.name)
-				_ = of.spillBatch() // the caller checks Err
-				of, s = x.release(s.fork)
-			}
+			x.dropChain(m, s)
 		})
+	}
+}
+
+// dropChain removes the stream s from its group m, and then each soft-deleted source that has
+// thereby lost its last fork.
+func (x referenceSet) dropChain(m *Machine, s *state) {
+	for s != nil {
+		m.drop(s)
+		x.forget(s.name)
+		_ = m.spillBatch() // the caller checks Err
+		m, s = x.release(s.fork)
 	}
 }
 
@@ -161,7 +171,8 @@ func (x referenceSet) release(f *Fork) (*Machine, *state) {
 		return nil, nil
 	}
 	n := x.count(f.Source)
-	if x.setCount(f.Source, max(n-1, 0)); n != 1 {
+	x.setCount(f.Source, max(n-1, 0))
+	if n != 1 {
 		return nil, nil
 	}
 	m := x.groups[x.groupOf(f.Source)]
@@ -177,7 +188,7 @@ func (x referenceSet) release(f *Fork) (*Machine, *state) {
 func (x referenceSet) store() {
 	var inline []string
 	rows := 0
-	x.each(func(m *Machine, source Name, ref string) {
+	addRef := func(m *Machine, source Name, ref string) {
 		if len(inline) < maxInlineRefs || !m.usesRefRows() {
 			inline = append(inline, strings.Clone(ref))
 			return
@@ -185,11 +196,13 @@ func (x referenceSet) store() {
 		m.add(m.newRefRow(source, ref))
 		rows++
 		_ = m.spillBatch() // the caller checks Err
-	}, func(m *Machine, source Name) {
+	}
+	saveSource := func(m *Machine, source Name) {
 		if s, ok := m.streams.Get(source); ok {
 			extra := m.mutable(s).editExtra()
 			extra.refs, extra.refRows = inline, rows
 		}
 		inline, rows = nil, 0
-	})
+	}
+	x.each(addRef, saveSource)
 }

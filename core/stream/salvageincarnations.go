@@ -1,9 +1,6 @@
 package stream
 
-import (
-	"errors"
-	"slices"
-)
+import "errors"
 
 // This file guesses which incarnations the original run of the log allocated, and confirms those
 // guesses. The comment of Salvage explains why.
@@ -15,7 +12,7 @@ import (
 // allocated the most incarnations that it could have. It records that the counter's new value is
 // only a guess, which a later command may confirm (see Salvage).
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
-	n := uint64(1)
+	n := uint64(1) // a creation takes one more for a snapshot, and one more for a fold
 	switch {
 	case c.Op == OpCreate && c.Snapshot != nil && c.Fold != nil:
 		n = 3
@@ -34,20 +31,25 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	v.doubted = v.m.lastStream
 }
 
-// renumber is for a name under which the original may have just created a stream. If the replay's
-// counter was too high, that stream may have got the unconfirmed incarnation that the replay gave
-// to an earlier stream of the name. Its commands would then confirm the earlier stream's offsets,
-// trim it, and replace its bytes with flushed ones. So the earlier stream gets an incarnation that
-// the original cannot have reached.
+// renumber is called when the original run may have just created a stream under name. If an earlier
+// stream of that name has an unconfirmed incarnation, renumber gives it one that the original run
+// cannot have reached.
+//
+// For example, counting in steps of MaxGroups: the original run created a stream as 5, deleted it,
+// and created it again as 6. After one wrong guess, the replay has created the first stream as 6.
+// If that stream kept the number, the commands of the second stream would confirm the first one's
+// offsets, trim it, and replace its bytes with flushed ones.
 func (v *Salvage) renumber(name Name) {
-	m, id := v.m, v.created[name]
+	m := v.m
+	id := v.created[name]
 	if id <= v.confirmed {
 		return
 	}
 	delete(v.created, name)
 	if s, ok := m.incarnation(name, id); ok {
 		m.lastStream += MaxGroups
-		m.mutable(s).id, v.created[name] = m.lastStream, m.lastStream
+		m.mutable(s).id = m.lastStream
+		v.created[name] = m.lastStream
 	}
 }
 
@@ -60,22 +62,31 @@ func (v *Salvage) renumber(name Name) {
 //   - before is the value of the incarnation counter before c was applied.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	created := c.Op == OpCreate && r.Created
+	newID := before + MaxGroups // the incarnation of the stream, if c has created one
 	switch {
 	case c.Op == OpBucket:
-		v.fenced = v.fenced || c.Fence == FenceClosed && r.Err == nil && (v.to == 0 || c.Index <= v.to)
+		closed := c.Fence == FenceClosed && r.Err == nil
+		mayHaveLostStreams := v.to == 0 || c.Index <= v.to
+		if closed && mayHaveLostStreams {
+			v.fenced = true
+		}
 		return
 	case c.Op == OpCreate && v.fenced && errors.Is(r.Err, ErrNoBucket):
+		// The bucket may have looked empty only in the replay, so c may originally have succeeded.
 		v.frozen[c.Name] = true
 		v.useIncarnations(c, before)
 	case created && doubtful:
+		// The original run may have found a stream whose entry is lost.
 		v.useIncarnations(c, before)
-		v.frozen[c.Name], v.assumed[c.Name] = false, before+MaxGroups
+		v.frozen[c.Name] = false
+		v.assumed[c.Name] = newID
 	case v.isAssumed(c.Name):
+		// The stream's creation is a guess, so the outcome of c is a guess too.
 		v.useIncarnations(c, before)
 		if created {
-			v.assumed[c.Name] = before + MaxGroups
+			v.assumed[c.Name] = newID
 		}
-	case c.ID != 0 && r.Err != nil && v.unconfirmed() && v.created[c.Name] > c.ID && c.ID > v.confirmed:
+	case r.Err != nil && v.mayNameOriginalIncarnation(c):
 		v.refused[c.Name] = true
 		v.useIncarnations(c, before)
 	case c.Op == OpCreate && v.refused[c.Name] && v.unconfirmed():
@@ -83,8 +94,14 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 		v.useIncarnations(c, before)
 	}
 	if created && v.unconfirmed() {
-		v.created[c.Name] = before + MaxGroups
+		v.created[c.Name] = newID
 	}
+}
+
+// mayNameOriginalIncarnation reports whether c names a lower incarnation than the replay gave to
+// its stream, while both are unconfirmed. The original run may then have accepted c.
+func (v *Salvage) mayNameOriginalIncarnation(c *Command) bool {
+	return c.ID != 0 && v.unconfirmed() && v.confirmed < c.ID && c.ID < v.created[c.Name]
 }
 
 // confirm checks whether the command c proves that the replay has guessed correctly how many
@@ -96,24 +113,32 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 // came from the Fallback may be recent enough to include this flush already. confirm removes the
 // ranges of such streams from c. It also removes those for which mayBeOtherContent holds.
 func (v *Salvage) confirm(c *Command) {
-	see := func(name Name, id uint64) {
-		if id != 0 && v.created[name] == id {
-			v.confirmed = max(v.confirmed, id)
-		}
-	}
-	see(c.Name, c.ID)
+	v.confirmIncarnation(c.Name, c.ID)
 	if c.Flush == nil {
 		return
 	}
-	c.Flush.Ranges = slices.DeleteFunc(c.Flush.Ranges, func(r FlushedRange) bool {
-		see(r.Name, r.ID)
-		return c.Index <= v.from && v.index.mayLack(r.Name) || v.mayBeOtherContent(r)
-	})
+	kept := c.Flush.Ranges[:0]
+	for _, r := range c.Flush.Ranges {
+		v.confirmIncarnation(r.Name, r.ID)
+		alreadyFlushed := c.Index <= v.from && v.index.mayLack(r.Name)
+		if !alreadyFlushed && !v.mayBeOtherContent(r) {
+			kept = append(kept, r)
+		}
+	}
+	c.Flush.Ranges = kept
+}
+
+// confirmIncarnation raises v.confirmed to id if the replay has created the stream with that
+// incarnation. id is the stream's incarnation in the original run, or 0 if that is unknown.
+func (v *Salvage) confirmIncarnation(name Name, id uint64) {
+	if id != 0 && v.created[name] == id {
+		v.confirmed = max(v.confirmed, id)
+	}
 }
 
 // mayBeOtherContent reports whether r names an internal stream by an unconfirmed incarnation. The
-// original may have given it to a later snapshot or fold, which the replay left out. The stream's
-// bytes then stay in memory.
+// original run may have given that incarnation to a later snapshot or fold, which the replay left
+// out. The flush then must not apply, and the internal stream's bytes stay in memory.
 func (v *Salvage) mayBeOtherContent(r FlushedRange) bool {
 	if !v.unconfirmed() || r.ID <= v.confirmed || !r.Name.isInternal() {
 		return false

@@ -27,9 +27,12 @@ func (v *Salvage) absorbRefChange(c *Command) bool {
 	}
 	name := c.Name.refRow(c.Ref)
 	row, found := m.streams.Get(name)
-	_, created := v.frozen[c.Name]
+	_, sourceReplayed := v.frozen[c.Name] // the source is known, so the replay has created it
+	hasNoRows := s.readExtra().refRows == 0
+	isInline := slices.Contains(s.refs(), c.Ref)
+	neverAdded := sourceReplayed && !found && !v.frozen[name]
 	switch {
-	case s.readExtra().refRows == 0, slices.Contains(s.refs(), c.Ref), created && !found && !v.frozen[name]:
+	case hasNoRows, isInline, neverAdded:
 		// The source does not count this row, so an OpRelease must not find it.
 		if found {
 			m.remove(row)
@@ -50,10 +53,14 @@ func (v *Salvage) absorbRefChange(c *Command) bool {
 	return false
 }
 
-// followDiscards frees the trimmed bytes of a source if f, which may be nil, shows that the
-// original had freed them: f has a range that starts at a trim point, and no flushed range ends
-// there. Otherwise the replay would reject that range, and keep the objects that it replaces, which
-// the original went on to delete.
+// followDiscards is called before the flush f, which may be nil. It frees the trimmed bytes of a
+// source if f shows that the original run had freed them.
+//
+// For example, a source has flushed bytes 0 to 100, and is trimmed at 40. The original run frees
+// bytes 0 to 40 when the last fork is released, and later compacts the range from 40. The replay
+// counts too many references, so it still stores 0 to 100 as one range. It would reject the
+// compaction, and keep the replaced objects, which the original run went on to delete. So a range
+// that starts at a trim point, where no flushed range ends, frees the bytes before it.
 //
 // A compaction that starts before a trim point proves nothing. See salvagecompaction.go.
 func (v *Salvage) followDiscards(f *Flush) {
@@ -74,10 +81,14 @@ func (v *Salvage) followDiscards(f *Flush) {
 		if r.From == first.Position {
 			records, trimmed = first.Records, true
 		}
+		_, storedStart := s.coldFrom(r.From)
+		startsInsideRange := storedStart < r.From
 		divides := func(d Division) bool { return d.ID == r.ID && d.At.Position == r.From }
-		if _, start := s.coldFrom(r.From); !trimmed || start >= r.From || slices.ContainsFunc(f.Divisions, divides) {
+		if !trimmed || !startsInsideRange || slices.ContainsFunc(f.Divisions, divides) {
 			continue
 		}
+		// The source may have been trimmed further since. Free only the bytes before r.From, by
+		// moving the trim point there for a moment.
 		s = m.mutable(s)
 		s.editExtra().first = Mark{r.From, records}
 		m.discardTrimmed(s)
@@ -93,5 +104,9 @@ func (v *Salvage) nameMayBeFree(c *Command) bool {
 		return false
 	}
 	s, ok := v.m.streams.Get(c.Name)
-	return ok && s.refCount() > 0 && s.refCount() <= v.overcount[s.id] && (s.deleted || s.expiredAt != 0 || s.expired(c.Now))
+	if !ok {
+		return false
+	}
+	mayHaveNoRefs := s.refCount() > 0 && s.refCount() <= v.overcount[s.id]
+	return mayHaveNoRefs && (s.deleted || s.expiredAt != 0 || s.expired(c.Now))
 }

@@ -35,34 +35,52 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 		out.LacksEntries = true
 		v.listGaps(lose)
 	}
+	v.listFrozen(lose)
+	out.Unconfirmed = v.listCreated(lose)
+	out.Losses = append(out.Losses, v.m.dropAllUnpaired()...)
+	if len(out.Losses) == 0 {
+		out.Repaired = v.repaired
+	}
+	return out, errors.Join(v.index.err, v.m.Err())
+}
+
+// listFrozen calls lose for each user's stream whose commands the replay has skipped.
+func (v *Salvage) listFrozen(lose func(format string, args ...any)) {
 	for _, name := range slices.Sorted(maps.Keys(v.frozen)) {
-		if _, exists := v.m.streams.Get(name); !v.frozen[name] || name.isInternal() || v.m.CheckName(name) != nil {
+		_, exists := v.m.streams.Get(name)
+		if !v.frozen[name] || name.isInternal() || v.m.CheckName(name) != nil {
 			continue
-		} else if exists {
+		}
+		if exists {
 			lose("stream %q: its last changes: the journal has some, but not the state that they continue", name)
 		} else {
 			lose("stream %q, if it existed: the journal has changes of it, but not the state that they continue", name)
 		}
 	}
+}
+
+// listCreated calls lose for the losses of streams that were created after a guess about the
+// incarnation counter. It returns the streams whose incarnation is still unconfirmed.
+func (v *Salvage) listCreated(lose func(format string, args ...any)) (unconfirmed []Name) {
 	for _, name := range slices.Sorted(maps.Keys(v.created)) {
-		if _, exists := v.m.incarnation(name, v.created[name]); exists && v.refused[name] {
-			lose("stream %q: a trim or a snapshot of it", name)
-		}
-		if _, exists := v.m.incarnation(name, v.created[name]); !exists || !v.unconfirmed() || v.created[name] <= v.confirmed {
+		id := v.created[name]
+		if _, exists := v.m.incarnation(name, id); !exists {
 			continue
 		}
-		out.Unconfirmed = append(out.Unconfirmed, name)
+		if v.refused[name] {
+			lose("stream %q: a trim or a snapshot of it", name)
+		}
+		if !v.unconfirmed() || id <= v.confirmed {
+			continue
+		}
+		unconfirmed = append(unconfirmed, name)
 		if v.isAssumed(name) {
 			lose("stream %q: its offsets, and its beginning if it existed before the journal's request to create it", name)
 		} else {
 			lose("stream %q: its offsets, but none of its bytes", name)
 		}
 	}
-	out.Losses = append(out.Losses, v.m.dropAllUnpaired()...)
-	if len(out.Losses) == 0 {
-		out.Repaired = v.repaired
-	}
-	return out, errors.Join(v.index.err, v.m.Err())
+	return unconfirmed
 }
 
 // listGaps reports each range of stream names in which the damaged index may have lost the newest
@@ -71,7 +89,10 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	explained := false
 	for _, r := range v.index.remains {
-		for i := 0; r != nil && i < len(r.Gaps); i++ {
+		if r == nil {
+			continue
+		}
+		for i := range r.Gaps {
 			after, before, ok := r.Gaps[i].names()
 			switch {
 			case !ok:
