@@ -90,15 +90,25 @@ func (s *Stream) bootstrap(ctx context.Context, query url.Values) (_ Document, r
 		if err == nil {
 			return b.document, b.retained, nil
 		}
-		refused, ok := errors.AsType[*Error](err)
-		outdated := ok && (refused.Status == http.StatusGone || refused.Status == http.StatusBadRequest) || errors.Is(err, errMoved)
-		if outdated && b.at != "" {
-			b.document, b.at, b.size = Document{}, "", 0
+		if b.at != "" && cannotContinue(err) {
+			b.discard()
 			restarts++
-		} else if err := b.attempts.failed(ctx, err); err != nil {
+			continue
+		}
+		if err := b.attempts.failed(ctx, err); err != nil {
 			return Document{}, "", err
 		}
 	}
+}
+
+// cannotContinue reports whether err shows that the rest of a partial document is not available,
+// for example because the stream was trimmed or replaced after the first response.
+func cannotContinue(err error) bool {
+	if errors.Is(err, errMoved) {
+		return true
+	}
+	refused, ok := errors.AsType[*Error](err)
+	return ok && (refused.Status == http.StatusGone || refused.Status == http.StatusBadRequest)
 }
 
 // errMoved means that a response does not have the updates that a cut bootstrap needs, so that the
@@ -112,12 +122,19 @@ type bootstrapper struct {
 	stream    *Stream
 	attempts  retries
 	query     url.Values // the caller's
-	resumable bool
+	resumable bool       // a cut response may be continued; false after maxRestarts
 
 	document Document
 	at       Offset
 	size     int64  // bytes in document
 	retained Offset // earliest retained offset in the response that began document
+}
+
+// discard forgets the partial document, so that the next try starts from the beginning.
+func (b *bootstrapper) discard() {
+	b.document = Document{}
+	b.at = ""
+	b.size = 0
 }
 
 // try sends one request for what the document lacks. It returns nil if the document is complete.
@@ -126,7 +143,8 @@ func (b *bootstrapper) try(ctx context.Context) error {
 	if b.at != "" {
 		query = url.Values{"after": {string(b.at)}}
 	}
-	resp, err := b.stream.extension("bootstrap", "").send(ctx, request{op: "bootstrap", method: http.MethodGet, query: query})
+	req := request{op: "bootstrap", method: http.MethodGet, query: query}
+	resp, err := b.stream.extension("bootstrap", "").send(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -139,15 +157,17 @@ func (b *bootstrapper) try(ctx context.Context) error {
 		err = cutOff(resp, body, io.ErrUnexpectedEOF)
 	}
 	got, invalid := parseBootstrap(resp.Header, body)
-	if b.at != "" && (got.Snapshot != nil || err == nil && invalid == nil && !got.beginsAt(b.at)) {
-		return errMoved // the server has ignored the parameter
-	}
-	if _, cut := errors.AsType[*cutError](err); cut && b.resumable && got.begun && len(body) >= 2*smallestPiece {
-		start := Offset(query.Get("after"))
-		if start == "" && got.Snapshot != nil {
-			start = got.Snapshot.At
+	if b.at != "" {
+		// A server that ignores the parameter "after" sends the document from its beginning.
+		isComplete := err == nil && invalid == nil
+		if got.Snapshot != nil || isComplete && !got.beginsAt(b.at) {
+			return errMoved
 		}
-		if start = cmp.Or(start, Offset(resp.Header.Get(headerRetained))); start != "" {
+	}
+	_, isCut := errors.AsType[*cutError](err)
+	worthKeeping := got.begun && len(body) >= 2*smallestPiece
+	if isCut && b.resumable && worthKeeping {
+		if start := startOfUpdates(query, resp.Header, got.Snapshot); start != "" {
 			return b.salvage(ctx, got, start, err)
 		}
 	}
@@ -161,12 +181,24 @@ func (b *bootstrapper) try(ctx context.Context) error {
 	return b.add(got.Snapshot, got.Updates...)
 }
 
-// salvage makes progress after the response got, whose updates begin at start, has broken off. It
-// returns cut unless the document is then complete.
+// startOfUpdates returns the offset at which a response's updates begin, or "" if it is unknown.
+func startOfUpdates(query url.Values, h http.Header, snapshot *Snapshot) Offset {
+	if after := query.Get("after"); after != "" {
+		return Offset(after)
+	}
+	if snapshot != nil && snapshot.At != "" {
+		return snapshot.At
+	}
+	return Offset(h.Get(headerRetained))
+}
+
+// salvage keeps what it can of a response that has broken off with the error cut. got has the
+// complete parts, whose updates begin at start. salvage returns nil if it completes the document,
+// and cut if the caller must request the rest.
 //
-// Parts have no offsets, so the updates are read again as pages: all of them in a JSON stream.
-// Elsewhere only a bootstrap shows where appends end, and a page gives the offset after the
-// complete parts.
+// Parts have no offsets, so the response does not say where to continue. In a JSON stream, salvage
+// reads all messages as pages instead. In other streams, pages do not show where appends end, so
+// salvage keeps the parts, and reads pages only to learn the offset after them.
 func (b *bootstrapper) salvage(ctx context.Context, got parsed, start Offset, cut error) error {
 	if b.stream.retry.Attempts == 1 {
 		return cut
@@ -181,18 +213,33 @@ func (b *bootstrapper) salvage(ctx context.Context, got parsed, start Offset, cu
 	if IsJSON(got.contentType) {
 		return b.readMessages(ctx, got.Next)
 	}
-	for rest := bytes.Join(got.Updates, nil); len(rest) > 0; {
-		page, err := b.page(ctx, start, int64(len(rest)))
-		if err != nil {
-			return err
-		}
-		if len(page.Data) == 0 || !bytes.HasPrefix(rest, page.Data) {
-			return errMoved
-		}
-		start, rest = page.Next, rest[len(page.Data):]
+	end, err := b.offsetAfter(ctx, start, bytes.Join(got.Updates, nil))
+	if err != nil {
+		return err
 	}
-	b.at = start
-	return cmp.Or(b.add(nil, got.Updates...), cut)
+	b.at = end
+	if err := b.add(nil, got.Updates...); err != nil {
+		return err
+	}
+	return cut
+}
+
+// offsetAfter reads data again from the offset start, and returns the offset at which data ends. If
+// the stream has other bytes there, offsetAfter returns errMoved.
+func (b *bootstrapper) offsetAfter(ctx context.Context, start Offset, data []byte) (Offset, error) {
+	at := start
+	for len(data) > 0 {
+		page, err := b.page(ctx, at, int64(len(data)))
+		if err != nil {
+			return "", err
+		}
+		if len(page.Data) == 0 || !bytes.HasPrefix(data, page.Data) {
+			return "", errMoved
+		}
+		at = page.Next
+		data = data[len(page.Data):]
+	}
+	return at, nil
 }
 
 // readMessages completes the document of a JSON stream, at least up to end.
@@ -206,7 +253,9 @@ func (b *bootstrapper) readMessages(ctx context.Context, end Offset) error {
 		for _, m := range messages {
 			err = cmp.Or(err, b.add(nil, m))
 		}
-		b.at, b.document.Next, b.document.Closed = page.Next, page.Next, page.Closed
+		b.at = page.Next
+		b.document.Next = page.Next
+		b.document.Closed = page.Closed
 		if err != nil || page.UpToDate || page.Closed || page.Next >= end {
 			return err
 		}
@@ -232,10 +281,12 @@ func (b *bootstrapper) page(ctx context.Context, from Offset, maxBytes int64) (B
 // add extends the document. The snapshot may be nil.
 func (b *bootstrapper) add(snapshot *Snapshot, updates ...[]byte) error {
 	if snapshot != nil {
-		b.document.Snapshot, b.size = snapshot, b.size+int64(len(snapshot.Data))
+		b.document.Snapshot = snapshot
+		b.size += int64(len(snapshot.Data))
 	}
 	for _, update := range updates {
-		b.document.Updates, b.size = append(b.document.Updates, update), b.size+int64(len(update))
+		b.document.Updates = append(b.document.Updates, update)
+		b.size += int64(len(update))
 	}
 	if b.size > b.stream.maxBatch {
 		return fmt.Errorf("%w: a bootstrap holds more than %d bytes", ErrTooLarge, b.stream.maxBatch)
@@ -268,7 +319,7 @@ func (p parsed) beginsAt(at Offset) bool {
 func parseBootstrap(h http.Header, body []byte) (parsed, error) {
 	p := parsed{Document: Document{Next: nextOffset(h), Closed: isTrue(h, headerClosed)}}
 	parts := multipart.NewReader(bytes.NewReader(body), boundary(h))
-	for ; ; p.begun = true {
+	for {
 		part, err := parts.NextRawPart()
 		if err == io.EOF && p.begun {
 			return p, nil
@@ -288,6 +339,7 @@ func parseBootstrap(h http.Header, body []byte) (parsed, error) {
 		case at != Start:
 			p.Snapshot = &Snapshot{at, part.Header.Get(headerContentType), data, h.Get(headerSnapshotDigest)}
 		}
+		p.begun = true
 	}
 }
 

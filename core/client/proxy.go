@@ -19,21 +19,31 @@ import (
 type route struct{ address atomic.Pointer[string] }
 
 func (r *route) trace(ctx context.Context) context.Context {
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: func(address string) { r.address.Store(&address) }})
+	record := func(address string) { r.address.Store(&address) }
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: record})
 }
 
 // proxy returns the host and port of the proxy that the request for target went to, or "".
 func (r *route) proxy(target *url.URL) string {
-	address, port := r.address.Load(), "80"
-	if target.Scheme == "https" {
-		port = "443"
+	dialed := r.address.Load()
+	if dialed == nil {
+		return ""
 	}
 	// An international name is dialed in Punycode, and would look like another host.
 	international := strings.ContainsFunc(target.Host, func(c rune) bool { return c > unicode.MaxASCII })
-	if address == nil || international || strings.EqualFold(*address, net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), port))) {
+	if international || strings.EqualFold(*dialed, directAddress(target)) {
 		return ""
 	}
-	return *address
+	return *dialed
+}
+
+// directAddress returns the host and port that a request for target dials without a proxy.
+func directAddress(target *url.URL) string {
+	defaultPort := "80"
+	if target.Scheme == "https" {
+		defaultPort = "443"
+	}
+	return net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), defaultPort))
 }
 
 // explain adds the proxy to an error of http.Client.Do.
