@@ -44,40 +44,73 @@ type Download struct {
 
 // Get asks the peers in turn, until a copy or the combination of those so far is intact. It has two
 // copies in memory at a time. own has this member's bad copy, or is nil.
-func (d *Downloader) Get(ctx context.Context, key string, own objstore.Store) (got Download, err error) {
-	var best []byte
-	var asked int
-	var ownErr error
+func (d *Downloader) Get(ctx context.Context, key string, own objstore.Store) (Download, error) {
+	// A reread bypasses the peer's cache, but also makes the peer heal its copy. Two members that
+	// did so while they heal their own would wait for each other.
+	s := &copySearch{downloader: d, key: key, reread: own == nil, allAnswered: true}
 	if own != nil && len(d.sources.peers(key)) > 0 {
-		best, ownErr = d.load(ctx, key, false, own.Stat, own.Get)
+		s.loadOwn(ctx, own)
 	}
-	allAnswered, improved := ownErr == nil || conclusive(ownErr), false
-	source := func(ctx context.Context, peer string, _ []byte) ([]byte, error) {
-		// A reread bypasses the peer's cache, but also makes the peer heal its copy. Two members
-		// that did so while they heal their own would wait for each other.
-		other, err := d.load(ctx, key, own == nil,
-			func(ctx context.Context, key string) (objstore.Object, error) { return d.remote.Stat(ctx, peer, key) },
-			func(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
-				return d.remote.Get(ctx, peer, key, dst, offset)
-			})
-		asked, allAnswered = asked+1, allAnswered && conclusive(err)
-		if errors.Is(err, errDamaged) && d.combine != nil {
-			got.Damaged, improved = append(got.Damaged, peer), improved || !bytes.Equal(best, other)
-			if best = d.combine(key, best, other); d.verify(key, best) == nil {
-				return best, nil
-			}
-		}
-		return other, err
-	}
-	if got.Content, err = fromPeers(ctx, &d.sources, ask.OneAtATime, key, nil, source); err == nil {
+	content, err := fromPeers(ctx, &d.sources, ask.OneAtATime, key, nil, s.askPeer)
+	got := Download{Content: content, Damaged: s.damaged}
+	if err == nil {
 		return got, nil
 	}
-	if improved && len(best) > 0 {
-		got.Content = best
+	if s.improved && len(s.best) > 0 {
+		got.Content = s.best
 	}
 	// Without peers, an absent object is in a shared store, which this member cannot speak for.
-	got.Nowhere = allAnswered && ctx.Err() == nil && (asked > 0 || own != nil)
+	got.Nowhere = s.allAnswered && ctx.Err() == nil && (s.askedPeer || own != nil)
 	return got, err
+}
+
+// copySearch is the state of one call of Downloader.Get.
+type copySearch struct {
+	downloader *Downloader
+	key        string
+	reread     bool // a peer's copy that fails verification is read again, past the peer's cache
+
+	best        []byte   // the combination of the damaged copies so far
+	improved    bool     // a peer's damaged copy has differed from best
+	damaged     []string // the peers whose copies are damaged
+	askedPeer   bool
+	allAnswered bool // no member has failed to say whether it has a usable copy
+}
+
+// loadOwn starts the combination with this member's bad copy.
+func (s *copySearch) loadOwn(ctx context.Context, own objstore.Store) {
+	content, err := s.downloader.load(ctx, s.key, false, own.Stat, own.Get)
+	s.best = content
+	s.allAnswered = err == nil || conclusive(err)
+}
+
+// askPeer loads a peer's copy. If the copy is damaged, askPeer combines it with the earlier ones,
+// and succeeds if the combination is intact.
+func (s *copySearch) askPeer(ctx context.Context, peer string, _ []byte) ([]byte, error) {
+	d := s.downloader
+	stat := func(ctx context.Context, key string) (objstore.Object, error) {
+		return d.remote.Stat(ctx, peer, key)
+	}
+	get := func(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+		return d.remote.Get(ctx, peer, key, dst, offset)
+	}
+	content, err := d.load(ctx, s.key, s.reread, stat, get)
+	s.askedPeer = true
+	if !conclusive(err) {
+		s.allAnswered = false
+	}
+	if !errors.Is(err, errDamaged) || d.combine == nil {
+		return content, err
+	}
+	s.damaged = append(s.damaged, peer)
+	if !bytes.Equal(s.best, content) {
+		s.improved = true
+	}
+	s.best = d.combine(s.key, s.best, content)
+	if d.verify(s.key, s.best) == nil {
+		return s.best, nil
+	}
+	return content, err
 }
 
 // conclusive reports whether err means that a member responded, and has no usable copy.
@@ -87,7 +120,8 @@ func conclusive(err error) bool {
 
 // load reads and verifies one member's copy. It returns the content with errDamaged too.
 func (d *Downloader) load(ctx context.Context, key string, reread bool,
-	stat func(context.Context, string) (objstore.Object, error), get func(context.Context, string, []byte, int64) (int, error),
+	stat func(context.Context, string) (objstore.Object, error),
+	get func(context.Context, string, []byte, int64) (int, error),
 ) ([]byte, error) {
 	object, err := stat(ctx, key)
 	if err != nil {
