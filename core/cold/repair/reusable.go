@@ -17,8 +17,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// This file has the two ways to put back a whole object whose key is reusable, and so no proof: all
-// its bytes are proven, or the operator accepts it.
+// If an object's key is reusable, a copy under that key may be another object that had the same
+// key. A repair therefore puts such a copy back in only two cases, which this file implements: all
+// of the copy's bytes are proven to be right, or the operator accepts the copy.
 
 // provenPart is the hash of bytes that an object's payload is proven to have had at an offset.
 type provenPart struct {
@@ -51,7 +52,8 @@ func (g *group) proveWhole(ctx context.Context) error {
 			w := &wants[i]
 			for _, f := range found {
 				key := w.Object.Key()
-				g.proven[key] = append(g.proven[key], provenPart{w.Offset + f.From - w.From, f.To - f.From, sha256.Sum256(f.Data)})
+				part := provenPart{offset: w.Offset + f.From - w.From, size: f.To - f.From, sum: sha256.Sum256(f.Data)}
+				g.proven[key] = append(g.proven[key], part)
 			}
 			return nil
 		})
@@ -66,16 +68,19 @@ func (g *group) proveWhole(ctx context.Context) error {
 // provenWhole reports whether an intact copy has the proven bytes, and no others.
 func (g *group) provenWhole(ctx context.Context, key string, content []byte) bool {
 	id, _ := coldobject.ParseAnyKey(key)
-	parts := slices.SortedFunc(slices.Values(g.proven[key]), func(a, b provenPart) int { return cmp.Compare(a.offset, b.offset) })
-	at, reader := uint64(0), coldobject.NewReader()
-	for _, p := range parts {
+	byOffset := func(a, b provenPart) int { return cmp.Compare(a.offset, b.offset) }
+	reader := coldobject.NewReader()
+	// The parts must cover the payload from its first byte to its last, without a gap.
+	var at uint64
+	for _, p := range slices.SortedFunc(slices.Values(g.proven[key]), byOffset) {
 		if p.offset != at {
 			return false
 		}
 		sum := sha256.New()
 		for end := at + p.size; at < end; {
 			n := min(end-at, coldobject.MaxRead)
-			data, err := reader.Read(ctx, coldobject.Memory(content), id, at, n, make([]byte, coldobject.Space(at, n)))
+			buffer := make([]byte, coldobject.Space(at, n))
+			data, err := reader.Read(ctx, coldobject.Memory(content), id, at, n, buffer)
 			if err != nil {
 				return false
 			}
@@ -91,9 +96,10 @@ func (g *group) provenWhole(ctx context.Context, key string, content []byte) boo
 	return at > 0 && int64(at) == payloadSize(ctx, key, content)
 }
 
-// hasRival reports whether the cluster's own places, or other versions in the same source, have an
-// intact block under a key that differs from the copy in one place. The right object is probably
-// damaged, so it is never among the acceptable ones.
+// hasRival reports whether another copy contradicts content, which is the copy in places[at]. It
+// checks the cluster's own places, and other versions in the same source. The right object is
+// probably damaged, and so is not among the copies that the operator can accept. Its intact blocks
+// can still show that content is another object.
 func hasRival(ctx context.Context, places []search.Place, at int, key string, content []byte) (bool, error) {
 	other := make([]byte, len(content))
 	for i, place := range places {
@@ -117,15 +123,19 @@ func hasRival(ctx context.Context, places []search.Place, at int, key string, co
 // than an intact object.
 func contradicts(ctx context.Context, key string, intact, other coldobject.Memory) bool {
 	id, _ := coldobject.ParseAnyKey(key)
-	size, ours, theirs := uint64(max(payloadSize(ctx, key, intact), 0)), coldobject.NewReader(), coldobject.NewReader()
-	a, b := make([]byte, coldobject.Space(0, 1)), make([]byte, coldobject.Space(0, 1))
+	size := uint64(max(payloadSize(ctx, key, intact), 0))
+	intactReader := coldobject.NewReader()
+	otherReader := coldobject.NewReader()
+	intactBuffer := make([]byte, coldobject.Space(0, 1))
+	otherBuffer := make([]byte, coldobject.Space(0, 1))
 	for at := uint64(0); at < size; at += coldobject.BlockSize {
 		n := min(size-at, coldobject.BlockSize)
-		got, err := theirs.Read(ctx, other, id, at, n, b)
+		got, err := otherReader.Read(ctx, other, id, at, n, otherBuffer)
 		if err != nil {
-			continue
+			continue // a damaged block contradicts nothing
 		}
-		if want, err := ours.Read(ctx, intact, id, at, n, a); err != nil || !slices.EqualFunc(got, want, bytes.Equal) {
+		want, err := intactReader.Read(ctx, intact, id, at, n, intactBuffer)
+		if err != nil || !slices.EqualFunc(got, want, bytes.Equal) {
 			return true
 		}
 	}
