@@ -14,7 +14,10 @@ _SEPARATOR = re.compile(r"\s*[\[,]?\s*")
 
 
 def encode(value: object, default: Default | None = None) -> bytes:
-    """UTF-8 cannot carry half an emoji, so that becomes an escape such as \\ud83d."""
+    """Return compact JSON in UTF-8.
+
+    UTF-8 cannot encode a lone surrogate, so it becomes an escape such as \\ud83d.
+    """
     text = json.dumps(
         value,
         ensure_ascii=False,
@@ -30,10 +33,22 @@ def array(messages: Iterable[bytes]) -> bytes:
 
 
 def elements(data: bytes) -> list[bytes]:
-    """Split an array. Encoding its values again could change their numbers."""
-    text, decoder = data.decode(), json.JSONDecoder(parse_int=str)
-    found, end = [], 0
-    while (gap := _SEPARATOR.match(text, end)) and text[gap.end()] != "]":
-        _, end = decoder.raw_decode(text, gap.end())
-        found.append(text[gap.end() : end].encode())
+    """Return the JSON text of each element of an array.
+
+    The texts are slices of data, because decoding and encoding could change a number.
+    """
+    text = data.decode()
+    decoder = json.JSONDecoder(parse_int=str)  # int() refuses very long numbers
+    found = []
+    start = _skip_separator(text, 0)
+    while text[start] != "]":
+        _, end = decoder.raw_decode(text, start)
+        found.append(text[start:end].encode())
+        start = _skip_separator(text, end)
     return found
+
+
+def _skip_separator(text: str, at: int) -> int:
+    """Return the index after the white space and the "[" or "," that begin at at."""
+    separator = _SEPARATOR.match(text, at)
+    return separator.end() if separator else at
