@@ -19,6 +19,7 @@ import type { Head } from "./results.js";
 import { segmentOf } from "./segments.js";
 import { type Stream, withoutRetries } from "./stream.js";
 import { escapeName } from "./urls.js";
+import type { Attrs } from "./writing.js";
 
 export type { SessionEntry, SessionKey, SessionMessage };
 
@@ -79,7 +80,9 @@ export class SessionStore {
       throw new TypeError(`the prefix has at most ${String(maxPrefixBytes)} bytes`);
     if (ttlSeconds !== undefined && (!Number.isSafeInteger(ttlSeconds) || ttlSeconds < 1))
       throw new TypeError("ttlSeconds is a positive integer");
-    [this.#bucket, this.#prefix, this.#ttlSeconds] = [bucket, prefix, ttlSeconds];
+    this.#bucket = bucket;
+    this.#prefix = prefix;
+    this.#ttlSeconds = ttlSeconds;
   }
 
   /**
@@ -100,25 +103,31 @@ export class SessionStore {
     if (!entries.every(isObject)) throw new TypeError("the entries of a transcript are objects");
     if (entries.length === 0) return;
     const json = JSON.stringify(entries); // the caller may change them while they wait
-    await this.#inTurn(key, async () => {
-      const stream = await this.#stream(key);
-      if (key.subpath !== undefined) {
-        const main = await headOf(await this.#stream({ ...key, subpath: undefined }));
-        await this.#appends.append(stream, json, { attrs, ttlSeconds: main ? main.ttlSeconds : this.#ttlSeconds });
-        this.#warnOfTtl(main);
-        await this.#renew(key, main);
-        return;
-      }
-      const main = await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
-      this.#warnOfTtl(main);
-      await this.#renew(key, main);
-      const once = withoutRetries(stream);
-      // The next listing repairs it.
-      await once
-        .attrs()
-        .then((current) => refresh(once, key, current, false))
-        .catch(() => undefined);
-    });
+    await this.#inTurn(key, () =>
+      key.subpath === undefined ? this.#appendToMain(key, json, attrs) : this.#appendToSubpath(key, json, attrs),
+    );
+  }
+
+  async #appendToMain(key: SessionKey, json: string, attrs: Attrs | undefined): Promise<void> {
+    const stream = await this.#stream(key);
+    const main = await this.#appends.append(stream, json, { attrs, ttlSeconds: this.#ttlSeconds });
+    this.#warnOfTtl(main);
+    await this.#renew(key, main);
+    const once = withoutRetries(stream);
+    try {
+      await refresh(once, key, await once.attrs(), false);
+    } catch {
+      // The entries are stored, and the next listing refreshes the cached summary.
+    }
+  }
+
+  /** A new subpath gets the TTL of its session's main transcript, if that exists. */
+  async #appendToSubpath(key: SessionKey, json: string, attrs: Attrs | undefined): Promise<void> {
+    const stream = await this.#stream(key);
+    const main = await headOf(await this.#stream({ ...key, subpath: undefined }));
+    await this.#appends.append(stream, json, { attrs, ttlSeconds: main ? main.ttlSeconds : this.#ttlSeconds });
+    this.#warnOfTtl(main);
+    await this.#renew(key, main);
   }
 
   /**
@@ -128,8 +137,11 @@ export class SessionStore {
     const entries = new Map<unknown, SessionEntry>();
     try {
       for await (const { messages } of (await this.#stream(key)).read()) {
-        for (const entry of entriesOf(messages))
-          entries.set(typeof entry.uuid === "string" && entry.uuid ? entry.uuid : entry, entry);
+        for (const entry of entriesOf(messages)) {
+          // An entry without a UUID is its own key, so it replaces no other.
+          const hasUuid = typeof entry.uuid === "string" && entry.uuid !== "";
+          entries.set(hasUuid ? entry.uuid : entry, entry);
+        }
       }
     } catch (error) {
       unlessMissing(error);
@@ -290,8 +302,11 @@ export class SessionStore {
     };
     const transcripts = await this.#transcripts(await this.#sessions(projectKey));
     const caches: Session[] = [];
-    while (transcripts.length > 0)
-      caches.push(...(await Promise.all(transcripts.splice(0, parallelReads).map(current))).flat());
+    for (let at = 0; at < transcripts.length; at += parallelReads) {
+      const batch = transcripts.slice(at, at + parallelReads);
+      const found = await Promise.all(batch.map(current));
+      caches.push(...found.flat());
+    }
     return caches;
   }
 }

@@ -47,14 +47,17 @@ export class Download {
   }
 
   /**
-   * Returns the response to `url`, with retries. If that is cut, it returns the result of `rest`, unless `rest` throws
-   * `Restart`. `failure` is that of an attempt which the caller has made.
+   * Requests `url`, with retries, and returns the response. If the response is cut, `rest` completes it with smaller
+   * requests, and `run` returns the result of `rest`. If `rest` throws `Restart`, `run` requests `url` again.
+   *
+   * A caller that has made the first attempt itself passes that attempt's `failure`.
    */
   async run<T>(url: string | URL, rest: (cut: Cut) => Promise<T>, failure?: Failure): Promise<Response | T> {
-    for (let failures = 0; ; failure = undefined) {
-      const result = failure ?? (await this.#attempt(url));
+    for (let attempt = 0; ; attempt++) {
+      const result = attempt === 0 && failure ? failure : await this.#attempt(url);
       if (result instanceof Response) return result;
-      this.#retries.failures = failures++; // a restart undoes the progress
+      // Each whole page resets the count of failures. A restart discards those pages, so it restores the count.
+      this.#retries.failures = attempt;
       await this.#failed(result);
       if (!result.cut) continue;
       this.#pageBytes = Math.max(Math.floor(result.cut.size / 2), firstPageBytes);
@@ -68,13 +71,16 @@ export class Download {
 
   /** Sends one of the smaller requests, with retries. `onCut` may make a result of a cut response. */
   async request<T = never>(url: () => URL, onCut?: (cut: Cut) => T | undefined): Promise<Response | NonNullable<T>> {
-    for (let refusals = 0; ;) {
+    let refusals = 0;
+    for (;;) {
       const result = await this.#attempt(url());
       if (result instanceof Response) return result;
       const { error, cut } = result;
-      // A relay may not know the request. The repetition of the large request reports a refusal that applies to both.
-      if (!isTemporary(error) || mayBeMistake(error) || (isAnswer(error) && ++refusals > mistakeRetries))
-        throw new Restart();
+      // A relay may refuse the smaller request although it allows the large one, so a refusal leads to a restart. If
+      // the refusal applies to the large request too, `run` then reports it.
+      if (!isTemporary(error) || mayBeMistake(error)) throw new Restart();
+      if (isAnswer(error)) refusals++;
+      if (refusals > mistakeRetries) throw new Restart();
       const salvaged = cut && onCut?.(cut);
       await this.#failed(result);
       if (salvaged != null) return salvaged;
@@ -86,25 +92,25 @@ export class Download {
    * has at most `firstBytes`. The server checks each offset, so all pages are of one stream, and of one fold.
    */
   async *eachPage(from: string, to: string, { left = 0, firstBytes = Infinity } = {}): AsyncGenerator<Page> {
-    for (
-      let offset = from, wanted = from === "-1" ? firstBytes : distance(from, to) - left;
-      wanted > 0;
-      wanted = distance(offset, to) - left
-    ) {
-      const size = (): number => Math.min(this.#pageBytes, wanted);
-      const response = await this.request(
-        () => withQuery(this.url, { offset, max_bytes: String(size()) }),
-        (): undefined => {
-          this.#pageBytes = Math.ceil(size() / 2);
-        },
-      );
+    let offset = from;
+    // The offset "-1" has no position, so the distance to `to` is known only after the first page.
+    let wanted = from === "-1" ? firstBytes : distance(from, to) - left;
+    const size = (): number => Math.min(this.#pageBytes, wanted);
+    const pageUrl = (): URL => withQuery(this.url, { offset, max_bytes: String(size()) });
+    const halvePages = (): undefined => {
+      this.#pageBytes = Math.ceil(size() / 2);
+    };
+    while (wanted > 0) {
+      const response = await this.request(pageUrl, halvePages);
       const { headers } = response;
       const next = header(response, "Stream-Next-Offset");
       // The stream has lost its tail, or a Yjs document answers a trimmed offset with its snapshot.
       if (next === offset || (offset !== "-1" && headers.has("Stream-Snapshot-Offset"))) throw new Restart();
       yield { headers, body: new Uint8Array(await response.arrayBuffer()) };
       if (this.#pageBytes <= wanted) this.#pageBytes = Math.ceil(this.#pageBytes * growth);
-      [offset, this.#retries.failures] = [next, 0];
+      this.#retries.failures = 0;
+      offset = next;
+      wanted = distance(offset, to) - left;
     }
   }
 
@@ -117,9 +123,10 @@ export class Download {
 
   async #attempt(url: string | URL): Promise<Response | Failure> {
     let cut: Cut | undefined;
-    return this.connection
-      .once(url, { ...this.init, onCut: (arrived) => (cut = arrived) })
-      .catch((error: unknown) => ({ error, cut }));
+    const onCut = (arrived: Cut): void => {
+      cut = arrived;
+    };
+    return this.connection.once(url, { ...this.init, onCut }).catch((error: unknown) => ({ error, cut }));
   }
 
   #failed({ error, cut }: Failure): Promise<void> {
@@ -132,40 +139,50 @@ export class Download {
 export function withEnd(start: Headers, end: Headers): Headers {
   const headers = new Headers(start);
   for (const name of ["Content-Length", "Content-Encoding", "ETag", ...endHeaders]) headers.delete(name);
-  for (const [name, value] of endHeaders.map((name) => [name, end.get(name)] as const))
+  for (const name of endHeaders) {
+    const value = end.get(name);
     if (value !== null) headers.set(name, value);
+  }
   return headers;
 }
 
+const openingBracket = 0x5b;
+const closingBracket = 0x5d;
+
+/** Joins the bodies of pages. JSON arrays become one array: `[1,2]`, `[]` and `[3]` give `[1,2,3]`. */
 function joinBodies(pages: Page[], contentType: string): Bytes {
   if (!isJson(contentType)) return concat(pages.map(({ body }) => body));
-  const lists = pages
-    .map(({ body }) => body.subarray(body.indexOf(0x5b) + 1, body.lastIndexOf(0x5d)))
-    .filter((list) => decodeText(list.subarray(0, 8)).trim() !== "");
-  return concat([encodeText("["), ...lists.flatMap((list) => [encodeText(","), list]).slice(1), encodeText("]")]);
+  const pieces: Uint8Array[] = [];
+  for (const { body } of pages) {
+    const elements = body.subarray(body.indexOf(openingBracket) + 1, body.lastIndexOf(closingBracket));
+    const isEmpty = decodeText(elements.subarray(0, 8)).trim() === "";
+    if (isEmpty) continue;
+    if (pieces.length > 0) pieces.push(encodeText(","));
+    pieces.push(elements);
+  }
+  return concat([encodeText("["), ...pieces, encodeText("]")]);
 }
 
 /**
- * Is `connection.request` for a catch-up read or a long-poll. After a cut, it joins pages to the response that the
- * server had begun.
+ * Sends a catch-up read or a long-poll, as `connection.request` does. If the response is cut, this reads the same range
+ * in pages, and joins them into one response.
  */
 export function readWhole(connection: Connection, url: URL, init: Call, failure?: Failure): Promise<Response> {
-  const [stream, from] = [new URL(url), url.searchParams.get("offset") ?? ""];
+  const from = url.searchParams.get("offset") ?? "";
+  const stream = new URL(url);
   for (const name of ["live", "timeout_ms"]) stream.searchParams.delete(name);
   const download = new Download(connection, stream.href, init);
-  return download.run(
-    url,
-    async (cut) => {
-      const to = cut.headers.get("Stream-Next-Offset");
-      if (to === null || !/^(-1|\d+_\d+)$/.test(from)) throw new Restart();
-      const pages = await download.pages(from, to, { firstBytes: Math.ceil((cut.size + 1) / 2) });
-      const [first, last] = [pages[0]?.headers, pages.at(-1)?.headers];
-      if (!first || !last) throw new Restart();
-      const headers = withEnd(first, last.get("Stream-Next-Offset") === to ? cut.headers : last);
-      return new Response(joinBodies(pages, first.get("Content-Type") ?? ""), { headers });
-    },
-    failure,
-  );
+  const readInPages = async (cut: Cut): Promise<Response> => {
+    const to = cut.headers.get("Stream-Next-Offset");
+    if (to === null || !/^(-1|\d+_\d+)$/.test(from)) throw new Restart();
+    const pages = await download.pages(from, to, { firstBytes: Math.ceil((cut.size + 1) / 2) });
+    const first = pages[0]?.headers;
+    const last = pages.at(-1)?.headers;
+    if (!first || !last) throw new Restart();
+    const headers = withEnd(first, last.get("Stream-Next-Offset") === to ? cut.headers : last);
+    return new Response(joinBodies(pages, first.get("Content-Type") ?? ""), { headers });
+  };
+  return download.run(url, readInPages, failure);
 }
 
 /** The most entries that a request asks for after a cut: a whole page of a listing. */
@@ -180,15 +197,19 @@ export function pager(connection: Connection, parameter: string): (url: URL, ini
   const onCut = (): void => {
     limit = Math.ceil(Math.min(limit, mostEntries) / 8);
   };
+  async function attempt(url: URL, init: Call): Promise<Response> {
+    const send = (to: URL): Promise<Response> => connection.once(to, { ...init, onCut });
+    if (limit > mostEntries) return send(url);
+    try {
+      return await send(withQuery(url.href, { [parameter]: String(limit) }));
+    } catch (error) {
+      if (isTemporary(error)) throw error;
+      return send(url); // a relay may refuse the parameter
+    }
+  }
   return (url, init) =>
     connection.retry(url, init.signal, async () => {
-      const send = (to: URL): Promise<Response> => connection.once(to, { ...init, onCut });
-      const response = await (limit > mostEntries
-        ? send(url)
-        : send(withQuery(url.href, { [parameter]: String(limit) })).catch((error: unknown) => {
-            if (isTemporary(error)) throw error;
-            return send(url); // a relay may refuse the parameter
-          }));
+      const response = await attempt(url, init);
       limit *= 2;
       return response;
     });

@@ -96,7 +96,9 @@ function withDecision(call: Fields, { approval }: Partial<Fields>): Fields {
 }
 
 function withResult(call: Fields, { state, output, errorText }: Partial<Fields>): Fields {
-  if (call.state !== "input-available" && (call.state !== "approval-responded" || isDenied(call))) return call;
+  const isApproved = call.state === "approval-responded" && !isDenied(call);
+  const awaitsResult = call.state === "input-available" || isApproved;
+  if (!awaitsResult) return call;
   if (state === "output-available") return { ...call, state, output };
   return state === "output-error" && typeof errorText === "string" ? { ...call, state, errorText } : call;
 }
@@ -106,25 +108,32 @@ function withResult(call: Fields, { state, output, errorText }: Partial<Fields>)
  * A call that an earlier answer may have begun gets an error, as it does in the page, so that no tool runs twice.
  */
 export function continued(stored: Message, failed: boolean, posted: Message, tools: Tools): Message {
-  const [calls, answers] = [
-    new Set(lastCalls(stored.parts)),
-    new Map(lastCalls(posted.parts).map((part) => [part.toolCallId, part])),
-  ];
-  const parts = stored.parts.map((call) => {
-    if (!calls.has(call)) return call;
-    const [name, answer] = [toolNameOf(call), answers.get(call.toolCallId) ?? {}];
+  const calls = new Set(lastCalls(stored.parts));
+  const answers = new Map(lastCalls(posted.parts).map((part) => [part.toolCallId, part]));
+
+  function continuedCall(call: Fields): Fields {
+    const name = toolNameOf(call);
     const tool = Object.hasOwn(tools, name) ? tools[name] : undefined;
     const isClientSide = tool !== undefined && !tool.execute && !call.providerExecuted;
-    const part = isClientSide ? withResult(withDecision(call, answer), answer) : withDecision(call, answer);
+
+    // The page may decide on any call, but may supply a result only for a client-side tool.
+    const answer = answers.get(call.toolCallId) ?? {};
+    const decided = withDecision(call, answer);
+    const part = isClientSide ? withResult(decided, answer) : decided;
+
     const isOpen = part.state === "input-available" && !part.providerExecuted && !failed;
     if (part.state === "approval-requested" || (isOpen && isClientSide))
       throw new Refusal(409, "A tool call awaits your approval or answer.");
-    if (isOpen && !tool)
+    if (!isOpen) return part;
+    if (!tool)
       throw new TypeError(
         `the page has answered a call of ${JSON.stringify(name)}: pass client-side tools in the option tools of chatHandler`,
       );
-    return isOpen ? (withoutOpenCalls({ ...stored, parts: [part] }).parts[0] ?? part) : part;
-  });
+    // A server-side call without a result may have begun in the earlier answer.
+    return withoutOpenCalls({ ...stored, parts: [part] }).parts[0] ?? part;
+  }
+
+  const parts = stored.parts.map((part) => (calls.has(part) ? continuedCall(part) : part));
   const message = withoutUsedApprovals({ ...stored, parts }, stored);
   return failed ? withoutOpenCalls(message) : message;
 }

@@ -69,16 +69,16 @@ class Reindex {
 
     const openLogs = logs.filter(({ stream }) => !stream.closed && stream.size > 0);
     const found = await mapInBatches(openLogs, (log) => this.#examine(log, listedIds.get(log.chatSegment), rows));
-    const findings = this.#within(
-      rows,
-      found.filter((finding) => finding !== undefined),
-    );
+    const needed = found.filter((finding) => finding !== undefined);
+    const findings = this.#within(rows, needed);
     for (let at = 0; at < findings.length; at += changesPerAppend)
       await list.add(findings.slice(at, at + changesPerAppend).map(({ change }) => change));
 
-    const deletedBefore = logs.flatMap(({ stream, chatSegment }) =>
-      stream.closed ? (listedIds.get(chatSegment) ?? []) : [],
-    );
+    // A deletion closes the chat's log. It may have done so before the listing, or since the log was examined.
+    const closedLogs = logs.filter(({ stream }) => stream.closed);
+    const deletedBefore = closedLogs
+      .map(({ chatSegment }) => listedIds.get(chatSegment))
+      .filter((id) => id !== undefined);
     const deletedMeanwhile = (await mapInBatches(findings, (finding) => this.#ifDeleted(finding))).flat();
     const deleted = [...deletedBefore, ...deletedMeanwhile];
     for (const id of deleted) await this.#finishDeletion(userPrefix, id);
@@ -104,7 +104,7 @@ class Reindex {
     return { change: { id, time: stream.lastWriteAtMs ?? stream.createdAtMs, ...summary }, logName: stream.name };
   }
 
-  /** Returns a log's entries: none if the chat has been deleted, and nothing if the stream is not a chat's log. */
+  /** Returns a log's entries: `[]` if the chat has been deleted, and `undefined` if the stream is not a chat's log. */
   async #entriesOf({ name, contentType }: ListedStream): Promise<Entry[] | undefined> {
     if (!isJson(contentType)) return undefined;
     try {
@@ -131,12 +131,16 @@ class Reindex {
     return fitting;
   }
 
+  /** Returns the chat's ID if its log is now closed or absent, and otherwise `[]`. */
   async #ifDeleted({ change, logName }: Finding): Promise<string[]> {
     const tail = await this.storage.bucket.stream(logName).last(1, this.cancel).catch(unlessAbsent);
     return !tail || tail.closed ? [change.id] : [];
   }
 
-  /** A deletion may have crashed after closing the log. Without the chat's row, its user could not repeat it. */
+  /**
+   * Completes a deletion that crashed after closing the log. This must precede the removal of the chat's row, because
+   * the user can repeat a deletion only while the chat is listed.
+   */
   async #finishDeletion(userPrefix: string, id: string): Promise<void> {
     const chat = await this.storage.chat(userPrefix, id, this.cancel);
     const tail = await this.storage.bucket.stream(chat.logName).last(1, this.cancel).catch(unlessAbsent);

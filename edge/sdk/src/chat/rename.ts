@@ -1,5 +1,8 @@
 // Keeps an answer one message in a page if a late `start` changes its ID. The AI SDK finds a message by its ID, so it
 // leaves the message with the old ID behind. In a resume, it also drops the parts before the change.
+//
+// For example, an answer has the chunks `start` (ID a), `data-status` and `start` (ID b). The page must end with one
+// message, b. So this file removes the message a, and in a resume sends the first two chunks again with the ID b.
 import { type Chunk, type Fields, markType, type Message } from "../answer/format.js";
 
 /** Reports whether the message's ID may still change after the chunk. */
@@ -31,6 +34,7 @@ export function renaming<C extends Chunk>(
     }
   }
 
+  /** Returns the chunks that the page gets for a chunk of the answer. */
   function withRepeats(chunk: Fields): Fields[] {
     // A chunk of `markType` stands for a part, and only the AI SDK may read its fields.
     if (!early || !isEarly(chunk) || chunk.type === markType) {
@@ -38,7 +42,8 @@ export function renaming<C extends Chunk>(
       return [chunk];
     }
     if (chunk.type === "start") messageId ??= chunk.messageId;
-    if (chunk.type !== "start" || (chunk.messageId ?? messageId) === messageId) {
+    const changesId = chunk.type === "start" && (chunk.messageId ?? messageId) !== messageId;
+    if (!changesId) {
       if (isResume && !chunk.transient) early.push(chunk);
       return [chunk];
     }

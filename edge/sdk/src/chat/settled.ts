@@ -11,7 +11,10 @@ const isStreaming = ({ state }: Fields): boolean => state === "streaming" || sta
 
 const isReasoning = ({ type }: Fields): boolean => type === "reasoning";
 
-/** The provider has not finished such a call, and accepts no result but its own. */
+/**
+ * Reports whether the provider was running a call itself when the answer was interrupted. A provider accepts only its
+ * own result for such a call, and not the error that `settled` has added.
+ */
 const isLostCall = (part: Fields): boolean =>
   part.providerExecuted === true && !part.approval && part.errorText === unknownOutcome;
 
@@ -61,16 +64,20 @@ function withoutDanglingReasoning(step: readonly Fields[]): Fields[] {
 
 /**
  * Returns a turn or an outcome whose message lacks the parts that would make a provider refuse the conversation. The
- * stored message keeps them for pages. Release 0.9 has marked cut parts as done, so only `error` tells of them.
+ * stored message keeps those parts for pages.
  */
 export function forModel<T extends Outcome>(outcome: T): T {
   const { message, error } = outcome;
   if (!message) return outcome;
+  const hasFailed = error !== undefined;
   const steps = stepsOf(message.parts);
   const parts = steps.flatMap((step) => {
-    const isCut = step.some(isStreaming) || step.some(isLostCall) || (error !== undefined && step === steps.at(-1));
-    if (!isCut) return error === undefined ? step : withoutDanglingReasoning(step);
-    return withoutDanglingReasoning(withoutCutParts(step).filter((part) => !isLostCall(part)));
+    // Release 0.9 stored cut parts as done. So after an error, the last step always counts as cut.
+    const isLastBeforeError = hasFailed && step === steps.at(-1);
+    const isCut = step.some(isStreaming) || step.some(isLostCall) || isLastBeforeError;
+    if (!isCut) return hasFailed ? withoutDanglingReasoning(step) : step;
+    const wholeParts = withoutCutParts(step).filter((part) => !isLostCall(part));
+    return withoutDanglingReasoning(wholeParts);
   });
   return { ...outcome, message: { ...message, parts } };
 }
@@ -79,7 +86,7 @@ export function forModel<T extends Outcome>(outcome: T): T {
 export function withContinuedForModel(messages: readonly Message[]): Message[] {
   const last = messages.at(-1);
   if (last?.role !== "assistant") return [...messages];
-  // Such a message does not show whether its answer was cut.
+  // The message lacks the `error` of its answer, so any of its steps may end with dangling reasoning.
   const parts = stepsOf(forModel({ message: last }).message.parts).flatMap(withoutDanglingReasoning);
   return messages.with(-1, { ...last, parts });
 }
