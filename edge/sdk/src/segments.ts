@@ -7,6 +7,13 @@ const keptOfLong = 128;
 export const escape = (text: string): string =>
   text.replace(/[^\w-]/g, (unit) => `~${unit.charCodeAt(0).toString(16).padStart(4, "0")}`) || "~";
 
+/** Returns the text whose escape is `segment`, if there is one. The segment of a long text has only its hash. */
+export function unescape(segment: string): string | undefined {
+  if (segment === escape("")) return "";
+  const text = segment.replace(/~([\da-f]{4})/g, (_, unit: string) => String.fromCharCode(parseInt(unit, 16)));
+  return escape(text) === segment ? text : undefined;
+}
+
 export const toHex = (bytes: Uint8Array): string =>
   Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 

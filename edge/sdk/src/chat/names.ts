@@ -1,5 +1,5 @@
 // The names of a chat's streams. See docs/internals/formats/chat.md.
-import { escape, segmentOf } from "../segments.js";
+import { segmentOf, unescape } from "../segments.js";
 import { Refusal } from "./refusal.js";
 
 const maxId = 1024;
@@ -35,8 +35,8 @@ export function parseLogName(name: string): { userPrefix: string; chatSegment: s
 
 /** Returns the ID from which a segment was made, or nothing if the segment has only the hash of a long ID. */
 export function idOf(segment: string): string | undefined {
-  const id = segment.replace(/~([\da-f]{4})/g, (_, unit: string) => String.fromCharCode(parseInt(unit, 16)));
-  return escape(id) === segment ? id : undefined;
+  const id = unescape(segment);
+  return isId(id) ? id : undefined;
 }
 
 export const isAnswerId = (id: unknown): id is string => typeof id === "string" && /^[\w-]{1,64}$/.test(id);

@@ -1,5 +1,5 @@
 // The names and messages of docs/internals/formats/sessions.md, which the Python package shares.
-import { checkText, escape, maxSegment } from "../segments.js";
+import { checkText, escape, maxSegment, unescape } from "../segments.js";
 import type { Attrs } from "../writing.js";
 
 /** Names a transcript. Without `subpath`, it is the session's main one. */
@@ -33,11 +33,7 @@ const maxId = 1024;
 export function idOf(segment: string, attrs: Attrs | undefined): string | undefined {
   const stored = attrs?.metadata?.id;
   if (segment.includes("~~")) return typeof stored === "string" ? stored : undefined;
-  const text =
-    segment === "~"
-      ? ""
-      : segment.replace(/~([0-9a-f]{4})/g, (_, unit: string) => String.fromCharCode(parseInt(unit, 16)));
-  return escape(text) === segment ? text : undefined;
+  return unescape(segment);
 }
 
 /** Returns the attributes with which a transcript is created. It throws if the key cannot be stored. */
