@@ -123,7 +123,7 @@ test("assistant-ui runs on the guide's backend and runtime", async (t) => {
       await button("Save").click();
       await shows("Paris", "re Paris", text, `re ${text}`);
       assert.deepEqual([model.prompts.length, model.questions()], [length + 1, ["Paris", text]]);
-      const [, , stored] = await store.messages("ann", new URL(page.url()).searchParams.get("chat"));
+      const { messages: [, , stored] } = await store.read("ann", new URL(page.url()).searchParams.get("chat"));
       await page.locator(`[data-message-id="${stored.id}"]`).waitFor(); // the edit gets its stored ID
     }
     const { length } = model.prompts;
@@ -179,7 +179,7 @@ test("assistant-ui runs on the guide's backend and runtime", async (t) => {
     await button("Delete", thread("Photo")).click();
     await shows();
     await until(async () => (await storedChats()).length === 2);
-    await assert.rejects(store.messages("ann", id), { status: 410 });
+    await assert.rejects(store.read("ann", id), { status: 410 });
     const names = [];
     for await (const { name } of bucket.list(`chats/ann/${id}/`)) names.push(name);
     assert.deepEqual(names, [`chats/ann/${id}/log`]);

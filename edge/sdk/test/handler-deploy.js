@@ -172,7 +172,7 @@ test("after a rollback, 0.9 refuses only chats with stored files and can delete 
   assert.deepEqual(await app.store.reindex(), { added: 2, removed: 1, skipped: 0 }); // "new", and the time of "text"
   assert.deepEqual(await app.titles(), { text: "renamed", photo: "photo", new: "new" });
   assert.doesNotMatch(await app.stored(), /secret/);
-  assert.deepEqual(textsOf(await app.store.messages("ann", "text")), ["text", "re text", "more", "re more"]);
+  assert.deepEqual(textsOf((await app.store.read("ann", "text")).messages), ["text", "re text", "more", "re more"]);
   await app.ask(app.optedIn, "photo", questionWith("q2", "again"));
   assert.deepEqual([textsOf(app.prompts.at(-1)), await contentOf(urlsIn(app.prompts.at(-1))[0])], [["photo", "re photo", "again"], "kept photo"]);
 });

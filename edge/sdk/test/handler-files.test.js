@@ -117,8 +117,8 @@ test("a model's file leaves the log too, and returns to the model as bytes", asy
 test("the store gives files as signed URLs with a secret, and else as bytes", async () => {
   const [backend, part] = [site({ files: "urls" }), file("image/png", everyByte)];
   await backend.ask("a", asking("q", part));
-  const [signed] = urlsOf(await chatStore({ server, token, secret }).messages("ann", backend.id));
-  const [{ parts }] = await chatStore({ server, token }).messages("ann", backend.id);
+  const [signed] = urlsOf((await chatStore({ server, token, secret }).read("ann", backend.id)).messages);
+  const [{ parts }] = (await chatStore({ server, token }).read("ann", backend.id)).messages;
   assert.deepEqual([signed.startsWith(server), await download(signed), parts], [true, everyByte, [part]]);
 });
 

@@ -118,9 +118,9 @@ test("a full list refuses new chats and metadata, but not questions or deletions
 
 test("messages lack what was edited away, and reading creates nothing", async () => {
   const { store, user, ask, prefix } = account();
-  assert.deepEqual([await store.messages(user, "a"), await namesIn(prefix)], [[], []]);
+  assert.deepEqual([(await store.read(user, "a")).messages, await namesIn(prefix)], [[], []]);
   for (const message of [question("q1", "one"), question("q2", "secret"), question("q2", "two")]) await ask("a", message);
-  assert.deepEqual(textsOf(await store.messages(user, "a")), ["one", "re one", "two", "re two"]);
+  assert.deepEqual(textsOf((await store.read(user, "a")).messages), ["one", "re one", "two", "re two"]);
 });
 
 for (const by of ["the store", "a backend without the option"]) {
@@ -136,7 +136,7 @@ for (const by of ["the store", "a backend without the option"]) {
     assert.doesNotMatch(await readable(prefix), /secret/);
     assert.deepEqual(await titles(), ["b: kept"]);
     await assert.rejects(store.update(user, "a", { title: "t" }), { status: 410 });
-    await assert.rejects(store.messages(user, "a"), { status: 410 });
+    await assert.rejects(store.read(user, "a"), { status: 410 });
   });
 }
 
@@ -147,7 +147,7 @@ test("a proxy's 404 during a question deletes nothing", async () => {
   await ask("a", question("q1"));
   refusals = 2; // the append, and the HEAD after it
   assert.equal((await ask("a", question("q2"))).status, 500);
-  assert.deepEqual([refusals <= 0, textsOf(await store.messages(user, "a")), await titles()], [true, ["q1", "re q1"], ["a: q1"]]);
+  assert.deepEqual([refusals <= 0, textsOf((await store.read(user, "a")).messages), await titles()], [true, ["q1", "re q1"], ["a: q1"]]);
 });
 
 test("erase leaves no stream of the user, spares others, and fails while a fork reads one", async () => {
@@ -214,4 +214,11 @@ test("a backend without the option list deletes with a token that is limited to 
   assert.deepEqual([(await route("DELETE", "messages", headers, "a")).status, errors], [204, []]);
   assert.equal((await site({ list: true, fetch: limited }).route("DELETE", "messages", headers, "a")).status, 500);
   await assert.rejects(chatStore({ server, token, fetch: limited }).delete(user, "a"), { status: 403 });
+});
+
+test("read has the error of each answer that was cut", async () => {
+  const { store, user, ask } = account({ answer: ({ messages }) => ReadableStream.from([{ type: "start" }, ...(messages.length === 3 ? [] : [{ type: "abort" }])]) });
+  for (const id of ["q1", "q2", "q3"]) await ask("a", question(id));
+  const { errors, ...others } = await store.read(user, "a");
+  assert.deepEqual([errors, Object.keys(others)], [{ q1: "The answer was interrupted.", q3: "The answer was interrupted." }, ["messages"]]);
 });

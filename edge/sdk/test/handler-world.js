@@ -152,7 +152,7 @@ export class World {
   }
 
   messages(chat) {
-    return new Call({ kind: "messages", chat, user: chat.user, versions: [chat.questions], perform: (fetch) => this.#store(fetch).messages(chat.user, chat.id) });
+    return new Call({ kind: "messages", chat, user: chat.user, versions: [chat.questions], perform: (fetch) => this.#store(fetch).read(chat.user, chat.id) });
   }
 
   /** Does what an application may do beside the handler. */
@@ -227,7 +227,7 @@ export class World {
     } else if (call.kind === "ask") {
       assert.ok(call.stored, `an acknowledged question is not stored: ${call}`);
     } else if (call.kind === "messages" && !isErased(call.chat)) {
-      checkMessages(call.result, call.versions);
+      checkMessages(call.result.messages, call.versions);
     } else if (call.kind === "list") {
       const due = listed.filter((chat) => chat.user === call.user && !isErased(chat));
       for (const chat of due) assert.ok(call.result.chats.some(({ id }) => id === chat.id), `a concurrent list lacks ${chat.tag}`);
@@ -284,7 +284,7 @@ export class World {
       assert.deepEqual(rows, rows.toSorted((a, b) => b.time - a.time));
       for (const chat of this.chats.filter((chat) => chat.user === user)) {
         const row = rows.find(({ id }) => id === chat.id);
-        const messages = await store.messages(user, chat.id).catch(unlessDeleted);
+        const { messages } = (await store.read(user, chat.id).catch(unlessDeleted)) ?? {};
         if (messages?.length > 0 && !chat.awaitsReindex) assert.ok(row, `the list lacks ${chat.tag}`);
         if (chat.state === "deleted") assert.deepEqual([chat.tag, row, messages], [chat.tag, undefined, undefined]);
         if (chat.state === "doubtful" && !row && !chat.awaitsReindex) await this.#checkEmptied(chat);

@@ -100,7 +100,7 @@ if (process.env.URSULA_TEST_PHASE === "write") {
   });
 
   const store = sdk.chatStore({ server });
-  const messagesOf = async (chat) => JSON.parse(JSON.stringify(await store.messages(user, chat)));
+  const messagesOf = async (chat) => JSON.parse(JSON.stringify((await store.read(user, chat)).messages));
   const titles = async () => Object.fromEntries((await store.list(user)).chats.map(({ id, title }) => [id, title]));
 
   test("reindex lists the chats, except the one whose ID was shortened", async () => {

@@ -5,6 +5,7 @@ import type { Cancel, ConnectionOptions } from "../connection.js";
 import { eraseUser } from "./erase.js";
 import { isObject } from "./fold.js";
 import type { Row } from "./list.js";
+import type { History } from "./log.js";
 import { userPrefixOf } from "./names.js";
 import { type ChatPage, pageOf, parseCursor } from "./paging.js";
 import { Refusal } from "./refusal.js";
@@ -25,8 +26,8 @@ export interface ChatStoreOptions extends ConnectionOptions {
   /** The bucket for the chats. The default is the built-in bucket. */
   bucket?: string;
   /**
-   * A line of the server's `--url-key` file. With it, `messages` gives stored files signed URLs that last a day.
-   * Without it, `messages` returns their bytes in `data:` URLs, as an export needs them.
+   * A line of the server's `--url-key` file. With it, `read` gives stored files signed URLs that last a day.
+   * Without it, `read` returns their bytes in `data:` URLs, as an export needs them.
    */
   secret?: string | undefined;
   /** Ursula's URL for pages. The default is `server`. */
@@ -68,9 +69,14 @@ export interface ChatStore {
   update: (user: string, chatId: string, change: ChatUpdate, options?: Cancel) => Promise<void>;
   /**
    * Returns a chat's UI messages as its page shows them, with as much of the latest answer as is stored. Turns that
-   * were edited away are not among them. A new chat has no messages, and a deleted one fails with status 410.
+   * were edited away are not among them. `errors` has the text of each failure or stop, by its question's ID: show it,
+   * or a cut answer looks complete. A new chat has no messages, and a deleted one fails with status 410.
    */
-  messages: <M = Message>(user: string, chatId: string, options?: Cancel) => Promise<M[]>;
+  read: <M = Message>(
+    user: string,
+    chatId: string,
+    options?: Cancel,
+  ) => Promise<Pick<History<M>, "messages" | "errors">>;
   /** Deletes a chat with its answers, files, title and metadata, as `ChatClient.delete` does. */
   delete: (user: string, chatId: string, options?: Cancel) => Promise<void>;
   /**
@@ -135,10 +141,10 @@ export function chatStore(options: ChatStoreOptions): ChatStore {
       const chat = await chatOf(user, chatId, call);
       await chat.update(checked);
     },
-    async messages<M>(user: string, chatId: string, call?: Cancel) {
+    async read<M>(user: string, chatId: string, call?: Cancel): Promise<Pick<History<M>, "messages" | "errors">> {
       const chat = await chatOf(user, chatId, call);
-      const { messages } = await chat.history(sign);
-      return messages as M[];
+      const { messages, errors } = await chat.history(sign);
+      return { messages: messages as M[], errors };
     },
     async delete(user, chatId, call) {
       const chat = await chatOf(user, chatId, call);
