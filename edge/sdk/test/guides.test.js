@@ -114,6 +114,20 @@ for (const [version, aiName] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([exported.title, textsOf(exported.messages), others], ["Holiday", ["Rome", "Re: Rome"], []]);
     assert.equal(exported.messages[0].parts.find(({ type }) => type === "file").url, photo.url);
 
+    assert.deepEqual([exported.id, exported.metadata, exported.errors], ["trip", { shared: false }, {}]);
+
+    // An answer whose stream is gone counts as interrupted.
+    for await (const { name } of bucket.list(`chats/${user}/trip/answers/`)) if (!name.includes("~files")) await bucket.stream(name).delete();
+    await setShared("trip", true);
+    assert.match(await shared(), /Rome.*<p role="alert">The answer was interrupted\./s);
+    for (const id of ["doomed", "latest"]) await open(id).sendMessage({ text: id });
+    await finished();
+    const exporting = exportUser(user);
+    assert.equal((await exporting.next()).value.id, "latest");
+    await app["app/store.js"].store.delete(user, "doomed");
+    const rest = await arrayOf(exporting);
+    assert.deepEqual(rest.map(({ id, errors }) => [id, Object.values(errors)]), [["trip", ["The answer was interrupted."]]]);
+
     await deleteUser(user);
     assert.deepEqual(await arrayOf(bucket.list(`chats/${user}/`)), []);
     assert.deepEqual(await titles(), []);
@@ -192,7 +206,7 @@ test("the guide's reindex lists a chat that was stored without the list", async 
   const listings = listingsOf("use/ai-product.md");
   const route = inBucket(listings[routeFile]).replace("list: true,", "");
   const { app, user, open, finished } = await start("ai", { "app/store.js": inBucket(listings["app/store.js"]), [routeFile]: route });
-  const titles = async () => (await arrayOf(app["app/store.js"].allChats(user))).map(({ title }) => title);
+  const titles = async () => (await app["app/store.js"].allChats(user)).map(({ title }) => title);
   await open("c").sendMessage({ text: "Old" });
   await finished();
   assert.deepEqual(await titles(), []);

@@ -84,7 +84,7 @@ test("bad input is refused, and changes nothing", async () => {
   for (const change of [undefined, {}, { title: 1 }, { title: long }, { metadata: [] }, { metadata: { long } }, { title: "t", deleted: true }])
     await assert.rejects(store.update(user, "a", change), { status: 400 });
   await assert.rejects(store.update(user, "missing", { title: "t" }), (error) => error instanceof ChatRefusal && error.status === 404);
-  for (const options of [{ limit: 0 }, { limit: "5" }, { after: "!" }, { after: "" }, { after: 1 }]) await assert.rejects(store.list(user, options), { status: 400 });
+  for (const options of [{ limit: 0 }, { limit: -Infinity }, { limit: "5" }, { after: "!" }, { after: "" }, { after: 1 }]) await assert.rejects(store.list(user, options), { status: 400 });
   await assert.rejects(store.delete(user, undefined), { status: 400 });
   for (const args of [[user, "a"], [undefined], [""]]) await assert.rejects(store.erase(...args), TypeError);
   assert.throws(() => site({ list: "yes" }), TypeError);
@@ -104,6 +104,7 @@ test("pages of 5,000 chats take one request each, and have every chat once", asy
   for (let page = {}; page.next || chats.length === 0; chats.push(...page.chats)) page = await store.list(user, { limit: 999, after: page.next });
   assert.deepEqual([chats.length, new Set(chats.map(({ id }) => id)).size, chats[0].id, requests.length], [5001, 5001, "new", 6]);
   assert.deepEqual(chats, chats.toSorted((a, b) => b.time - a.time));
+  assert.deepEqual([await store.list(user, { limit: Infinity }), requests.length], [{ chats }, 7]);
 });
 
 test("a full list refuses new chats and metadata, but not questions or deletions", async () => {

@@ -36,7 +36,7 @@ export interface ChatStoreOptions extends ConnectionOptions {
 
 /** The options of `ChatStore.list`. */
 export interface ListChatsOptions extends Cancel {
-  /** The most chats in the page. The default is 50. */
+  /** The most chats in the page. The default is 50. `Infinity` returns the whole list as of one moment. */
   limit?: number;
   /** The `next` of the previous page. */
   after?: string | null | undefined;
@@ -131,7 +131,8 @@ export function chatStore(options: ChatStoreOptions): ChatStore {
     async list(user, call) {
       const cancel = cancelOf(call);
       const { limit = 50, after } = call ?? {};
-      if (!Number.isInteger(limit) || limit < 1) throw new Refusal(400, "The limit must be a positive integer.");
+      const isLimit = limit === Infinity || (Number.isInteger(limit) && limit >= 1);
+      if (!isLimit) throw new Refusal(400, "The limit must be a positive integer, or Infinity.");
       const cursor = after == null ? undefined : parseCursor(after);
       const rows = await storage.list(await userPrefixOf(user), cancel).read();
       return pageOf(rows.live(), limit, cursor);
