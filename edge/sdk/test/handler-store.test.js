@@ -223,3 +223,22 @@ test("read has the error of each answer that was cut", async () => {
   const { errors, ...others } = await store.read(user, "a");
   assert.deepEqual([errors, Object.keys(others)], [{ q1: "The answer was interrupted.", q3: "The answer was interrupted." }, ["messages"]]);
 });
+
+test("a question that erase overtakes gets 410, and leaves no stream", async () => {
+  // The second erasure removes the closed log that the question has created, before each of the later requests in turn.
+  for (let again = 0; again <= 7; again++) {
+    const { store, user, ask, prefix } = account();
+    await ask("a", question("q1"));
+    let sinceErasure;
+    const erasing = async (url, init) => {
+      const isEntry = sinceErasure === undefined && String(url).endsWith("/log") && init.method === "POST";
+      if (isEntry) await store.erase(user);
+      if (isEntry) sinceErasure = -4; // the append, the read for the row, the HEAD and the PUT
+      if (again > 0 && sinceErasure === again - 1) await store.erase(user);
+      if (sinceErasure !== undefined) sinceErasure++;
+      return fetch(url, init);
+    };
+    const late = account({ list: true, fetch: erasing }, user);
+    assert.deepEqual([again, (await late.ask("a", question("q2"))).status, late.errors, await namesIn(prefix)], [again, 410, [], []]);
+  }
+});

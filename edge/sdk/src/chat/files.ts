@@ -48,10 +48,10 @@ export class ChatFiles {
 
   async #store(upload: Upload): Promise<void> {
     const name = this.prefix + upload.hash;
-    const isStored = await createClosed(this.bucket.stream(name), upload, this.cancel).catch((error: unknown) => {
+    const state = await createClosed(this.bucket.stream(name), upload, this.cancel).catch((error: unknown) => {
       throw hasStatus(error, 413) ? new Refusal(413, "A file is too large.") : error;
     });
-    if (!isStored) throw new Error(`the stream ${name} is open, so it is not a chat's file`);
+    if (state === "open") throw new Error(`the stream ${name} is open, so it is not a chat's file`);
   }
 
   async #withUrl(part: Fields, sign?: Sign): Promise<Fields> {

@@ -163,16 +163,20 @@ export class StoredChat {
   async delete(): Promise<void> {
     await createOpen(this.#log, this.cancel);
     await this.#log.close(this.cancel);
-    const answers = await namesBelow(this.bucket, this.answerName(""), this.cancel);
-    await deleteAll(this.bucket, answers, this.cancel);
-    await this.#log.setAttrs({}, this.cancel);
+    await this.#deleteAnswers();
     await this.#emptyLog();
     // The row goes last, so that a chat that is half deleted stays listed. Its removal is an append, which a full
     // bucket refuses unless the steps above have made room.
     await this.list.remove([this.id]);
   }
 
+  async #deleteAnswers(): Promise<void> {
+    const answers = await namesBelow(this.bucket, this.answerName(""), this.cancel);
+    await deleteAll(this.bucket, answers, this.cancel);
+  }
+
   async #emptyLog(): Promise<void> {
+    await this.#log.setAttrs({}, this.cancel);
     const { offset, firstRecord, nextRecord } = await this.#log.head(this.cancel);
     if (firstRecord === nextRecord) return;
     await this.#log.publishSnapshot(offset, "null", { contentType: json, ...this.cancel }); // a trim needs one
@@ -181,12 +185,26 @@ export class StoredChat {
 
   /** Repeats a deletion that this request's writes may have outlasted, and then refuses the request. */
   async #refuseIfDeleted(): Promise<void> {
-    const head = await this.#log.head(this.cancel).catch(unlessMissing);
-    // `erase` leaves no log. A 404 may also be a proxy's, so only a log that this request creates counts as missing.
-    const isDeleted = head ? head.closed : await createClosed(this.#log, { contentType: json }, this.cancel);
-    if (!isDeleted) return;
-    await this.delete();
+    const state = await this.#ensureLog();
+    if (state === "open") return;
+    // Unlike `delete`, these steps create no log, and expect that `erase` may remove the log at any time.
+    await this.#log.close(this.cancel).catch(unlessMissing);
+    await this.#deleteAnswers();
+    await this.#emptyLog().catch(unlessMissing);
+    await this.list.remove([this.id]);
+    // The log's name has the ID of a user who was erased.
+    if (state === "created") await this.#log.delete({ missingOk: true, ...this.cancel });
     throw deleted();
+  }
+
+  /**
+   * Returns the log's state, and creates a closed log in place of a missing one. `erase` leaves no log, but a 404 may
+   * also be a proxy's, so only the creation proves that the log was missing.
+   */
+  async #ensureLog(): Promise<"created" | "closed" | "open"> {
+    const head = await this.#log.head(this.cancel).catch(unlessMissing);
+    if (!head) return createClosed(this.#log, { contentType: json }, this.cancel);
+    return head.closed ? "closed" : "open";
   }
 
   async #appendEntry(entry: Entry, count: number): Promise<boolean> {

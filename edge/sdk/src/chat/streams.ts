@@ -55,26 +55,26 @@ export async function createOpen(stream: Stream, cancel: Cancel): Promise<boolea
   }
 }
 
-/** Creates a closed stream with its bytes in one request, and reports whether the stream is closed. */
+/** Creates a closed stream with its bytes in one request, or else reports the state of the stream that exists. */
 export async function createClosed(
   stream: Stream,
   { contentType, bytes }: { contentType: string; bytes?: Bytes },
   cancel: Cancel,
-): Promise<boolean> {
+): Promise<"created" | "closed" | "open"> {
   const headers = { "Content-Type": contentType, "Stream-Closed": "true" };
   try {
-    await clientOf(stream).connection.request(stream.url, {
+    const { status } = await clientOf(stream).connection.request(stream.url, {
       method: "PUT",
       headers,
       body: bytes,
       proof: isCreated,
       ...cancel,
     });
-    return true;
+    return status === 201 ? "created" : "closed";
   } catch (error) {
     if (!hasStatus(error, 409)) throw error;
     const { closed } = await stream.head(cancel);
-    return closed;
+    return closed ? "closed" : "open";
   }
 }
 
