@@ -128,3 +128,13 @@ test("a providerReference is dropped with one warning", async (t) => {
   assert.doesNotMatch(JSON.stringify(backend.prompts), /file-1/);
   assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.includes("providerReference")), [true]);
 });
+
+test("a file that one response cannot have is refused", async () => {
+  // The parameter ends a response in the same way as --page-bytes.
+  const paged = (url, init) => fetch(String(url).includes("~files/") && (init.method ?? "GET") === "GET" ? `${url}?max_bytes=255` : url, init);
+  const backend = site({ files: "urls", fetch: paged });
+  const refusal = await backend.ask("a", asking("q", file("image/png", everyByte)));
+  assert.deepEqual([refusal.status, (await backend.history()).messages], [413, []]);
+  assert.match(await refusal.text(), /--page-bytes/);
+  assert.equal((await backend.ask("b", asking("q", file("image/png", everyByte.subarray(1))))).status, 200);
+});

@@ -4,6 +4,8 @@ import type { Bucket } from "../bucket.js";
 import { type Bytes, concat } from "../bytes.js";
 import type { Cancel } from "../connection.js";
 import { hasStatus } from "../errors.js";
+import { isRead } from "../proofs.js";
+import { clientOf } from "../stream.js";
 import { toDataUrl } from "./dataurl.js";
 import { essenceOf, storedFileOf, type StoredFile } from "./fileparts.js";
 import { Refusal } from "./refusal.js";
@@ -52,6 +54,15 @@ export class ChatFiles {
       throw hasStatus(error, 413) ? new Refusal(413, "A file is too large.") : error;
     });
     if (state === "open") throw new Error(`the stream ${name} is open, so it is not a chat's file`);
+    await this.#checkServedWhole(name, upload.bytes.length);
+  }
+
+  /** A browser or a provider downloads a file with one GET, and would take the first page for the whole. */
+  async #checkServedWhole(name: string, size: number): Promise<void> {
+    const stream = this.bucket.stream(name);
+    const response = await clientOf(stream).connection.request(stream.url, { proof: isRead, ...this.cancel });
+    const { byteLength } = await response.arrayBuffer();
+    if (byteLength < size) throw new Refusal(413, "A file is larger than the server's --page-bytes allows.");
   }
 
   async #withUrl(part: Fields, sign?: Sign): Promise<Fields> {
