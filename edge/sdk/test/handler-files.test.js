@@ -138,3 +138,11 @@ test("a file that one response cannot have is refused", async () => {
   assert.match(await refusal.text(), /--page-bytes/);
   assert.equal((await backend.ask("b", asking("q", file("image/png", everyByte.subarray(1))))).status, 200);
 });
+
+test("plain text is served with its charset", async () => {
+  const backend = site({ files: "urls" });
+  const latin = Buffer.from("Grüße", "latin1");
+  await backend.ask("a", asking("q", file("text/plain", "Grüße"), file("text/plain;charset=ISO-8859-1", latin), file("text/plain", latin)));
+  const responses = await Promise.all(urlsOf((await backend.history()).messages).map((url) => fetch(url)));
+  assert.deepEqual(responses.map(({ headers }) => headers.get("Content-Type")), ["text/plain; charset=utf-8", "text/plain; charset=iso-8859-1", "text/plain"]);
+});

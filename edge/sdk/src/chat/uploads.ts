@@ -23,9 +23,27 @@ const isMediaType = (essence: string): boolean => /^[\w.+-]{1,127}(\/[\w!#$&^.+*
  * Returns the type with which Ursula serves a file. Only types that cannot run a script are kept, so a browser saves
  * HTML and SVG instead of showing them. JSON is not kept either, because a JSON stream would change the file's bytes.
  */
-function servedType(essence: string): string {
+function servedType(mediaType: string, bytes: Bytes): string {
+  const essence = essenceOf(mediaType);
+  if (essence === "text/plain") return plainTextType(mediaType, bytes);
   const isMedia = /^(image|audio|video)\/[\w.-]+$/.test(essence) && !essence.includes("xml");
-  return isMedia || essence === "application/pdf" || essence === "text/plain" ? essence : binary;
+  return isMedia || essence === "application/pdf" ? essence : binary;
+}
+
+/** Without a charset, a browser guesses a legacy encoding. That suits only text that is not UTF-8. */
+function plainTextType(mediaType: string, bytes: Bytes): string {
+  const [, declared] = /;\s*charset="?([\w-]{1,40})"?\s*(?:;|$)/.exec(mediaType.toLowerCase()) ?? [];
+  if (declared !== undefined) return `text/plain; charset=${declared}`;
+  return isUtf8(bytes) ? "text/plain; charset=utf-8" : "text/plain";
+}
+
+function isUtf8(bytes: Bytes): boolean {
+  try {
+    new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 async function hashOf(contentType: string, bytes: Bytes): Promise<string> {
@@ -115,7 +133,7 @@ export class Uploads {
     // A browser gives a file of an unknown type an empty `mediaType`.
     const mediaType = (typeof part.mediaType === "string" && part.mediaType) || file.mediaType || binary;
     if (!isMediaType(essenceOf(mediaType))) return undefined;
-    const contentType = servedType(essenceOf(mediaType));
+    const contentType = servedType(mediaType, file.bytes);
     const hash = await hashOf(contentType, file.bytes);
     if (!this.#known.has(hash)) this.#uploads.set(hash, { hash, contentType, bytes: file.bytes });
     return asStored({ ...part, mediaType }, { hash, size: file.bytes.length });
