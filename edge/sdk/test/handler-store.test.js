@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { chatHandler, ChatRefusal, chatStore } from "@ursula/sdk/ai";
+import { questionWith } from "./handler-bucket.js";
 import { all, asUser, base, namesIn, question, site, textsOf } from "./handler-site.js";
 import { bucket, fresh, json, server, token } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
@@ -241,4 +242,13 @@ test("a question that erase overtakes gets 410, and leaves no stream", async () 
     const late = account({ list: true, fetch: erasing }, user);
     assert.deepEqual([again, (await late.ask("a", question("q2"))).status, late.errors, await namesIn(prefix)], [again, 410, [], []]);
   }
+});
+
+test("a first question whose upload is refused lists no chat", async () => {
+  const strict = (url, init) => (String(url).includes("~files/") ? new Response(null, { status: 413 }) : fetch(url, init));
+  const { ask, titles } = account({ list: true, files: "bytes", fetch: strict });
+  const { status } = await ask("a", questionWith("q", "refused", "photo"));
+  assert.deepEqual([status, await titles()], [413, []]);
+  await ask("a", question("q", "stored"));
+  assert.deepEqual(await titles(), ["a: stored"]);
 });

@@ -118,8 +118,9 @@ export class StoredChat {
     let isStored = false;
     try {
       // The entry comes last, so that after a crash no chat lacks its row, and no entry its files or its answer.
-      if (row) await this.list.add([row]);
+      // The row follows the files, so that a refused upload lists no empty chat.
       await this.files().store(uploads);
+      if (row) await this.list.add([row]);
       const isOpen = await createOpen(this.answer(entry.answer), this.cancel);
       isStored = isOpen && (await this.#appendEntry(entry, count));
     } finally {
