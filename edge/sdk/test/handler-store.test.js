@@ -252,3 +252,23 @@ test("a first question whose upload is refused lists no chat", async () => {
   await ask("a", question("q", "stored"));
   assert.deepEqual(await titles(), ["a: stored"]);
 });
+
+const problem = (status, code) => new Response(JSON.stringify({ code }), { status, headers: { "Content-Type": "application/problem+json" } });
+
+test("a full bucket closes the answer, whether it refuses the writer or the cleanup of a stale answer", async () => {
+  const full = async (url, init) => {
+    const isChunk = String(url).includes("/answers/") && init.method === "POST" && (await new Response(init.body).text()) !== "";
+    if (isChunk) return problem(429, "bucket-full");
+    const response = await fetch(url, init);
+    if (!String(url).includes("prefix=")) return response;
+    return new Response(response.body, { headers: { "Content-Type": json, Date: new Date(Date.now() + 60_000).toUTCString() } });
+  };
+  const { ask, prefix, errors, route, headers, idle } = account({ fetch: full, staleSeconds: 2.1 });
+  await ask("a", question("q"));
+  const [written] = await all(bucket.list(`${prefix}a/answers/`));
+  const stale = bucket.stream(`${prefix}a/answers/stale`);
+  await stale.append({ type: "start" }, { create: true });
+  await route("GET", "stream", { ...headers, "Answer-Id": "stale" }, "a");
+  await idle();
+  assert.deepEqual([written.closed, (await stale.head()).closed, errors.map(({ code }) => code)], [true, true, ["bucket-full", "bucket-full"]]);
+});

@@ -5,6 +5,7 @@ import { answerHeader } from "../answer/request.js";
 import { type Generate, writeAnswer } from "../answer/writer.js";
 import type { ConnectionOptions } from "../connection.js";
 import { hasCode } from "../errors.js";
+import type { Stream } from "../stream.js";
 import type { Sign } from "./files.js";
 import { checkSite, ConsumedBodyError, originsOf, readBody, withHeaders } from "./http.js";
 import { isAnswerId, userPrefixOf } from "./names.js";
@@ -15,6 +16,7 @@ import { type ChatAnswer, openSource } from "./source.js";
 import { startAnswer } from "./start.js";
 import { ChatStorage } from "./storage.js";
 import type { StoredChat } from "./store.js";
+import { unlessMissing } from "./streams.js";
 
 /** The options of `streamText` that the handler supplies. Convert `messages`, and pass on the others. */
 export interface ChatRun<M, T = never> {
@@ -115,6 +117,17 @@ function decoded(segment: string): string | undefined {
     return decodeURIComponent(segment);
   } catch {
     return undefined;
+  }
+}
+
+/** Awaits a write to an answer. A full bucket refuses even an error chunk, but closing the answer needs no room. */
+async function closeIfFull(answer: Stream, write: Promise<unknown>): Promise<void> {
+  try {
+    await write;
+  } catch (error) {
+    if (hasCode(error, "bucket-full"))
+      await answer.close({ signal: AbortSignal.timeout(requestMs) }).catch(unlessMissing);
+    throw error;
   }
 }
 
@@ -221,7 +234,8 @@ class Handler<M, T extends Tools> {
       };
       return openSource(call, { id, abortSignal: writerSignal, background: (work) => void closing.push(work) });
     };
-    await writeAnswer(chat.answer(id), generate, { messages }).finally(() => Promise.all(closing));
+    const stream = chat.answer(id);
+    await closeIfFull(stream, writeAnswer(stream, generate, { messages })).finally(() => Promise.all(closing));
   }
 
   /** Any page can cause the warning, so a handler logs it once. */
@@ -236,13 +250,14 @@ class Handler<M, T extends Tools> {
   async #resume(chat: StoredChat, id: string | null): Promise<Response> {
     const found = id === null || isAnswerId(id) ? await chat.find(id) : undefined;
     if (!found) return noContent();
-    if (!found.closed)
-      this.#background(
-        closeIfStale(chat.answer(found.id), {
-          seconds: this.options.staleSeconds,
-          signal: AbortSignal.timeout(requestMs),
-        }),
-      );
+    if (!found.closed) {
+      const stream = chat.answer(found.id);
+      const cleanup = closeIfStale(stream, {
+        seconds: this.options.staleSeconds,
+        signal: AbortSignal.timeout(requestMs),
+      });
+      this.#background(closeIfFull(stream, cleanup));
+    }
     return this.#locate(chat.answerName(found.id));
   }
 
