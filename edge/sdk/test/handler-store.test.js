@@ -272,3 +272,19 @@ test("a full bucket closes the answer, whether it refuses the writer or the clea
   await idle();
   assert.deepEqual([written.closed, (await stale.head()).closed, errors.map(({ code }) => code)], [true, true, ["bucket-full", "bucket-full"]]);
 });
+
+test("a rename succeeds although its compaction is refused, and a deletion does not", async () => {
+  const { user, ask, prefix, titles } = account();
+  await ask("a", question("q"));
+  await bucket.stream(`${prefix}~list`).appendAll(Array(501).fill({ id: "a" }));
+  let refusals = 0;
+  const small = (url, init) => {
+    if (!/snapshot.*~list|~list.*snapshot/.test(url) || init.method !== "PUT") return fetch(url, init);
+    refusals++;
+    return problem(413, "body-too-large");
+  };
+  const store = chatStore({ server, token, fetch: small });
+  await store.update(user, "a", { title: "Renamed" });
+  assert.deepEqual([refusals, await titles()], [1, ["a: Renamed"]]);
+  await assert.rejects(store.delete(user, "a"), { status: 413 });
+});

@@ -151,7 +151,8 @@ export class StoredChat {
     rows.checkRoom(row);
     await this.list.add([row]);
     await this.#refuseIfDeleted();
-    await this.list.compactIfLong();
+    // The change is stored. The next question compacts again, and reports a failure to the handler's `onError`.
+    await this.list.compactIfLong().catch(() => undefined);
   }
 
   /** Stops the latest answer, unless it has ended. */
