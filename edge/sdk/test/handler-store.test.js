@@ -288,3 +288,9 @@ test("a rename succeeds although its compaction is refused, and a deletion does 
   assert.deepEqual([refusals, await titles()], [1, ["a: Renamed"]]);
   await assert.rejects(store.delete(user, "a"), { status: 413 });
 });
+
+test("list and read fail in a bucket that does not exist", async () => {
+  const store = chatStore({ server, token, bucket: `chats-${fresh()}` });
+  await assert.rejects(store.list("ann"), { code: "bucket-not-found" });
+  await assert.rejects(store.read("ann", "a"), { code: "bucket-not-found" });
+});

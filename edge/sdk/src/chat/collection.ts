@@ -59,7 +59,8 @@ export interface ChatUpdate {
 export interface ChatStore {
   /**
    * Returns a page of the user's chats, the most recently used first. It needs the handler's option `list`, and sends
-   * one request to Ursula. A chat that gets a question between two pages moves to the first page.
+   * one request to Ursula, or two if the user has no list. A chat that gets a question between two pages moves to the
+   * first page.
    */
   list: (user: string, options?: ListChatsOptions) => Promise<ChatPage>;
   /**
@@ -134,7 +135,9 @@ export function chatStore(options: ChatStoreOptions): ChatStore {
       const isLimit = limit === Infinity || (Number.isInteger(limit) && limit >= 1);
       if (!isLimit) throw new Refusal(400, "The limit must be a positive integer, or Infinity.");
       const cursor = after == null ? undefined : parseCursor(after);
-      const rows = await storage.list(await userPrefixOf(user), cancel).read();
+      const userPrefix = await userPrefixOf(user);
+      const rows = await storage.list(userPrefix, cancel).read();
+      if (rows.offset === undefined) await storage.checkBucket(userPrefix, cancel);
       return pageOf(rows.live(), limit, cursor);
     },
     async update(user, chatId, change, call) {
@@ -145,6 +148,7 @@ export function chatStore(options: ChatStoreOptions): ChatStore {
     async read<M>(user: string, chatId: string, call?: Cancel): Promise<Pick<History<M>, "messages" | "errors">> {
       const chat = await chatOf(user, chatId, call);
       const { messages, errors } = await chat.history(sign);
+      if (messages.length === 0) await storage.checkBucket(await userPrefixOf(user), cancelOf(call));
       return { messages: messages as M[], errors };
     },
     async delete(user, chatId, call) {

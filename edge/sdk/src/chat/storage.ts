@@ -9,6 +9,7 @@ import type { Sign } from "./files.js";
 import { ChatList } from "./list.js";
 import { checkChatId, listNameOf } from "./names.js";
 import { StoredChat } from "./store.js";
+import { namesBelow } from "./streams.js";
 
 interface Location {
   server: string | undefined;
@@ -35,6 +36,11 @@ export class ChatStorage {
       throw new TypeError("secret must be a line of the server's --url-key file, of at least 32 bytes");
     const place = this.bucket.name === builtIn ? {} : { bucket: this.bucket.name };
     return (name, seconds) => signUrl(this.#publicServer, secret, { name, seconds, ...place });
+  }
+
+  /** A read of a stream does not tell a missing bucket from a missing stream. A listing fails for a missing bucket. */
+  async checkBucket(userPrefix: string, cancel: Cancel): Promise<void> {
+    await namesBelow(this.bucket, listNameOf(userPrefix), cancel);
   }
 
   list(userPrefix: string, cancel: Cancel): ChatList {
