@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { chatHandler, ChatRefusal, chatStore } from "@ursula/sdk/ai";
 import { questionWith } from "./handler-bucket.js";
-import { all, asUser, base, namesIn, question, site, textsOf } from "./handler-site.js";
+import { all, asUser, base, namesIn, question, site, tab, textsOf } from "./handler-site.js";
 import { bucket, fresh, json, server, token } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
 
@@ -293,4 +293,10 @@ test("list and read fail in a bucket that does not exist", async () => {
   const store = chatStore({ server, token, bucket: `chats-${fresh()}` });
   await assert.rejects(store.list("ann"), { code: "bucket-not-found" });
   await assert.rejects(store.read("ann", "a"), { code: "bucket-not-found" });
+});
+
+test("follow refuses an ID that no URL can have", async (t) => {
+  const { send } = site();
+  const [unpaired, paired] = [await tab(t, { id: "\ud800", send }), await tab(t, { id: `😀${fresh()}`, send })];
+  assert.deepEqual([unpaired.refusal.status, paired.refusal], [400, undefined]);
 });
