@@ -52,6 +52,9 @@ type Status struct {
 // Complete reports whether the backup can be restored.
 func (s Status) Complete() bool { return s.Groups == s.Of && !s.Deleted && s.Damage == "" }
 
+// intact reports whether checkParts has read the parts of a complete backup, and found no damage.
+func (s Status) intact() bool { return s.Complete() && s.Unchecked == "" }
+
 // Damaged reports whether all groups have written their parts, but some part needs objects that are
 // missing from the object store. It is false for a backup that is being deleted.
 func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.Of && !s.Deleted }

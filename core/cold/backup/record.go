@@ -8,7 +8,6 @@ import (
 
 	"ursula/core/base/formats"
 	"ursula/core/cold/manifest"
-	"ursula/core/stream"
 )
 
 const (
@@ -19,14 +18,20 @@ const (
 	recordFormat = 1
 )
 
-// record is the replicated state of a Scheduler.
+// record is the replicated state of a Scheduler: the backups that the schedule owns, and when the
+// next one is due. The type retention decides which of them are deleted, and has an example.
+//
+// A leader of release 0.9 rewrites the record without the fields that it does not know, so new
+// state needs an entry of its own, like membersKey.
 type record struct {
 	Format int `json:"format"`
-	// Began is when the last attempt was due, and Succeeded when the last backup was found
-	// complete, in Unix seconds. They are 0 if there has been none.
-	Began     int64 `json:"began"`
+	// Began is when the last attempt was due, in Unix seconds, or 0 if there has been none.
+	Began int64 `json:"began"`
+	// Succeeded is when the last backup that was found intact was requested, in Unix seconds, or 0.
+	// Release 0.9 stores the time of its completion.
 	Succeeded int64 `json:"succeeded,omitempty"`
-	Retry     bool  `json:"retry,omitempty"` // the last attempt has failed
+	// Retry means that the last attempt has failed, so the next one is due early.
+	Retry bool `json:"retry,omitempty"`
 	// Uptime adds up time that leaders have measured with their monotonic clocks. Between two
 	// readings, at least their difference has passed, whatever the wall clocks say.
 	Uptime time.Duration `json:"uptime_ns"`
@@ -42,21 +47,37 @@ type attempt struct {
 	manifest.BackupID
 	State  attemptState  `json:"state"`
 	Uptime time.Duration `json:"uptime_ns"` // record.Uptime at its start
-	// Extra means that it may have followed the last regular backup too soon to count as one.
+	// Extra means that it may have followed the last regular backup too soon to count as one, as
+	// after a jump of the clock. A complete backup that is not extra is called regular.
 	Extra bool `json:"extra,omitempty"`
 }
 
+// attemptState goes from requested to writing, and then to complete or damaged. The last two say
+// how the attempt ended, and not whether the store still has the backup intact.
 type attemptState string
 
 const (
 	stateRequested attemptState = "requested" // some groups may lack its note
 	stateWriting   attemptState = "writing"   // its notes must not be written again
-	stateAbandoned attemptState = "abandoned" // its deletion may be under way, so it never counts
 	stateComplete  attemptState = "complete"
 	stateDamaged   attemptState = "damaged"
+
+	// stateAbandoned is set only by release 0.9, for a stalled attempt. Its deletion may be under
+	// way, so it never counts as complete.
+	stateAbandoned attemptState = "abandoned"
 )
 
 func (a attempt) finished() bool { return a.State == stateComplete || a.State == stateDamaged }
+
+// inState returns the attempts that are in a state, in order.
+func inState(attempts []attempt, state attemptState) []attempt {
+	return slices.DeleteFunc(slices.Clone(attempts), func(a attempt) bool { return a.State != state })
+}
+
+// regular returns the attempts that are complete and not extra, in order.
+func regular(attempts []attempt) []attempt {
+	return slices.DeleteFunc(inState(attempts, stateComplete), func(a attempt) bool { return a.Extra })
+}
 
 func decodeRecord(value []byte, version uint64) (*record, error) {
 	r := &record{version: version}
@@ -69,16 +90,6 @@ func decodeRecord(value []byte, version uint64) (*record, error) {
 	return r, nil
 }
 
-// command stores the record, unless the entry has changed since it was read.
-func (r *record) command() (*stream.Command, error) {
-	r.Format = recordFormat
-	value, err := json.Marshal(r)
-	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
-		Checks: []stream.MetadataCheck{{Key: scheduleKey, Version: r.version}},
-		Sets:   []stream.MetadataSet{{Key: scheduleKey, Value: value}},
-	}}, err
-}
-
 // pending returns the unfinished attempt, or nil.
 func (r *record) pending() *attempt {
 	if n := len(r.Backups); n > 0 && !r.Backups[n-1].finished() {
@@ -87,41 +98,13 @@ func (r *record) pending() *attempt {
 	return nil
 }
 
-// tooSoon reports whether the last regular backup is not proven to be a quarter of an interval old.
-func (r *record) tooSoon(interval time.Duration) bool {
-	for _, a := range slices.Backward(r.Backups) {
-		if a.State == stateComplete && !a.Extra {
-			return r.Uptime-a.Uptime < interval/4
-		}
-	}
-	return false
+// forget removes an attempt from the record.
+func (r *record) forget(id manifest.BackupID) {
+	r.Backups = slices.DeleteFunc(r.Backups, func(a attempt) bool { return a.BackupID == id })
 }
 
-// surplus returns the finished backups that newer ones have replaced. A backup replaces another
-// only if restorable accepts it. Extra backups replace no regular ones, so that jumps of a clock
-// cannot displace those.
-//
-// The exception is a full record, in which the second newest damaged backup makes room for a retry.
-func surplus(backups []attempt, keep int, restorable func(attempt) bool) (replaced []attempt) {
-	var regular, kept, damaged int
-	var extras []attempt
-	for _, a := range slices.Backward(backups) {
-		switch {
-		case !a.finished():
-		case regular >= keep, a.State == stateDamaged && kept > 0:
-			replaced = append(replaced, a)
-		case a.State == stateDamaged:
-			if damaged++; damaged == 2 && len(backups) >= keep+maxHeld {
-				replaced = append(replaced, a)
-			}
-		case a.Extra && kept > 0:
-			extras = append(extras, a)
-		case restorable(a):
-			if kept++; !a.Extra {
-				regular++
-			}
-		}
-	}
-	room := min(max(keep-kept, 0), len(extras))
-	return append(replaced, extras[room:]...)
+// tooSoon reports whether a backup that begins now is extra.
+func (r *record) tooSoon(s Schedule) bool {
+	earlier := regular(r.Backups)
+	return len(earlier) > 0 && r.Uptime-earlier[len(earlier)-1].Uptime < s.minUptime()
 }

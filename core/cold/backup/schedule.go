@@ -1,16 +1,21 @@
 package backup
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"ursula/core/base/backoff"
 	"ursula/core/cold/manifest"
+	"ursula/core/replication/forward"
+	"ursula/core/stream"
 )
 
 // The limits of a Schedule.
@@ -21,12 +26,6 @@ const (
 
 const (
 	scheduledPrefix = "scheduled-"
-
-	// maxHeld is how many backups beyond Schedule.Keep may accumulate while none can be deleted.
-	maxHeld = 100
-	// abandonAfter is the uptime after which an incomplete backup is deleted, because a group that
-	// has not written its part deletes no object.
-	abandonAfter = 6 * time.Hour
 
 	firstPoll   = 250 * time.Millisecond // after the record has changed
 	stepTimeout = 5 * time.Minute
@@ -44,6 +43,17 @@ type Schedule struct {
 // grace is how late a backup may be, and how far a time in the record may be in the future.
 func (s Schedule) grace() time.Duration { return min(max(s.Interval/2, time.Minute), 2*time.Hour) }
 
+// MaxAge is the age of the newest backup from which the next one is overdue.
+func (s Schedule) MaxAge() time.Duration {
+	return s.Interval + min(s.grace(), math.MaxInt64-s.Interval)
+}
+
+// maxDelay is how late a backup may begin without postponing the following ones.
+func (s Schedule) maxDelay() time.Duration { return 2 * s.tick() }
+
+// minUptime is the least uptime between two regular backups.
+func (s Schedule) minUptime() time.Duration { return s.Interval / 4 }
+
 // tick is the time between chores that cost a write or reads of the store.
 func (s Schedule) tick() time.Duration { return min(s.Interval/16, time.Hour) }
 
@@ -60,14 +70,21 @@ type Scheduler struct {
 	Now     func() time.Time // the wall clock, which may jump
 	Log     *slog.Logger
 
+	// Self is this node's id. Members returns all members of its cluster, or none while they are
+	// unknown, and must not block. Members is nil on a standalone node.
+	Self    string
+	Members func() []Member
+
+	inspection inspection // the last one; only Run uses it
+
 	// These are readings of the monotonic clock, and only Run uses them.
 	counted time.Time // up to when record.Uptime includes this leader's time
 	pruned  time.Time // the last attempt to delete backups
 	began   observed  // record.Began
 
-	mu        sync.Mutex
-	started   time.Time // when Run began
-	succeeded observed  // record.Succeeded
+	mu      sync.Mutex
+	started time.Time // when Run began
+	newest  observed  // when the newest intact backup was requested
 }
 
 // observed is a time in the record, and the monotonic time at which this node first read it.
@@ -89,20 +106,6 @@ func (s *Scheduler) elapsed(o observed, d time.Duration) bool {
 	return o.unix == 0 || age >= d || age < -s.grace() || time.Since(o.since) >= d
 }
 
-// Overdue reports whether a backup is overdue or was never made. last is when the newest one was
-// completed, or zero if none is known. It does not block.
-func (s *Scheduler) Overdue() (overdue bool, last time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.succeeded.since.IsZero() { // the record has not been read
-		return !s.started.IsZero() && time.Since(s.started) >= stepTimeout, last
-	}
-	if s.succeeded.unix != 0 {
-		last = time.Unix(s.succeeded.unix, 0).UTC()
-	}
-	return s.elapsed(s.succeeded, s.Interval+s.grace()), last
-}
-
 // Run follows the schedule until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) {
 	s.mu.Lock()
@@ -117,13 +120,12 @@ func (s *Scheduler) Run(ctx context.Context) {
 		changed := false
 		if err == nil {
 			changed, version = r.version != version, r.version
+			var stored bool
+			stored, err = s.follow(stepCtx, r)
+			changed = changed || stored
 		}
 		if !s.Leads() {
 			s.counted, err = time.Now(), nil
-		} else if err == nil {
-			var stored bool
-			stored, err = s.step(stepCtx, r)
-			changed = changed || stored
 		}
 		cancel()
 		if changed {
@@ -136,56 +138,88 @@ func (s *Scheduler) Run(ctx context.Context) {
 	}
 }
 
-// load reads the record, linearizably.
+// load reads the record.
 func (s *Scheduler) load(ctx context.Context) (*record, error) {
-	entries, err := s.Manager.Groups.Metadata(ctx, firstGroup, scheduleKey)
+	entry, err := s.readEntry(ctx, scheduleKey)
 	r := new(record)
-	if err == nil && len(entries) > 0 && entries[0].Key == scheduleKey {
-		r, err = decodeRecord(entries[0].Value, entries[0].Version)
+	if err == nil && entry.Version != 0 {
+		r, err = decodeRecord(entry.Value, entry.Version)
 	}
 	if err != nil {
 		return nil, err
 	}
 	s.began.set(r.Began)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.succeeded.set(r.Succeeded)
 	return r, nil
+}
+
+// readEntry reads a metadata entry of firstGroup, linearizably. An absent one has the version 0.
+func (s *Scheduler) readEntry(ctx context.Context, key string) (forward.Entry, error) {
+	entries, err := s.Manager.Groups.Metadata(ctx, firstGroup, key)
+	if err != nil || len(entries) == 0 || entries[0].Key != key {
+		return forward.Entry{}, err
+	}
+	return entries[0], nil
+}
+
+// writeEntry stores a metadata entry of firstGroup as JSON, if it still has the given version.
+func (s *Scheduler) writeEntry(ctx context.Context, key string, version uint64, value any) error {
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return s.Manager.Groups.Commit(ctx, firstGroup, &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: key, Version: version}},
+		Sets:   []stream.MetadataSet{{Key: key, Value: encoded}},
+	}})
+}
+
+// follow does the chores of every node, and on the leader also the next step.
+func (s *Scheduler) follow(ctx context.Context, r *record) (stored bool, _ error) {
+	inspecting, cancel := context.WithTimeout(ctx, inspectTimeout)
+	s.inspect(inspecting, r)
+	cancel()
+	schedules, err := s.shareSchedules(ctx)
+	if !s.Leads() {
+		return false, nil
+	}
+	stored, failed := s.step(ctx, r, schedules, err == nil)
+	if errors.Is(err, errMembersUnknown) || errors.Is(err, stream.ErrMetadataConflict) {
+		err = nil // both are usual at a start
+	}
+	return stored, errors.Join(err, failed)
 }
 
 // step does what the record calls for, and stores the record if that has changed it. What follows
 // from a change is left to the next step, so that it happens only if the change was committed.
-func (s *Scheduler) step(ctx context.Context, r *record) (stored bool, _ error) {
+func (s *Scheduler) step(ctx context.Context, r *record, schedules retention, mayDelete bool) (stored bool, _ error) {
 	now := time.Now()
 	uncounted := now.Sub(s.counted)
 	// Uptime alone is stored only while a decision depends on it, so an idle group 0 stays idle.
-	count := uncounted >= s.tick() && (r.pending() != nil || r.tooSoon(s.Interval))
+	count := uncounted >= s.tick() && (r.pending() != nil || r.tooSoon(s.Schedule))
 	r.Uptime += uncounted
 	var changed bool
 	var err error
 	if r.pending() != nil {
 		changed, err = s.advance(ctx, r)
 	} else {
-		changed, err = s.begin(ctx, r)
+		changed, err = s.begin(ctx, r, schedules)
 	}
-	if !changed && time.Since(s.pruned) >= s.tick() {
+	if !changed && mayDelete && time.Since(s.pruned) >= s.tick() {
 		var failed error
-		changed, failed = s.prune(ctx, r)
+		changed, failed = s.prune(ctx, r, schedules)
 		err = errors.Join(err, failed)
 	}
 	if !changed && !count {
 		return false, err
 	}
 	s.counted = now // also if the outcome is unknown: time must not count twice
-	c, failed := r.command()
-	if failed == nil {
-		failed = s.Manager.Groups.Commit(ctx, firstGroup, c)
-	}
+	r.Format = recordFormat
+	failed := s.writeEntry(ctx, scheduleKey, r.version, r)
 	return failed == nil, errors.Join(err, failed)
 }
 
 // begin adds an attempt to the record if one is due.
-func (s *Scheduler) begin(ctx context.Context, r *record) (changed bool, _ error) {
+func (s *Scheduler) begin(ctx context.Context, r *record, schedules retention) (changed bool, _ error) {
 	if !s.elapsed(s.began, s.Interval) {
 		if !r.Retry || !s.elapsed(s.began, min(s.Interval/4, time.Hour)) {
 			return false, nil
@@ -195,12 +229,12 @@ func (s *Scheduler) begin(ctx context.Context, r *record) (changed bool, _ error
 			return false, err
 		}
 	}
-	if len(r.Backups) >= s.Keep+maxHeld {
+	if schedules.full(r.Backups) {
 		return false, fmt.Errorf("no backup is created while %d scheduled ones exist", len(r.Backups))
 	}
 	now := s.Now()
 	due := time.Unix(r.Began, 0).Add(s.Interval)
-	if late := now.Sub(due); late < 0 || late > 2*s.tick() {
+	if late := now.Sub(due); late < 0 || late > s.maxDelay() {
 		due = now // otherwise the delays of polls would add up
 	}
 	if due.Unix() == r.Began {
@@ -212,21 +246,19 @@ func (s *Scheduler) begin(ctx context.Context, r *record) (changed bool, _ error
 		BackupID: manifest.BackupID{Name: scheduledPrefix + stamp, Request: NewRequest(now)},
 		State:    stateRequested,
 		Uptime:   r.Uptime,
-		Extra:    r.tooSoon(s.Interval),
+		Extra:    r.tooSoon(s.Schedule),
 	})
 	return true, nil
 }
 
-// advance takes the next step of the unfinished attempt.
+// advance takes the next step of the unfinished attempt. A stalled one stays: whatever holds it up
+// would also hold up another.
 func (s *Scheduler) advance(ctx context.Context, r *record) (changed bool, _ error) {
 	a := r.pending()
-	stalled := r.Uptime-a.Uptime >= abandonAfter
 	if a.State == stateRequested {
-		if !stalled {
-			err := s.Manager.CreateBackup(ctx, a.Name, a.Request)
-			if err != nil && !errors.Is(err, manifest.ErrBackupExists) && !errors.Is(err, manifest.ErrNoBackup) {
-				return false, fmt.Errorf("create %s: %w", a.Name, err)
-			}
+		err := s.Manager.CreateBackup(ctx, a.Name, a.Request)
+		if err != nil && !errors.Is(err, manifest.ErrBackupExists) && !errors.Is(err, manifest.ErrNoBackup) {
+			return false, fmt.Errorf("create %s: %w", a.Name, err)
 		}
 		a.State = stateWriting
 		return true, nil
@@ -236,52 +268,64 @@ func (s *Scheduler) advance(ctx context.Context, r *record) (changed bool, _ err
 		return false, err
 	}
 	switch status, exists := find(all, a.BackupID); {
-	case !exists:
-		s.Log.Warn("a scheduled backup was not completed, and will be retried", "backup", a.Name)
-		r.Backups, r.Retry = r.Backups[:len(r.Backups)-1], true
-		return true, nil
+	case !exists || status.Deleted || a.State == stateAbandoned:
+		return s.discard(ctx, r, all)
 	case status.Complete() || status.Damaged():
-		restorable, err := s.restorable(ctx, status)
-		if err != nil {
-			return false, err
-		}
-		s.finish(r, restorable && a.State != stateAbandoned)
-		return true, nil
-	case a.State == stateAbandoned || status.Deleted:
-		// It stays pending until its last note is gone, so that attempts do not pile up.
-		return false, s.remove(ctx, all, a.BackupID)
-	case stalled:
-		// The record comes first. Otherwise the backup could be completed and replace an older one,
-		// before a delayed deletion removes it too.
-		if err := s.checkNoDamage(ctx); err != nil {
-			return false, err
-		}
-		a.State = stateAbandoned
-		return true, nil
+		return s.finish(ctx, r, status)
 	}
 	return false, nil
 }
 
-// finish records the outcome of the unfinished attempt.
-func (s *Scheduler) finish(r *record, restorable bool) {
-	a, now := r.pending(), s.Now().Unix()
-	if s.elapsed(s.began, s.Interval) {
-		r.Began = now // it has spanned an outage or a jump, and is the one backup that follows it
+// discard finishes the deletion of the unfinished attempt, which an operator or a leader of release
+// 0.9 has begun.
+func (s *Scheduler) discard(ctx context.Context, r *record, all []Status) (changed bool, err error) {
+	a := r.pending()
+	id := a.BackupID
+	if _, exists := find(all, id); exists {
+		err = s.remove(ctx, all, id)
 	}
-	if restorable {
-		a.State, r.Succeeded = stateComplete, now
+	switch {
+	case errors.Is(err, errDamageListed):
+		a.State = stateDamaged // prune deletes it later, and it holds up no other backup
+	case err != nil:
+		return false, err
+	default:
+		r.forget(id)
+	}
+	r.Retry = true
+	s.Log.Warn("a scheduled backup was not completed, and will be retried", "backup", id.Name)
+	return true, nil
+}
+
+// finish records the outcome of the unfinished attempt, whose parts are all written. record.Began
+// stays, so if the attempt has taken an interval, the next one is due at once.
+func (s *Scheduler) finish(ctx context.Context, r *record, status Status) (changed bool, _ error) {
+	if status.Complete() {
+		s.Manager.checkParts(ctx, &status, nil)
+	}
+	switch a := r.pending(); {
+	case status.intact():
+		a.State, r.Succeeded = stateComplete, a.Time().Unix()
 		s.Log.Info("a scheduled backup is complete", "backup", a.Name)
-	} else {
+	case !status.Complete():
 		a.State, r.Retry = stateDamaged, true
-		s.Log.Error("a scheduled backup is damaged or abandoned, and will be retried", "backup", a.Name)
+		s.Log.Error("a scheduled backup is damaged, and will be retried", "backup", a.Name)
+	case s.elapsed(s.began, s.Interval):
+		// It must not hold up the next one. It replaces no backup until it is found intact.
+		a.State = stateComplete
+		s.Log.Error("a scheduled backup is written, but cannot be read", "backup", a.Name, "err", status.Unchecked)
+	default:
+		return false, fmt.Errorf("read backup %s: %s", a.Name, status.Unchecked)
 	}
 	s.pruned = time.Time{}
+	return true, nil
 }
 
 // prune deletes the backups that newer ones have replaced, and forgets those that others have
-// deleted.
-func (s *Scheduler) prune(ctx context.Context, r *record) (changed bool, _ error) {
-	if len(surplus(r.Backups, s.Keep, func(attempt) bool { return true })) == 0 && len(r.Backups) < s.Keep+maxHeld {
+// deleted. A backup that cannot be read or deleted does not hold up the others.
+func (s *Scheduler) prune(ctx context.Context, r *record, schedules retention) (changed bool, _ error) {
+	mostReplaced := schedules.surplus(r.Backups, inState(r.Backups, stateComplete))
+	if len(mostReplaced) == 0 && !schedules.full(r.Backups) {
 		return false, nil
 	}
 	s.pruned = time.Now()
@@ -294,36 +338,37 @@ func (s *Scheduler) prune(ctx context.Context, r *record) (changed bool, _ error
 		_, exists := find(all, a.BackupID)
 		return a.finished() && !exists
 	})
-	var replaced []attempt
-	if err = s.checkNoDamage(ctx); err == nil {
-		replaced = surplus(r.Backups, s.Keep, func(a attempt) (ok bool) {
-			if status, _ := find(all, a.BackupID); err == nil {
-				ok, err = s.restorable(ctx, status)
-			}
-			return ok
-		})
+	if err := s.checkNoDamage(ctx); err != nil {
+		return len(r.Backups) != before, err
 	}
-	for _, a := range slices.Backward(replaced) {
-		if err != nil {
-			break
+	intact, failure := s.intact(ctx, r, all)
+	for _, a := range schedules.surplus(r.Backups, intact) {
+		if err := s.remove(ctx, all, a.BackupID); err != nil {
+			failure = cmp.Or(failure, err)
+			continue
 		}
-		if err = s.remove(ctx, all, a.BackupID); err == nil {
-			s.Log.Info("a scheduled backup is replaced by newer ones, and deleted", "backup", a.Name)
-			r.Backups = slices.DeleteFunc(r.Backups, func(b attempt) bool { return b == a })
-		}
+		s.Log.Info("a scheduled backup is replaced by newer ones, and deleted", "backup", a.Name)
+		r.forget(a.BackupID)
 	}
-	return len(r.Backups) != before, err
+	return len(r.Backups) != before, failure
 }
 
-// restorable reports whether a backup is complete, and the store has its parts intact.
-func (s *Scheduler) restorable(ctx context.Context, status Status) (bool, error) {
-	if status.Complete() {
+// intact returns the backups in the record whose parts the store has intact, oldest first. The
+// error is about one that could not be read, and leaves the result valid.
+func (s *Scheduler) intact(ctx context.Context, r *record, all []Status) (intact []attempt, unread error) {
+	for _, a := range inState(r.Backups, stateComplete) {
+		status, exists := find(all, a.BackupID)
+		if !exists || !status.Complete() {
+			continue
+		}
 		s.Manager.checkParts(ctx, &status, nil)
+		if status.intact() {
+			intact = append(intact, a)
+		} else if status.Unchecked != "" {
+			unread = fmt.Errorf("read backup %s: %s", a.Name, status.Unchecked)
+		}
 	}
-	if status.Unchecked != "" {
-		return false, fmt.Errorf("read backup %s: %s", status.Name, status.Unchecked)
-	}
-	return status.Complete(), nil
+	return intact, unread
 }
 
 // remove deletes a backup, unless damage is listed. all has the backups that exist.

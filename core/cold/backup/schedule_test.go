@@ -279,7 +279,11 @@ func TestOneBackupFollowsAnOutage(t *testing.T) {
 			c.inject(faults{})
 			s, _ := c.start(0)
 			time.Sleep(interval - time.Minute)
-			c.want(4, 1, 2, 3)
+			if midCreation { // the one that has spanned the outage has an old part
+				c.want(5, 2, 3, 4)
+			} else {
+				c.want(4, 1, 2, 3)
+			}
 			c.wantOverdue(s, false)
 		})
 	}
@@ -328,7 +332,7 @@ func TestJumpsOfTheClockDoNotDisplaceRegularBackups(t *testing.T) {
 	}
 }
 
-func TestAnIncompleteBackupIsAbandonedAndRetried(t *testing.T) {
+func TestAStalledBackupStaysAndIsFollowedByAFreshOne(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		s, _ := c.filled()
 		c.inject(faults{stuck: true})
@@ -336,10 +340,15 @@ func TestAnIncompleteBackupIsAbandonedAndRetried(t *testing.T) {
 		c.want(4, 0, 1, 2, 3)
 		c.wantOverdue(s, true)
 		time.Sleep(14 * interval)
-		c.want(7, 0, 1, 2, 6)
+		c.want(4, 0, 1, 2, 3)
+		c.change(func() { c.stuck = false })
+		c.inject(faults{stuck: true})
+		time.Sleep(2 * time.Minute)
+		c.want(5, 1, 2, 3, 4)
+		c.wantOverdue(s, true) // the part of group 0 is 17 intervals old
 		c.inject(faults{})
-		time.Sleep(5 * time.Minute)
-		c.want(7, 1, 2, 6)
+		time.Sleep(2 * time.Minute)
+		c.want(5, 2, 3, 4)
 		c.wantOverdue(s, false)
 	})
 }
@@ -474,12 +483,12 @@ func TestABackupWaitsForAGroupWithoutALeader(t *testing.T) {
 		c.wantOverdue(s, true)
 		c.inject(faults{})
 		time.Sleep(interval / 2)
-		c.want(4, 1, 2, 3)
+		c.want(5, 2, 3, 4) // the delayed one counts from its request
 	})
 }
 
 func TestTheRecordOfTheScheduleIsReadOnlyInAKnownFormat(t *testing.T) {
-	const record = `{"format":%d,"began":946684800,"uptime_ns":5,"backups":[{"name":"scheduled-a","request":"r","state":"requested","uptime_ns":5}]}`
+	const record = `{"format":%d,"began":946684800,"uptime_ns":5,"backups":[{"name":"scheduled-a","request":"20000101T000000Z-r","state":"requested","uptime_ns":5}]}`
 	for format, want := range map[int][]string{1: {"scheduled-a"}, 2: nil} {
 		inCluster(t, func(c *cluster) {
 			c.set(0, stream.MetadataSet{Key: "cluster/backup-schedule", Value: fmt.Appendf(nil, record, format)})

@@ -1,0 +1,106 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ursula/core/base/formats"
+)
+
+const (
+	// membersKey is the metadata entry of firstGroup with the members' last known schedules. It is
+	// not part of the record, because a leader of release 0.9 would drop it from there.
+	membersKey    = "cluster/backup-members"
+	membersFormat = 1
+)
+
+var errMembersUnknown = errors.New("the members of the cluster are not known yet")
+
+// Member is what a node knows of a member of its cluster.
+type Member struct {
+	ID string
+	// Reported is false if the member's present schedule is unknown, as when the member is down.
+	Reported bool
+	Schedule Schedule // has no Interval if the member has no schedule
+}
+
+// memberSchedules is the value of the entry membersKey.
+type memberSchedules struct {
+	Format  int                       `json:"format"`
+	Members map[string]storedSchedule `json:"members"` // by id; only members with a schedule
+}
+
+// storedSchedule is a Schedule, with the precision with which members report theirs.
+type storedSchedule struct {
+	Seconds int64 `json:"interval_seconds"`
+	Keep    int   `json:"keep"`
+}
+
+// shareSchedules stores the schedules that this node knows of, and returns those of all members.
+// Followers call it too, because the leader may have no schedule, or be of release 0.9.
+//
+// After an error, the result may lack schedules, so it must not decide a deletion.
+func (s *Scheduler) shareSchedules(ctx context.Context) (retention, error) {
+	all := retention{s.Schedule}
+	if s.Members == nil {
+		return all, nil
+	}
+	stored, version, err := s.readSchedules(ctx)
+	if err != nil {
+		return all, err
+	}
+	members := s.Members()
+	known := withReports(stored, append(slices.Clip(members), Member{ID: s.Self, Reported: true, Schedule: s.Schedule}))
+	if len(members) > 0 && s.Leads() { // a follower's list may lack a new member
+		maps.DeleteFunc(known, func(id string, _ storedSchedule) bool {
+			return id != s.Self && !slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
+		})
+	}
+	for _, schedule := range known {
+		all = all.with(Schedule{Interval: time.Duration(schedule.Seconds) * time.Second, Keep: schedule.Keep})
+	}
+	if !maps.Equal(known, stored) {
+		err = s.writeEntry(ctx, membersKey, version, memberSchedules{Format: membersFormat, Members: known})
+	}
+	if err == nil && len(members) == 0 {
+		err = errMembersUnknown
+	}
+	return all, err
+}
+
+// withReports returns a copy of the stored schedules, in which those that members report replace
+// the earlier ones.
+func withReports(stored map[string]storedSchedule, members []Member) map[string]storedSchedule {
+	known := make(map[string]storedSchedule)
+	maps.Copy(known, stored)
+	for _, m := range members {
+		switch {
+		case !m.Reported:
+		case m.Schedule.Interval == 0:
+			delete(known, m.ID)
+		default:
+			known[m.ID] = storedSchedule{Seconds: int64(m.Schedule.Interval / time.Second), Keep: m.Schedule.Keep}
+		}
+	}
+	return known
+}
+
+func (s *Scheduler) readSchedules(ctx context.Context) (_ map[string]storedSchedule, version uint64, _ error) {
+	entry, err := s.readEntry(ctx, membersKey)
+	if err != nil || entry.Version == 0 {
+		return nil, 0, err
+	}
+	var stored memberSchedules
+	if err := json.Unmarshal(entry.Value, &stored); err != nil {
+		return nil, 0, fmt.Errorf("metadata entry %s: %w", membersKey, err)
+	}
+	if stored.Format > membersFormat {
+		return nil, 0, fmt.Errorf("metadata entry %s: %w", membersKey, formats.ErrNewer)
+	}
+	return stored.Members, entry.Version, nil
+}
