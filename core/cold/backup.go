@@ -50,7 +50,9 @@ func needsStep(n BackupNote) bool { return (n.To == 0 || n.Gone) && n.Name != ""
 // It stops if a step fails. It also stops if the Raft term has changed since this node claimed the
 // group's root, because the root must first be claimed for the new term (see rootClaimer).
 func (w *backupWriter) backUp(ctx context.Context, r *replica) {
-	for _, n := range r.Backups() {
+	notes := r.Backups()
+	r.published.pins.update(notes, r.gate.Findings().Backups, time.Now()) // before a step changes a note
+	for _, n := range notes {
 		if !needsStep(n) {
 			continue
 		}

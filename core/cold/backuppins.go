@@ -1,369 +1,284 @@
 package cold
 
 import (
-	"context"
-	"errors"
-	"log/slog"
-	"maps"
+	"cmp"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
-	"ursula/core/objstore"
-	"ursula/core/stream"
-	"ursula/core/stream/slot"
 )
 
-// backupPin holds the objects that one backup needs. The group's leader learns them by reading the
-// backup.
+// backupPin is what a group's leader knows about the objects that one backup needs.
 type backupPin struct {
-	keys   *deletion.ObjectSet // nil until the backup has been read
-	readAt time.Time           // earliest time of the next attempt to read it
-	err    error               // why the last attempt failed
+	note BackupNote // the last one seen
+	// ordinal counts from 1 the backups that were requested during this leader's claim. It is 0 for
+	// any other backup, whose part may be of any age.
+	ordinal int
+	// stored is the bound of the part that the gate had found when the note appeared, or 0. A
+	// backup that only the store has gets its first note from its deletion.
+	stored uint64
+
+	keys     *deletion.ObjectSet // nil until the backup has been read
+	readAt   time.Time           // earliest time of the next attempt to read it
+	failures int                 // attempts that have failed
+	err      error               // why the last attempt failed
+
+	expires time.Time // the end of the grace period of a deleted backup; zero while it has a note
+	kept    int       // number of objects in backupPins.kept that are assigned to this pin
+	changed bool      // those objects must be checked again
+}
+
+// mayNeed reports whether the backup may need an unreferenced object. requested is
+// unneededObject.requested. The answer depends on what is known:
+//   - While the group's part (manifest.BackupPart) is not written, the group deletes nothing.
+//   - Once this leader has read the backup, it knows exactly which objects are needed.
+//   - Until then, the backup may need any object up to the bound in its note, unless the root had
+//     dropped the object before the backup was requested. Without that exception, a series of
+//     backups that are each deleted unread would keep an object forever.
+func (pin *backupPin) mayNeed(id coldobject.ID, requested int) bool {
+	switch to := pin.note.To; {
+	case to == 0 && !pin.deleted():
+		return true
+	case to != 0 && id.Object > to:
+		return false
+	case pin.keys != nil:
+		return pin.keys.Has(id)
+	}
+	return pin.ordinal <= requested
+}
+
+func (pin *backupPin) deleted() bool { return !pin.expires.IsZero() }
+
+// unread reports whether the backup can be read, and has not been.
+func (pin *backupPin) unread() bool {
+	return pin.keys == nil && pin.note.To != 0 && !pin.note.Gone && !pin.deleted()
+}
+
+// doubt ranks the reasons for which a pin keeps objects.
+type doubt int
+
+const (
+	justified doubt = iota // the backup needs the objects, or is in its grace period
+	pending                // a read of the backup will tell
+	stuck                  // the backup is unfinished, unreadable or half deleted
+)
+
+func (pin *backupPin) doubt() doubt {
+	switch {
+	case pin.deleted() || pin.keys != nil && !pin.note.Gone:
+		return justified
+	case pin.unread() && pin.err == nil:
+		return pending
+	}
+	return stuck
 }
 
 // backupPins knows which cold objects a group's named backups may need. The group must not delete
 // these objects, even if its state no longer references them.
+//
+// The pin of a deleted backup lasts for a grace period, because a copy or a restore may still be
+// reading the backup. The next leader needs no record of that pin, since it begins the grace
+// periods of all objects anew.
 type backupPins struct {
-	notes []BackupNote
-	read  map[manifest.BackupID]*backupPin
+	grace     time.Duration
+	all       []*backupPin
+	requested int // the highest backupPin.ordinal so far
+
+	// kept holds the garbage that backups keep, which can be most of a store. Each object is
+	// assigned to one pin, and is not checked again until that pin changes.
+	kept    map[string]keptObject // by key
+	changed bool                  // some pin has changed, or is new
 }
 
-// pinned returns the backupPins for the group's current backups.
-func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
-
-// keptBy reports whether the backup with note n may need the object with the given key. The answer
-// depends on what is known about the backup:
-//   - While the group's part of the backup (manifest.BackupPart) is not written yet, the backup may
-//     need any object.
-//   - Once the part is written, the note has an upper bound for the numbers of its objects (n.To).
-//     The backup may need any object up to that number.
-//   - Once this leader has read the backup, it knows exactly which objects are needed.
-func (p backupPins) keptBy(n BackupNote, key string) bool {
-	id, _ := coldobject.ParseAnyKey(key)
-	k := p.keeper(n)
-	return k.keeps(id)
+type keptObject struct {
+	pin       *backupPin
+	requested int // see unneededObject
 }
 
-// keeper is a snapshot of what is known about the objects that a backup needs.
-type keeper struct {
-	id   manifest.BackupID
-	to   uint64
-	keys *deletion.ObjectSet // see backupPin
-
-	used, current bool // whether it has kept an object, and is in keptObjects.keepers
-}
-
-func (p backupPins) keeper(n BackupNote) keeper {
-	k := keeper{id: n.BackupID, to: n.To}
-	if pin := p.read[n.BackupID]; pin != nil {
-		k.keys = pin.keys
+// newBackupPins returns the pins of a leader that finds the given notes when it claims the root.
+func newBackupPins(notes []BackupNote, grace time.Duration, now time.Time) *backupPins {
+	p := &backupPins{grace: grace, kept: make(map[string]keptObject)}
+	for _, n := range notes {
+		pin := &backupPin{}
+		p.all = append(p.all, pin)
+		p.setNote(pin, n, now)
 	}
-	return k
+	return p
 }
 
-func (k *keeper) keeps(id coldobject.ID) bool {
-	return k.to == 0 || id.Object <= k.to && (k.keys == nil || k.keys.Has(id))
+// pinned returns the pins of the group's current backups. The root must be claimed.
+func (r *replica) pinned() *backupPins {
+	pins, now := r.published.pins, time.Now()
+	pins.update(r.Backups(), r.gate.Findings().Backups, now)
+	pins.expire(now, r.scrub != nil && r.scrub.graceEnded)
+	return pins
 }
 
-// keptObjects holds the garbage that backups keep, which can be most of a store. Each object is
-// assigned to one backup, and is not checked again until that backup is written, read or deleted.
-// The zero value is ready for update.
-type keptObjects struct {
-	keepers []*keeper
-	by      map[string]*keeper // by object key
-}
-
-// update adopts the current pins. It removes and returns the objects whose keeper has changed.
-func (o *keptObjects) update(pins backupPins) (freed []string) {
-	if o.by == nil {
-		o.by = make(map[string]*keeper)
-	}
-	former := o.keepers
-	for _, k := range former {
-		k.current = false
-	}
-	o.keepers = make([]*keeper, len(pins.notes))
-	for i, n := range pins.notes {
-		k := new(pins.keeper(n))
-		for _, f := range former {
-			if f.to == k.to && f.id == k.id && (f.keys == nil) == (k.keys == nil) {
-				k = f
-			}
-		}
-		o.keepers[i], k.current = k, true
-	}
-	if slices.ContainsFunc(former, func(k *keeper) bool { return k.used && !k.current }) {
-		for key, k := range o.by {
-			if !k.current {
-				freed = append(freed, key)
-				delete(o.by, key)
-			}
+// update adopts the group's notes, and begins the grace period of each backup that has none any
+// more. stored is deletion.Findings.Backups.
+func (p *backupPins) update(notes []BackupNote, stored map[manifest.BackupID]deletion.Backup, now time.Time) {
+	former := make(map[manifest.BackupID]*backupPin, len(notes))
+	for _, pin := range p.all {
+		if !pin.deleted() {
+			former[pin.note.BackupID] = pin
 		}
 	}
-	return freed
-}
-
-// keeperOf returns a backup that may need an object, or nil.
-func (o *keptObjects) keeperOf(key string) *keeper {
-	id, _ := coldobject.ParseAnyKey(key)
-	for _, k := range o.keepers {
-		if k.keeps(id) {
-			return k
+	current := make(map[*backupPin]bool, len(notes))
+	for _, n := range notes {
+		pin := former[n.BackupID]
+		if pin == nil {
+			pin = p.add(n, stored[n.BackupID].To)
+			former[n.BackupID] = pin
+		}
+		p.setNote(pin, n, now)
+		current[pin] = true
+	}
+	for _, pin := range p.all {
+		if !current[pin] && !pin.deleted() {
+			p.beginGrace(pin, now)
 		}
 	}
-	return nil
 }
 
-// backupLoader reads named backups in the background, to learn which objects they need.
-type backupLoader struct {
-	store    objstore.Store
-	manifest *Manifest // nil if the store has no manifest; no backups are read then
-	claim    *atomic.Pointer[claim]
-	replicas *replicaSet
-	slots    *jobSlots // shared with the compactor and the scrubber
-	log      *slog.Logger
-	pacer    *pacer.Pacer
-	tables   *deletion.TableCache
-	parts    backupParts
+// add returns a new pin for a note that has appeared during the claim.
+func (p *backupPins) add(n BackupNote, stored uint64) *backupPin {
+	pin := &backupPin{stored: stored}
+	if n.Term == 0 && n.To == 0 && stored == 0 { // no leader has begun to write the part
+		p.requested++
+		pin.ordinal = p.requested
+	}
+	p.all = append(p.all, pin)
+	return pin
 }
 
-// nextDue returns when the loader should next read a backup to learn which objects it needs. It
-// returns the zero time if no backup needs reading, or if no slot is free.
-func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
-	for _, r := range l.replicas.all {
-		if !r.canPublish(now) {
-			continue
+// setNote records a pin's current note.
+//
+// A former leader that runs release 0.2 may still overwrite a written part with an earlier root,
+// whose objects a read before that would miss. So the read waits for a grace period, unless no
+// former leader can have been writing the part.
+func (p *backupPins) setNote(pin *backupPin, n BackupNote, now time.Time) {
+	if n.To != pin.note.To {
+		pin.keys, pin.readAt = nil, now
+		if pin.ordinal == 0 && !deletion.IsSaved(n.BackupID) {
+			pin.readAt = now.Add(p.grace)
 		}
-		if _, pin := l.nextUnread(r, now); pin != nil && !l.slots.full() {
-			next = earlier(next, pin.readAt)
+	}
+	if n.To != pin.note.To || n.Gone != pin.note.Gone {
+		p.touch(pin)
+	}
+	pin.note = n
+}
+
+// beginGrace begins the grace period of a deleted backup. There is none if it never had a part.
+func (p *backupPins) beginGrace(pin *backupPin, now time.Time) {
+	pin.note.To, pin.expires = cmp.Or(pin.note.To, pin.stored), now
+	if pin.note.To != 0 || pin.note.Term != 0 {
+		pin.expires = now.Add(p.grace)
+	}
+	p.touch(pin)
+}
+
+// expire drops the pins of the deleted backups whose grace periods have ended, or of all.
+func (p *backupPins) expire(now time.Time, all bool) {
+	var left []*backupPin
+	for _, pin := range p.all {
+		if pin.deleted() && (all || !now.Before(pin.expires)) {
+			p.touch(pin)
+		} else {
+			left = append(left, pin)
+		}
+	}
+	p.all = left
+}
+
+// nextCheck returns when kept objects must be checked again, or the zero time.
+func (p *backupPins) nextCheck(now time.Time) (next time.Time) {
+	if p.changed {
+		return now
+	}
+	for _, pin := range p.all {
+		if pin.kept > 0 {
+			next = earlier(next, pin.expires)
 		}
 	}
 	return next
 }
 
-// nextUnread returns the group's next backup to read. The second result is nil if there is none.
-//
-// Until the leader has read a backup, it keeps every object that the backup might need. Reading
-// shows which objects the backup really needs. So a backup is worth reading only while it blocks
-// the deletion of some object.
-//
-// After the leader first sees that the group's part is written, it waits for Manifest.Grace before
-// it reads the backup. During that time, a former leader that runs release 0.2 may still overwrite
-// the part with an earlier root. If the current leader had already read the part by then, it could
-// delete objects that only the earlier root needs.
-func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
-	pins := r.pinned()
-	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
-		return !slices.ContainsFunc(pins.notes, func(n BackupNote) bool { return n.BackupID == id })
-	})
-	for _, n := range pins.notes {
-		if n.To == 0 || n.Gone {
-			continue
-		}
-		pin := pins.read[n.BackupID]
-		if pin == nil {
-			pin = &backupPin{readAt: now.Add(l.manifest.Grace)}
-			pins.read[n.BackupID] = pin
-		}
-		if pin.keys != nil || next != nil && !pin.readAt.Before(next.readAt) {
-			continue
-		}
-		// A scrub names all keepers.
-		blocks := func(k *keeper) bool { return k.used && (k.id == n.BackupID || r.scrub != nil) }
-		if slices.ContainsFunc(r.published.kept.keepers, blocks) {
-			note, next = n, pin
-		}
-	}
-	return note, next
-}
-
-// startDue starts the read of a backup, if one is due and a slot is free.
-func (l *backupLoader) startDue(ctx context.Context) {
-	now := time.Now()
-	for _, r := range l.replicas.all {
-		if r.published == nil || l.slots.full() {
-			continue
-		}
-		if n, pin := l.nextUnread(r, now); pin != nil && !now.Before(pin.readAt) {
-			l.slots.start(func() { l.read(ctx, r, n, pin) })
+// touch records that a pin has changed. The objects that are kept in doubt are checked again too,
+// because that pin may now justify them.
+func (p *backupPins) touch(changed *backupPin) {
+	for _, pin := range p.all {
+		if pin.kept > 0 && (pin == changed || pin.doubt() != justified) {
+			pin.changed, p.changed = true, true
 		}
 	}
 }
 
-// read is the job that learns which of a group's objects a backup needs. The pin belongs to one
-// claim on the root, so the result has no effect if that claim has ended.
-func (l *backupLoader) read(ctx context.Context, r *replica, n BackupNote, pin *backupPin) {
-	var keys *deletion.ObjectSet
-	err := r.jobs.call(func() (err error) {
-		job := l.pacer.Begin(pacer.Deletion, 0, nil)
-		defer job.End()
-		keys, err = l.parts.neededOf(pacer.With(ctx, job), l.claim.Load(), l.store, l.tables, n, r.ID())
-		return err
-	})
-	reported := errors.Is(err, errIncomplete) && errors.Is(pin.err, errIncomplete)
-	pin.keys, pin.err, pin.readAt = keys, err, time.Now().Add(l.manifest.Interval)
-	if err != nil && ctx.Err() == nil && !reported {
-		l.log.Warn("cannot read a backup; it keeps all older objects for now", "backup", n.Name, "group", r.ID(), "err", err)
-	}
-}
-
-// hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted
-// bytes. A scrub uses it to find the backups whose digests still hold deleted bytes. The result is
-// false after an error.
-//
-// A digest can reveal stream data. Each stream entry stores the internal state of a running SHA-256
-// hash, which includes up to 63 of the stream's last bytes in clear text. The state argument, the
-// group's current state, shows whether those bytes have been deleted or trimmed since the backup.
-//
-// Each of the part's tables is read separately. Reading them together would return only each
-// stream's newest entry, and miss the digests in older entries, which the backup still stores.
-func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
-	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
-		return false
-	}
-	part := l.parts.part(group)
-	if part == nil {
-		return true // the group is younger than the backup
-	}
-	for _, table := range part.Root.Tables {
-		for row, err := range manifest.Rows(objstore.ReadOnce(ctx), l.store, group, []manifest.Table{table}) {
-			if err != nil {
-				return false
-			}
-			if len(row.Entry) == 0 {
-				continue // a tombstone
-			}
-			if e, err := stream.DecodeEntry(row.Entry); err != nil || !state.DigestIsNeeded(e) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-var errIncomplete = errors.New("the store does not have all parts of the backup")
-
-// backupParts caches the parts of the most recently read backup. Each group that this node leads
-// needs the same parts, and the groups are handled one after another. Only the job in
-// backupLoader.slots uses the cache.
-type backupParts struct {
-	id    manifest.BackupID
-	parts []*manifest.BackupPart
-	until time.Time
-}
-
-// partsCacheTime is how long backupParts uses its cached copy of a backup before it reads the
-// backup again.
-const partsCacheTime = time.Minute
-
-// neededOf returns the objects that a group must keep for a backup. There are two kinds:
-//   - all objects that the group's own part of the backup needs, including objects inherited from
-//     its parent;
-//   - objects of this group that its descendants' parts need. Descendants are the groups that were
-//     split from it, directly or not.
-//
-// Normally a descendant keeps such an object from being deleted, by holding a shared object
-// reference. But when the cluster is restored from the object store, that reference is dropped if
-// no live stream uses the object. A backup may still need the object then. So the group that owns
-// the object must keep it.
-//
-// The group's own part is read without the cache of tables, so that a pin and the gate's veto do
-// not rest on the same result.
-func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, tables *deletion.TableCache, n BackupNote, group uint32) (*deletion.ObjectSet, error) {
-	if err := c.load(ctx, of, n, group); err != nil {
-		return nil, err
-	}
-	own := c.part(group)
-	if own == nil && !c.predates(n, group) {
-		return nil, errIncomplete
-	} else if own == nil {
-		return deletion.NewObjectSet(nil), nil
-	}
-	var ids []coldobject.ID
-	for _, key := range own.Root.Keys() { // no other object has the number of a private one
-		id, _ := coldobject.ParseAnyKey(key)
-		ids = append(ids, id)
-	}
-	for _, part := range c.parts {
-		var needed []uint64
-		var err error
-		if part == own {
-			needed, err = deletion.StreamObjects(ctx, objects, &part.Root)
-		} else if mayShare(&of.store, &part.Root, &own.Root) {
-			needed, err = deletion.Manifest{Objects: objects, Identity: of.store}.SharedWith(ctx, tables, &part.Root, group)
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, object := range needed {
-			ids = append(ids, coldobject.Of(part.Root.Group, object))
-		}
-	}
-	return deletion.NewObjectSet(ids), nil
-}
-
-// load reads the parts of a backup into the cache. It fails unless the parts together cover all
-// slots (the hash partitions of stream names). A missing part must be an error, because the objects
-// that it needs would look unneeded and could be deleted. Parts can be missing during a migration
-// to another object store, which copies them one by one.
-func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
-	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
+// takeChanged removes from p.kept the objects that must be checked again, and returns them.
+func (p *backupPins) takeChanged() map[string]keptObject {
+	if !p.changed {
 		return nil
 	}
-	parts, err := manifest.ReadBackupParts(ctx, of.roots, n.BackupID)
-	if err != nil {
-		return err
-	}
-	covered := make([]bool, slot.Count(uint32(of.store.Groups)))
-	for _, part := range parts {
-		if part.Root.State == nil && part.Missing > 0 {
-			// A restore has saved the part in place of a root that it could not read.
-			return errIncomplete
-		}
-		of.store.ShareOf(part.Root.Group, part.Root.Share).EachSlot(func(s uint32) { covered[s] = true })
-	}
-	if slices.Contains(covered, false) {
-		return errIncomplete
-	}
-	*c = backupParts{n.BackupID, parts, time.Now().Add(partsCacheTime)}
-	return nil
-}
-
-// predates reports whether the backup is known to be older than a group that has no part in it.
-// Otherwise the part may be missing, although the others cover all slots: those of a split's parent
-// and child can overlap, and a parent may have no slots.
-//
-// A younger group has a higher number than all parts. Its note is a copy of an ancestor's, or has
-// the bound 1 from a restore.
-func (c *backupParts) predates(n BackupNote, group uint32) bool {
-	inherited := slices.ContainsFunc(c.parts, func(p *manifest.BackupPart) bool { return p.To == n.To })
-	return (inherited || n.To == 1) && c.parts[len(c.parts)-1].Root.Group < group
-}
-
-func (c *backupParts) part(group uint32) *manifest.BackupPart {
-	for _, part := range c.parts {
-		if part.Root.Group == group {
-			return part
+	taken := make(map[string]keptObject)
+	for key, object := range p.kept {
+		if object.pin.changed {
+			taken[key] = object
+			p.forget(key)
 		}
 	}
-	return nil
+	for _, pin := range p.all {
+		pin.changed = false
+	}
+	p.changed = false
+	return taken
 }
 
-// mayShare reports whether the group of one root (descendant) might reference cold objects of the
-// group of another (ancestor).
-//
-// A group can reference only its own objects and those of the groups that it was split from,
-// directly or not. mayShare estimates this ancestry from the groups' ids and slots. It errs towards
-// true.
-func mayShare(store *manifest.StoreIdentity, descendant, ancestor *manifest.Root) bool {
-	if descendant.Group <= ancestor.Group || int(descendant.Group) < store.Groups {
-		return false
+// keeperOf returns the pin with the least doubt that may need an object, or nil.
+func (p *backupPins) keeperOf(key string, requested int) (keeper *backupPin) {
+	id, _ := coldobject.ParseAnyKey(key)
+	for _, pin := range p.all {
+		if (keeper == nil || pin.doubt() < keeper.doubt()) && pin.mayNeed(id, requested) {
+			keeper = pin
+		}
 	}
-	ours, theirs := store.ShareOf(ancestor.Group, ancestor.Share), store.ShareOf(descendant.Group, descendant.Share)
-	return !theirs.Empty() && (ours.Empty() || ours.Root == theirs.Root)
+	return keeper
+}
+
+// keep sets an object aside if a backup may need it, and reports whether it did.
+func (p *backupPins) keep(key string, requested int) bool {
+	pin := p.keeperOf(key, requested)
+	if pin != nil {
+		p.kept[key] = keptObject{pin, requested}
+		pin.kept++
+	}
+	return pin != nil
+}
+
+func (p *backupPins) keeps(key string) bool { return p.kept[key].pin != nil }
+
+func (p *backupPins) forget(key string) {
+	if pin := p.kept[key].pin; pin != nil {
+		pin.kept--
+		delete(p.kept, key)
+	}
+}
+
+// namesFor returns the names of the existing backups that may need one of the given objects.
+func (p *backupPins) namesFor(keys []string) (names []string) {
+	for _, pin := range p.all {
+		needed := func(key string) bool {
+			id, _ := coldobject.ParseAnyKey(key)
+			object, kept := p.kept[key]
+			if !kept {
+				object.requested = p.requested
+			}
+			return pin.mayNeed(id, object.requested)
+		}
+		if !pin.deleted() && slices.ContainsFunc(keys, needed) {
+			names = append(names, pin.note.Name)
+		}
+	}
+	return names
 }

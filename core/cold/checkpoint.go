@@ -42,7 +42,7 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 		trace:    o.Trace,
 		count:    count,
 		now:      o.Now,
-		roots:    &rootClaimer{claim: c, puts: &uploads.puts, outdated: o.Manifest.Outdated},
+		roots:    &rootClaimer{claim: c, puts: &uploads.puts, grace: o.Manifest.Grace, outdated: o.Manifest.Outdated},
 	}
 }
 

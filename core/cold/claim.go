@@ -27,6 +27,7 @@ type claim struct {
 type rootClaimer struct {
 	claim    *atomic.Pointer[claim]
 	puts     *storeBackoff
+	grace    time.Duration
 	outdated func(error) // see Manifest.Outdated
 }
 
@@ -51,7 +52,7 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 	c := rc.claim.Load()
 	p := &published{
 		writer: manifest.NewWriter(c.roots, c.store, r.ID()).WithLineage(r.Lineage), term: term,
-		unneeded: make(map[string]time.Time), backups: make(map[manifest.BackupID]*backupPin),
+		unneeded: make(map[string]unneededObject),
 	}
 	var err error
 	p.root, err = p.writer.Claim(ctx, term)
@@ -62,11 +63,12 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 	}
 	// The index is 0 if the group has no checkpoint since the store was created or restored.
 	p.base.Index = p.root.Applied
+	p.pins = newBackupPins(r.Backups(), rc.grace, time.Now())
 	// Keep this term's grace periods. If they restarted, a store that fails one write per period
 	// would never get an object deleted. The root is the last one that this leader wrote or tried
 	// to write, so it needs none of these objects.
 	if last := r.lastClaim; last != nil && last.term == term && p.root.Applied >= last.root.Applied {
-		p.unneeded, p.kept = last.unneeded, last.kept
+		p.unneeded, p.pins = last.unneeded, last.pins
 	}
 	r.published, r.lastClaim, r.sweep.scans = p, nil, 0
 	r.sweep.requestScan()

@@ -215,8 +215,8 @@ func (in *gateChecker) check(ctx context.Context, r *replica) {
 	if !r.inClaimedTerm() {
 		return
 	}
-	s, p, pins, state := &r.gateCheck, r.published, r.pinned(), r.Freeze()
-	request := deletion.Request{Group: r.ID(), Term: p.term, Objects: state.Objects(), Shared: onlyShared(state), Backups: boundsOf(pins.notes)}
+	s, p, notes, state := &r.gateCheck, r.published, r.Backups(), r.Freeze()
+	request := deletion.Request{Group: r.ID(), Term: p.term, Objects: state.Objects(), Shared: onlyShared(state), Backups: boundsOf(notes)}
 	state.Release()
 	request.Damaged = corruptKeys(r.Damage())
 	s.listed = request.Damaged
@@ -226,7 +226,7 @@ func (in *gateChecker) check(ctx context.Context, r *replica) {
 		maps.Copy(request.Complete, other.gate.Findings().Complete)
 	}
 	began, damaged := time.Now(), in.options.Reader.Damaged()
-	due := p.deletable(began, pins, math.MaxInt)
+	due := r.dueObjects(math.MaxInt)
 	if len(due) > 0 || s.deleting {
 		// One reading of the tables also serves the objects that will be due soon.
 		request.Candidates = slices.Collect(maps.Keys(p.unneeded))
@@ -317,7 +317,7 @@ func (in *gateChecker) postpone(s *gateCheckState, p *published, vetoes map[stri
 		if _, waiting := p.unneeded[key]; !vetoed || !waiting {
 			continue
 		}
-		p.unneeded[key] = at
+		p.reschedule(key, at)
 		s.vetoed++
 		if v.Known {
 			in.options.Violations.Report(invariants.ObjectNeeded, "group", v.Group, "object", key, "backup", v.Backup)

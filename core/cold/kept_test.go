@@ -14,22 +14,26 @@ import (
 // not be there.
 func TestKeptGarbageIsSetAsideUntilItsBackupGoes(t *testing.T) {
 	const days, perDay = 30, 100
-	p, pins := &published{unneeded: map[string]time.Time{}}, backupPins{read: map[manifest.BackupID]*backupPin{}}
+	p := &published{unneeded: map[string]unneededObject{}, pins: newBackupPins(nil, 0, time.Now())}
+	var notes []BackupNote
 	for day := range uint64(days) {
 		n := BackupNote{BackupID: manifest.BackupID{Name: fmt.Sprint("day-", day)}, To: (day + 1) * perDay}
 		var ids []coldobject.ID
 		for i := range uint64(perDay) {
 			id := coldobject.ID{Object: n.To - i}
-			p.unneeded[id.Key()], ids = time.Time{}, append(ids, id)
+			p.unneeded[id.Key()], ids = unneededObject{}, append(ids, id)
 		}
-		pins.notes, pins.read[n.BackupID] = append(pins.notes, n), &backupPin{keys: deletion.NewObjectSet(ids)}
+		notes = append(notes, n)
+		p.pins.all = append(p.pins.all, &backupPin{note: n, keys: deletion.NewObjectSet(ids)})
 	}
 	for _, want := range []int{0, perDay} {
-		keys := p.deletable(time.Now(), pins, maxGarbage)
+		p.pins.update(notes, nil, time.Now())
+		p.pins.expire(time.Now(), false)
+		keys := p.deletable(time.Now(), maxGarbage)
 		p.release(coldobject.ID{Object: days * perDay}.Key(), time.Now()) // as each checkpoint does
 		if len(keys) != want || len(p.unneeded) != want {
-			t.Errorf("with %d backups, %d of %d objects are deletable, want %d", len(pins.notes), len(keys), len(p.unneeded), want)
+			t.Errorf("with %d backups, %d of %d objects are deletable, want %d", len(notes), len(keys), len(p.unneeded), want)
 		}
-		pins.notes = pins.notes[1:]
+		notes = notes[1:]
 	}
 }

@@ -142,8 +142,8 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	r.protection.kept[key] = true
 	if s.manifest == nil {
 		r.sweep.moved[object] = time.Now().Add(protectionRetry)
-	} else if p := r.published; p != nil && !p.unneeded[key].IsZero() {
-		p.unneeded[key] = time.Now().Add(s.gateChecker.retry())
+	} else if p := r.published; p != nil {
+		p.reschedule(key, time.Now().Add(s.gateChecker.retry()))
 	}
 	return true
 }

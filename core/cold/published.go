@@ -87,10 +87,24 @@ type published struct {
 	// unproposed holds the keys of the running checkpoint's table and metadata objects, which are
 	// never proposed to Raft.
 	unproposed []string
-	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
-	kept       keptObjects          // objects that were due for deletion, but that a backup keeps
+	unneeded   map[string]unneededObject // unreferenced objects by key, except those in pins.kept
+	pins       *backupPins
+}
 
-	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
+// unneededObject is an object that neither the state nor the root needs.
+type unneededObject struct {
+	deleteAt time.Time
+	// requested is the value of backupPins.requested when the root had dropped the object. Later
+	// backups copy later roots, and so cannot need it.
+	requested int
+}
+
+// reschedule sets the time at which an object in p.unneeded may be deleted.
+func (p *published) reschedule(key string, deleteAt time.Time) {
+	if object, waiting := p.unneeded[key]; waiting {
+		object.deleteAt = deleteAt
+		p.unneeded[key] = object
+	}
 }
 
 // retry makes the next checkpoint due after a backoff, unless it is due sooner. Call it when a
@@ -142,7 +156,7 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, garbage []uint6
 	if invariants.Enabled {
 		for _, key := range named {
 			_, released := p.unneeded[key]
-			invariants.Check(!released && p.kept.by[key] == nil, "a new root names no object that is scheduled for deletion")
+			invariants.Check(!released && !p.pins.keeps(key), "a new root names no object that is scheduled for deletion")
 		}
 	}
 }
@@ -175,8 +189,8 @@ func (p *published) orphan(key string, deleteAt time.Time) {
 }
 
 func (p *published) release(key string, deleteAt time.Time) {
-	if _, ok := p.unneeded[key]; !ok && p.kept.by[key] == nil {
-		p.unneeded[key] = deleteAt
+	if _, ok := p.unneeded[key]; !ok && !p.pins.keeps(key) {
+		p.unneeded[key] = unneededObject{deleteAt: deleteAt, requested: p.pins.requested}
 	}
 }
 
@@ -190,22 +204,28 @@ func tablesOf(r *manifest.Root) (objects []uint64) {
 	return objects
 }
 
+// dueObjects is published.deletable for the group's current backups. The root must be claimed.
+func (r *replica) dueObjects(limit int) []string {
+	r.pinned()
+	return r.published.deletable(time.Now(), limit)
+}
+
 // deletable returns up to limit keys of objects whose grace period has ended and that no backup
-// needs. It moves those that a backup needs to p.kept, so that later calls skip them.
-func (p *published) deletable(now time.Time, pinned backupPins, limit int) (keys []string) {
-	for _, key := range p.kept.update(pinned) {
-		p.unneeded[key] = now
+// needs. It moves those that a backup needs to p.pins, so that later calls skip them.
+func (p *published) deletable(now time.Time, limit int) (keys []string) {
+	for key, object := range p.pins.takeChanged() {
+		p.unneeded[key] = unneededObject{deleteAt: now, requested: object.requested}
 	}
 	before := len(p.unneeded)
-	for key, deleteAt := range p.unneeded {
+	for key, object := range p.unneeded {
 		if len(keys) == limit {
 			break
 		}
-		if now.Before(deleteAt) {
+		if now.Before(object.deleteAt) {
 			continue
 		}
-		if keeper := p.kept.keeperOf(key); keeper != nil {
-			p.kept.by[key], keeper.used = keeper, true
+		kept := p.pins.keep(key, object.requested)
+		if kept {
 			delete(p.unneeded, key)
 		} else {
 			keys = append(keys, key)

@@ -50,6 +50,7 @@ type scrub struct {
 	gateChecks int // gateCheckState.begun at the scrub's last checkpoint
 	// accepting means that the scrub is about to accept the losses that a gate check finds.
 	accepting                   bool
+	graceEnded                  bool // deleted backups keep no objects any more
 	digestsScrubbed, tablesRead bool // the jobs of scrubDigests and findBackupsByTables are done
 }
 
@@ -242,17 +243,14 @@ func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bo
 		r.log.Warn("an operator accepts the loss of objects; the group deletes again", "group", r.ID(), "objects", r.gate.Hold())
 		r.gate.AcceptLoss()
 	}
-	s.accepting = false
-	s.unneeded = slices.Collect(maps.Keys(r.published.kept.by))
-	for key, at := range r.published.unneeded {
+	s.accepting, s.graceEnded = false, true
+	p, pins := r.published, r.pinned()
+	s.unneeded = slices.Collect(maps.Keys(pins.kept))
+	for key, object := range p.unneeded {
 		s.unneeded = append(s.unneeded, key)
-		if at.After(soon) {
-			r.published.unneeded[key] = soon
-		}
+		p.reschedule(key, earlier(object.deleteAt, soon))
 	}
-	// This call is for its side effect: it adds each backup to r.published.backups.
-	sc.backups.nextUnread(r, time.Now())
-	for _, pin := range r.published.backups {
+	for _, pin := range pins.all {
 		pin.readAt, pin.err = soon, nil
 	}
 	return sc.awaitDeletions, true
@@ -282,8 +280,8 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 		return nil, true
 	}
 	p := r.published
-	p.deletable(time.Now(), r.pinned(), maxGarbage) // brings p.kept up to date
-	if _, pin := sc.backups.nextUnread(r, time.Now()); pin != nil && pin.err == nil {
+	r.dueObjects(maxGarbage) // brings p.pins up to date
+	if pin := r.nextUnread(); pin != nil && pin.err == nil {
 		if soon := time.Now().Add(scrubPause); pin.readAt.After(soon) {
 			pin.readAt = soon
 		}
@@ -291,14 +289,14 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	}
 	s.unneeded = slices.DeleteFunc(s.unneeded, func(key string) bool {
 		_, left := p.unneeded[key]
-		return !left && p.kept.by[key] == nil && !garbage[key]
+		return !left && !p.pins.keeps(key) && !garbage[key]
 	})
 	why, backups := "", make(map[string]bool)
 	for _, key := range s.unneeded {
 		switch veto, vetoed := r.gate.Findings().Vetoes[key]; {
-		case p.kept.by[key] != nil:
+		case p.pins.keeps(key):
 			continue
-		case veto.Backup != "" && p.kept.keeperOf(key) == nil:
+		case veto.Backup != "" && p.pins.keeperOf(key, p.unneeded[key].requested) == nil:
 			backups[veto.Backup] = true
 			continue
 		case veto.Missing != "":
@@ -309,7 +307,9 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 		}
 		why = cmp.Or(why, deleting)
 		// A failed Sweep begins another grace period.
-		p.unneeded[key] = earlier(p.unneeded[key], time.Now().Add(scrubPause))
+		soon := time.Now().Add(scrubPause)
+		p.release(key, soon)
+		p.reschedule(key, earlier(p.unneeded[key].deleteAt, soon))
 	}
 	// The next steps know backups by their notes. Deletions do not wait for a note, because a full
 	// disk refuses it.

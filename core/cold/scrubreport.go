@@ -85,10 +85,10 @@ func (r *ScrubReport) describeHold(missing []string) {
 }
 
 // addBackups adds to the report each backup that may need one of the objects with the given keys.
-func (r *ScrubReport) addBackups(pins backupPins, keys []string) {
-	for _, n := range pins.notes {
-		if !slices.Contains(r.Backups, n.Name) && slices.ContainsFunc(keys, func(key string) bool { return pins.keptBy(n, key) }) {
-			r.Backups = append(slices.Clip(r.Backups), n.Name)
+func (r *ScrubReport) addBackups(pins *backupPins, keys []string) {
+	for _, name := range pins.namesFor(keys) {
+		if !slices.Contains(r.Backups, name) {
+			r.Backups = append(slices.Clip(r.Backups), name)
 		}
 	}
 }

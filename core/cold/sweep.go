@@ -178,9 +178,10 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 		if i := &r.gateCheck; i.running || i.wanted || r.gate.Hold() > 0 {
 			continue // the gateChecker wakes the flusher
 		}
-		for _, at := range r.published.unneeded {
-			next = earlier(next, at)
+		for _, object := range r.published.unneeded {
+			next = earlier(next, object.deleteAt)
 		}
+		next = earlier(next, r.published.pins.nextCheck(now))
 	}
 	return next
 }
@@ -283,7 +284,7 @@ func (s *sweeper) forget(ctx context.Context, r *replica, keys []string) {
 	if p := r.published; p != nil {
 		for _, key := range keys {
 			delete(p.unneeded, key)
-			delete(p.kept.by, key)
+			p.pins.forget(key)
 		}
 	}
 }
@@ -313,7 +314,7 @@ func shuffled(keys []string) []string {
 // manifest, the object must also be needed by neither the root nor a backup.
 func (s *sweeper) deletable(r *replica) (keys []string) {
 	if s.manifest != nil {
-		return slices.DeleteFunc(r.published.deletable(time.Now(), r.pinned(), maxGarbage), func(key string) bool {
+		return slices.DeleteFunc(r.dueObjects(maxGarbage), func(key string) bool {
 			id, ok := coldobject.ParseKey(key)
 			return ok && r.Refers(id.In(r.ID()))
 		})
