@@ -178,7 +178,7 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 	}
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
-		if IsLost(err) || errors.Is(err, manifest.ErrDamaged) { // an earlier table is unreadable
+		if manifest.IsLost(err) { // an earlier table is unreadable
 			cp.options.Reader.report(err)
 			r.dropTables()
 		}

@@ -12,6 +12,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -359,7 +360,7 @@ func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) 
 	bad := (*unreadable)(nil)
 	switch {
 	case err == nil, ctx.Err() != nil:
-	case errors.As(err, &bad) && IsLost(err):
+	case errors.As(err, &bad) && manifest.IsLost(err):
 		c.log.Error("a cold object is damaged or missing, and is not compacted", "group", r.ID(), "err", err)
 		c.reader.report(err)
 		r.compaction.erasureScan.marks.Unreadable[bad.object] = true

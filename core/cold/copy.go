@@ -3,7 +3,6 @@ package cold
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
+	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
@@ -72,11 +72,6 @@ type unreadable struct {
 
 func (e *unreadable) Error() string { return e.err.Error() }
 func (e *unreadable) Unwrap() error { return e.err }
-
-// IsLost reports whether err means that data is damaged or missing, so that a retry would fail too.
-func IsLost(err error) bool {
-	return coldobject.IsCorrupt(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
-}
 
 // parallelObjects is how many objects a compaction reads at a time. It mostly waits for small
 // responses, one for each run of pieces.
@@ -175,7 +170,8 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 		// e may start before p, if the stream was trimmed after the object was written. A repair
 		// may have replaced either end.
 		if !ok || e.From > p.from || e.To < p.to || e.Offset+p.from-e.From != p.offset {
-			return fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
+			return fmt.Errorf("%w: [%d, %d) of %s in %s",
+				coldobject.ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
 		}
 		r.Copied[p.nth] = e.After(p.from).Before(p.to)
 	}
@@ -204,7 +200,7 @@ func piecesInRequest(pieces []piece) int {
 // reports damage only if a single piece cannot be read.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
-	if len(pieces) == 1 || !IsLost(err) {
+	if len(pieces) == 1 || !manifest.IsLost(err) {
 		return err
 	}
 	half := len(pieces) / 2

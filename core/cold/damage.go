@@ -69,8 +69,8 @@ func corruptKeys(notes []DamageNote) (keys []string) {
 }
 
 // Check repeats the read that found the damage, bypassing caches. It returns the damage as it is
-// now, and the error of that read: nil if it works again, and one that IsLost accepts if it proves
-// the damage.
+// now, and the error of that read: nil if it works again, and one that manifest.IsLost accepts if
+// it proves the damage.
 func (d Damage) Check(ctx context.Context, store objstore.Store) (Damage, error) {
 	switch {
 	case d.Missing():

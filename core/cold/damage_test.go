@@ -13,6 +13,7 @@ import (
 	"ursula/core/cold/audit"
 	"ursula/core/cold/backup"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -30,7 +31,7 @@ func (w *world) rot(t *testing.T, key string) cold.Damage {
 		t.Fatal(err)
 	}
 	d, err := cold.Damage{Key: key, Anywhere: true}.Check(t.Context(), w.store)
-	if !cold.IsLost(err) || d.Anywhere || d.Missing() {
+	if !manifest.IsLost(err) || d.Anywhere || d.Missing() {
 		t.Fatalf("the check of a rotten object finds %+v, %v", d, err)
 	}
 	return d

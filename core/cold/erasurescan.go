@@ -9,6 +9,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -141,7 +142,7 @@ func (c *compactor) scanBatch(ctx context.Context, r *replica, l frozenGroup) {
 		for _, object := range objects {
 			job.Yield()
 			index, err := from.index(ctx, object, l.state.ObjectSize(object))
-			if err != nil && !IsLost(err) {
+			if err != nil && !manifest.IsLost(err) {
 				return &unreadable{object, err}
 			}
 			if err != nil {

@@ -131,7 +131,7 @@ func (v *indexedView) lookUp(object uint64, left map[uint64]int, found map[strea
 		}
 	}
 	if left[object] == v.LiveIn(object).Ranges { // otherwise the others are copied out first
-		return fmt.Errorf("%w: the index of object %x lacks %d ranges", ErrNoRange, object, left[object])
+		return fmt.Errorf("%w: the index of object %x lacks %d ranges", coldobject.ErrNoRange, object, left[object])
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func TestCompactionFindsAnObjectsStreamsWithoutAScan(t *testing.T) {
 		"one object":          {map[uint64]bool{1: true}, read, []stream.Name{"v1/a", "v1/c"}, nil},
 		"three objects":       {map[uint64]bool{1: true, 2: true, 3: true}, read, []stream.Name{"v1/a", "v1/b", "v1/c", "v1/replaced"}, nil},
 		"no index":            {map[uint64]bool{1: true}, func(uint64) (*coldobject.Index, error) { return nil, errOutage }, nil, errOutage},
-		"a differing index":   {map[uint64]bool{1: true}, instead(2), nil, ErrNoRange},
+		"a differing index":   {map[uint64]bool{1: true}, instead(2), nil, coldobject.ErrNoRange},
 		"an incomplete index": {map[uint64]bool{1: true}, instead(3), []stream.Name{"v1/c"}, nil},
 	} {
 		var got []stream.Name

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
 
@@ -33,7 +34,7 @@ func (p *plainSizes) lookup(ctx context.Context, from source, stored func(object
 			}
 			var err error
 			if size, err = coldobject.PlainSize(ctx, from.of(object), from.id(object), stored(object)); err != nil {
-				failing = !IsLost(err)
+				failing = !manifest.IsLost(err)
 				return stored(object)
 			}
 		}

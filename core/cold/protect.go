@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -115,7 +116,7 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 			keep = keep || slices.ContainsFunc(stakes, func(at stake) bool {
 				return mayRepair(index, at.state, at.damaged, at.older) || at.state.Err() != nil
 			})
-		case !IsLost(err):
+		case !manifest.IsLost(err):
 			keep = true
 		case coldobject.IsCorrupt(err):
 			keep = keep || remote || slices.ContainsFunc(stakes, func(at stake) bool { return at.older })

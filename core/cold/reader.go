@@ -22,9 +22,6 @@ import (
 // DefaultIndexMemory is the default size, in bytes, of a Reader's cache of object indexes.
 const DefaultIndexMemory = 16 << 20
 
-// ErrNoRange means that a cold object does not hold the requested range.
-var ErrNoRange = errors.New("range is not in the object")
-
 // Reader reads objects from an object store. All methods may be called concurrently.
 type Reader struct {
 	store   objstore.Store
@@ -97,8 +94,8 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 // stream's bytes between from and to must be in one cold object, whose index RecordEnds reads. The
 // argument named "at" gives that object, and the offset in it at which those bytes begin.
 //
-// RecordEnds returns ErrNoRange if the object does not hold all of those bytes. Other errors are as
-// for ReadSpan.
+// RecordEnds returns coldobject.ErrNoRange if the object does not hold all of those bytes. Other
+// errors are as for ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := coldobject.At(at)
 	index, err := p.reader.index(ctx, id)
@@ -107,7 +104,7 @@ func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, 
 	}
 	e, ok := index.Find(name, at.Offset)
 	if !ok || from != e.From+at.Offset-e.Offset || to > e.To {
-		return nil, fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, from, to, name, id.Key())
+		return nil, fmt.Errorf("%w: [%d, %d) of %s in %s", coldobject.ErrNoRange, from, to, name, id.Key())
 	}
 	return e.Ends(from, to), nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
@@ -126,7 +125,7 @@ func TestReadErrors(t *testing.T) {
 		from, to uint64
 	}{{"v1/t", 0, 0, 1}, {"v1/s", 1 << 30, 0, 1}, {"v1/s", 0, 1, 2}, {"v1/s", 0, 0, span.to + 1}} {
 		at := stream.Cold{Group: 1, Object: span.object, Offset: span.offset + row.at}
-		if _, err := pin.RecordEnds(t.Context(), at, row.name, row.from, row.to); !errors.Is(err, cold.ErrNoRange) {
+		if _, err := pin.RecordEnds(t.Context(), at, row.name, row.from, row.to); !errors.Is(err, coldobject.ErrNoRange) {
 			t.Errorf("RecordEnds(%+v): %v", row, err)
 		}
 	}

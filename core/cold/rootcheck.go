@@ -50,7 +50,7 @@ func (v *RootChecker) exclude(ctx context.Context, notes []DamageNote) error {
 		if n.Missing() {
 			continue // the listing shows it
 		}
-		if _, err := n.Check(ctx, v.objects); IsLost(err) {
+		if _, err := n.Check(ctx, v.objects); manifest.IsLost(err) {
 			v.damaged = append(v.damaged, n.Key)
 		} else if err != nil {
 			return err
@@ -73,7 +73,7 @@ func (v *RootChecker) Missing(ctx context.Context, root *manifest.Root) ([]strin
 		return missing, err
 	}
 	needed, err := NeededBy(ctx, v.objects, root)
-	if IsLost(err) {
+	if manifest.IsLost(err) {
 		v.corrupt = err
 		return own, nil
 	}

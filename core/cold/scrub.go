@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -375,7 +376,7 @@ func (sc *scrubber) withDeletedBytes(ctx context.Context, from source, keys []st
 		sc.checkpoints.options.Reader.report(err)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
-		case err != nil && !IsLost(err):
+		case err != nil && !manifest.IsLost(err):
 			return nil, err
 		case err != nil || isStale(nil, index, needs, id.In(from.group), true):
 			found = append(found, key)

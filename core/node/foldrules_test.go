@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/cold"
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
@@ -167,7 +167,7 @@ func TestALostFoldOfATrimmedStreamStopsNothingElse(t *testing.T) {
 				t.Errorf("%s is not trimmed", name)
 			}
 		}
-		if _, _, err := readPage(t, n.Node, table, store.ReadRequest{Earliest: true, Max: 1 << 20}); !cold.IsLost(err) {
+		if _, _, err := readPage(t, n.Node, table, store.ReadRequest{Earliest: true, Max: 1 << 20}); !manifest.IsLost(err) {
 			t.Errorf("a new reader: %v", err)
 		}
 		if now := n.info(table); *now.Fold != *before.Fold || now.First != before.First || now.First == 0 {
@@ -195,7 +195,7 @@ func TestAFoldWithoutContentIsLost(t *testing.T) {
 			mustDelete(t, n.Node, table.Fold())
 			got, _, err := readPage(t, n.Node, table, store.ReadRequest{Earliest: true, Max: 1 << 20})
 			before := n.info(table)
-			if before.NeedsFold() && !cold.IsLost(err) || !before.NeedsFold() && got != history {
+			if before.NeedsFold() && !manifest.IsLost(err) || !before.NeedsFold() && got != history {
 				t.Errorf("from %d: %d bytes, %v", before.First, len(got), err)
 			}
 			mustAppend(t, n.Node, addition(table, jsonType, []byte(rows(0, 200, 10))))

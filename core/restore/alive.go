@@ -82,7 +82,7 @@ func runningRoots(ctx context.Context, b objstore.Conditional, groups int) ([]*m
 		if err == nil && !root.Stopped && root.Term != 0 {
 			roots[g] = root
 		}
-		if isDamage(err) {
+		if manifest.IsLost(err) {
 			return nil
 		}
 		return inPart(fmt.Sprint("group ", g), err)

@@ -71,7 +71,7 @@ func (s *source) readRemains(ctx context.Context, id manifest.BackupID) error {
 	parts, failures := make([]*manifest.BackupPart, s.found), make([]error, s.found)
 	err := eachGroup(s.found, func(g int) error {
 		parts[g], failures[g] = manifest.ReadBackup(ctx, s.backend, id, uint32(g))
-		if isDamage(failures[g]) {
+		if manifest.IsLost(failures[g]) {
 			return nil
 		}
 		return inPart(fmt.Sprint("group ", g), failures[g])
@@ -346,7 +346,7 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 				// For a damaged table, these are all of the root's own objects, intact ones too.
 				switch _, err := cold.NeededBy(ctx, b, &part.Root); {
 				case err == nil, errors.Is(err, objstore.ErrNotFound):
-				case cold.IsLost(err):
+				case manifest.IsLost(err):
 					all[i].Unreadable, missing = err, nil
 				default:
 					return nil, err

@@ -143,7 +143,7 @@ func (o *objects) intact(ctx context.Context, key string) (bool, error) {
 	places := o.places(key)
 	if _, known := o.checked[key]; !known && len(places) > 0 {
 		_, err := readObject(ctx, places[0], key)
-		if err != nil && !isDamage(err) {
+		if err != nil && !manifest.IsLost(err) {
 			return false, fmt.Errorf("read %s: %w", key, err)
 		}
 		o.checked[key] = err == nil
@@ -206,7 +206,7 @@ func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 		places := p.objects.places(t.key)
 		n, err := copyFirstIntact(ctx, t, to, places...)
 		var d damagedObject
-		if isDamage(err) {
+		if manifest.IsLost(err) {
 			d, err = copyDamaged(ctx, t, to, places, p.options.Partial)
 		}
 		mu.Lock()
@@ -240,7 +240,7 @@ func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 func copyFirstIntact(ctx context.Context, t *transfer, to objstore.Store, places ...objstore.Store) (n int64, err error) {
 	var content []byte
 	for _, from := range places {
-		if content, err = t.read(ctx, from); !isDamage(err) {
+		if content, err = t.read(ctx, from); !manifest.IsLost(err) {
 			break
 		}
 	}

@@ -209,7 +209,7 @@ func (s *source) toCopy(ctx context.Context, to objstore.Conditional) (keys []st
 	// others have to be read.
 	for i := 0; i < len(related) && len(unproven) > 0; i++ {
 		shared, err := neededBy(ctx, to, related[i])
-		if err != nil && !isDamage(err) {
+		if err != nil && !manifest.IsLost(err) {
 			return nil, err
 		}
 		maps.DeleteFunc(unproven, func(key string, _ bool) bool { return shared[key] })
@@ -217,7 +217,7 @@ func (s *source) toCopy(ctx context.Context, to objstore.Conditional) (keys []st
 	maps.Copy(unproven, resized)
 	err = eachObject(ctx, slices.Sorted(maps.Keys(unproven)), func(ctx context.Context, t *transfer) error {
 		there, err := t.read(ctx, to)
-		if isDamage(err) {
+		if manifest.IsLost(err) {
 			mu.Lock()
 			defer mu.Unlock()
 			keys = append(keys, t.key)
@@ -266,7 +266,7 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 	slices.SortFunc(ids, func(a, b manifest.BackupID) int { return cmp.Compare(b.Request, a.Request) })
 	for _, id := range ids[:min(len(ids), maxCompared)] {
 		parts, err := manifest.ReadBackupParts(ctx, to, id)
-		if isDamage(err) {
+		if manifest.IsLost(err) {
 			continue
 		} else if err != nil {
 			return nil, err
@@ -282,7 +282,7 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 		if !same {
 			// Lineages say nothing across a restore, but the source may still have that backup.
 			original, err := manifest.ReadBackupParts(ctx, s.backend, id)
-			if err != nil && !isDamage(err) {
+			if err != nil && !manifest.IsLost(err) {
 				return nil, err
 			}
 			same = reflect.DeepEqual(original, parts)
@@ -300,7 +300,7 @@ func lineagesOf(ctx context.Context, b objstore.Store, parts []*manifest.BackupP
 	lineages := make([]manifest.Lineage, len(parts))
 	err := eachGroup(len(parts), func(i int) error {
 		metadata, err := cold.ReadMetadata(ctx, b, &parts[i].Root)
-		if isDamage(err) {
+		if manifest.IsLost(err) {
 			return nil
 		} else if err != nil {
 			return err

@@ -95,7 +95,7 @@ func (s *correctedStore) correct(ctx context.Context, root *manifest.Root) (corr
 		content, err := readObject(ctx, s, key)
 		if err == nil {
 			continue
-		} else if !isDamage(err) {
+		} else if !manifest.IsLost(err) {
 			return nil, err
 		}
 		id, _ := coldobject.ParseAnyKey(key)

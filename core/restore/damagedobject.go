@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -29,7 +30,7 @@ func copyDamaged(ctx context.Context, t *transfer, to objstore.Store, places []o
 	for _, from := range places {
 		content, err := t.read(ctx, from)
 		switch {
-		case err != nil && !isDamage(err):
+		case err != nil && !manifest.IsLost(err):
 			return d, err
 		case len(content) == len(best):
 			coldobject.Combine(id, best, content)

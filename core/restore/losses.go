@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"ursula/core/cold"
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
@@ -21,12 +20,6 @@ const maxListed = 100_000
 
 // lossesInError bounds the losses that an error names. The report has all.
 const lossesInError = 3
-
-// isDamage reports whether an error means missing or corrupt data, as opposed to a possibly
-// temporary failure.
-func isDamage(err error) bool {
-	return coldobject.IsCorrupt(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged)
-}
 
 // CheckLosses returns ErrIncomplete if the options do not accept the plan's losses. Unlike Check,
 // it does not wait.
@@ -139,7 +132,7 @@ func (p *Plan) readInherited(ctx context.Context, s *search.Stream, from, to uin
 		} else if span.Cold != nil {
 			parts, err = p.objects.read(ctx, *span.Cold, span.To-span.From)
 		}
-		if isDamage(err) || errors.Is(err, objstore.ErrArchived) {
+		if manifest.IsLost(err) || errors.Is(err, objstore.ErrArchived) {
 			return nil, objstore.ErrNotFound
 		} else if err != nil {
 			return nil, err
@@ -153,7 +146,7 @@ func (p *Plan) readInherited(ctx context.Context, s *search.Stream, from, to uin
 // or damaged, and says what these had.
 func readableParts(ctx context.Context, b objstore.Store, root *manifest.Root) (_ *manifest.Root, losses []error, _ error) {
 	rest := *root
-	if _, err := cold.ReadMetadata(ctx, b, root); isDamage(err) {
+	if _, err := cold.ReadMetadata(ctx, b, root); manifest.IsLost(err) {
 		rest.Metadata = 0
 		losses = append(losses, fmt.Errorf("group %d: its subscriptions and bucket settings: %w", root.Group, err))
 	} else if err != nil {
@@ -166,9 +159,9 @@ func readableParts(ctx context.Context, b objstore.Store, root *manifest.Root) (
 			switch err := manifest.Each(ctx, b, one, func(string, []byte) error { return nil }); {
 			case err == nil:
 				rest.Tables[i].Blocks = append(rest.Tables[i].Blocks, block)
-			case isDamage(err) && hasOnlyRefRows(table.Blocks[j:]):
+			case manifest.IsLost(err) && hasOnlyRefRows(table.Blocks[j:]):
 				losses = append(losses, errRefRowsLost)
-			case isDamage(err):
+			case manifest.IsLost(err):
 				losses = append(losses, fmt.Errorf("group %d: %s may be missing, outdated, or back after a deletion: %w",
 					root.Group, namesIn(table.Blocks[j:]), err))
 			default:

@@ -117,7 +117,7 @@ func (o *objects) dropOtherSizes(ctx context.Context, id coldobject.ID, size int
 		_, err := coldobject.ReadIndex(ctx, objstore.Source{Store: unwatched(store), Key: key}, id, stored)
 		if err == nil {
 			namesakes[key] = true
-		} else if !isDamage(err) {
+		} else if !manifest.IsLost(err) {
 			return fmt.Errorf("read %s: %w", key, err)
 		}
 		return nil
@@ -247,7 +247,7 @@ func (o *objects) read(ctx context.Context, at stream.Cold, n uint64) (parts [][
 	id, buffer := coldobject.At(at), make([]byte, coldobject.Space(at.Offset, n))
 	err = objstore.ErrNotFound
 	for _, place := range o.places(id.Key()) {
-		if parts, err = coldobject.Read(ctx, objstore.Source{Store: unwatched(place), Key: id.Key()}, id, at.Offset, n, buffer); !isDamage(err) {
+		if parts, err = coldobject.Read(ctx, objstore.Source{Store: unwatched(place), Key: id.Key()}, id, at.Offset, n, buffer); !manifest.IsLost(err) {
 			break
 		}
 	}

@@ -106,7 +106,7 @@ func (d *decay) unreadable() (failed []failedRead) {
 		if err == nil {
 			got, err = storetest.ReadPage(d.t.Context(), page)
 		}
-		if !bytes.HasPrefix([]byte(want), got) || err == nil && len(got) != len(want) || err != nil && !cold.IsLost(err) {
+		if !bytes.HasPrefix([]byte(want), got) || err == nil && len(got) != len(want) || err != nil && !manifest.IsLost(err) {
 			d.t.Errorf("%q at %d has the %d bytes %.20q, want the %d bytes %.20q: %v", name, from.Position, len(got), got, len(want), want, err)
 		} else if err != nil {
 			failed = append(failed, failedRead{needs, err})
@@ -239,7 +239,7 @@ func (d *decay) provableBytes() (provable []piece) {
 			}
 			return nil
 		})
-		if !cold.IsLost(err) && !errors.Is(err, manifest.ErrDamaged) {
+		if !manifest.IsLost(err) {
 			d.ok(err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
+	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/cold/repair/leader"
 	"ursula/core/objstore"
@@ -266,7 +267,7 @@ func (d *decay) fork() {
 	d.serial++
 	name, at := stream.Name(fmt.Sprint("v1/f", d.serial)), stream.Fork{Source: source, Requested: info.At(info.Tail)}
 	_, err = d.node.Create(d.t.Context(), &stream.Command{Name: name, ContentType: "application/json", Expiry: stream.Forever(), Fork: new(at)})
-	if !cold.IsLost(err) {
+	if !manifest.IsLost(err) {
 		d.ok(err)
 		d.streams[name] = &writtenStream{inherited: s.content(len(s.records)), forked: &at}
 		d.forks[name] = d.streams[name]

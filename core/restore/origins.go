@@ -250,7 +250,7 @@ func (p *Plan) loadIntact(ctx context.Context, origins []origin) ([]*stream.Mach
 		if origins[g].root != nil {
 			groups[g], err = p.loadRoot(ctx, uint32(g), origins[g])
 		}
-		if isDamage(err) {
+		if manifest.IsLost(err) {
 			return nil
 		}
 		return inPart(fmt.Sprint("group ", g), err)

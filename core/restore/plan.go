@@ -150,7 +150,7 @@ func (p *Plan) openStore(ctx context.Context) (err error) {
 		return nil
 	}
 	unidentified := s.identify(ctx)
-	if errors.Is(unidentified, ErrNoStore) || isDamage(unidentified) {
+	if errors.Is(unidentified, ErrNoStore) || manifest.IsLost(unidentified) {
 		if found, err := s.identifyByState(ctx); found || err != nil {
 			unidentified = err
 		}

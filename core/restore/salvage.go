@@ -122,7 +122,7 @@ func (p *Plan) settleSalvaged(ctx context.Context, g uint32, r *replica) (err er
 			found, failed := place.Stat(ctx, key)
 			if failed == nil {
 				return found.Size
-			} else if !isDamage(failed) {
+			} else if !manifest.IsLost(failed) {
 				err = errors.Join(err, failed)
 			}
 		}

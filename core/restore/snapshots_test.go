@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ursula/core/cold"
+	"ursula/core/cold/manifest"
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
@@ -31,7 +31,7 @@ func (l *life) cut() {
 		{Op: stream.OpPublish, Name: name, ID: info.ID, Data: []byte(content), Snapshot: p}, {Op: stream.OpTrim, Name: name, ID: info.ID, Position: at},
 	}
 	for _, c := range steps[:1+l.random.IntN(2)] {
-		if _, err := l.node.Change(l.t.Context(), c); l.damaged && cold.IsLost(err) {
+		if _, err := l.node.Change(l.t.Context(), c); l.damaged && manifest.IsLost(err) {
 			return // the byte before the position is lost
 		} else if err != nil {
 			l.t.Errorf("cut %s at %d, operation %d: %v", name, at, c.Op, err)

@@ -271,7 +271,7 @@ func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 	if err == nil {
 		metadata, err = cold.ReadMetadata(ctx, s.backend, root)
 	}
-	if isDamage(err) {
+	if manifest.IsLost(err) {
 		return false, nil
 	} else if err != nil {
 		return false, err
@@ -290,7 +290,7 @@ func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 
 // repairIdentity writes the identity that identifyByState found, so that it can be succeeded.
 func (s *source) repairIdentity(ctx context.Context) error {
-	if _, err := manifest.ReadIdentity(ctx, s.backend); !isDamage(err) {
+	if _, err := manifest.ReadIdentity(ctx, s.backend); !manifest.IsLost(err) {
 		return err
 	} else if errors.Is(err, manifest.ErrDamaged) {
 		if err := setAside(ctx, s.backend, identityKey); err != nil {

@@ -215,7 +215,9 @@ func (p *present) readRoot(ctx context.Context, s *source, g uint32) error {
 	switch {
 	case err == nil:
 		p.incarnation, s.term = max(p.incarnation, counters.Newest()), max(s.term, root.Term, root.AsCheckpointed().Term)
-	case isDamage(err):
+	case errors.Is(err, objstore.ErrTooLarge): // setAside would fail only after the takeover
+		return err
+	case manifest.IsLost(err):
 		root, p.unreadable[g] = &manifest.Root{Group: g}, err
 	default:
 		return err

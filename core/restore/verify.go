@@ -172,7 +172,7 @@ type verifier struct {
 // to read it.
 func isFinding(err error) bool {
 	undecodable := errors.Is(err, stream.ErrCodec) && !errors.Is(err, stream.ErrIndex)
-	return isDamage(err) || undecodable || errors.Is(err, errSlotsUncovered) || errors.Is(err, objstore.ErrTooLarge)
+	return manifest.IsLost(err) || undecodable || errors.Is(err, errSlotsUncovered)
 }
 
 // unreadable records that a part of the manifest is damaged. It returns any other error.
@@ -459,7 +459,7 @@ func (v *verifier) readAll(ctx context.Context, keys []string) error {
 	return eachObject(ctx, keys, func(ctx context.Context, t *transfer) error {
 		n, err := v.readOne(ctx, t)
 		archived := errors.Is(err, objstore.ErrArchived)
-		if err != nil && !isDamage(err) && !archived {
+		if err != nil && !manifest.IsLost(err) && !archived {
 			return err
 		}
 		mu.Lock()

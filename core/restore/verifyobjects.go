@@ -35,7 +35,7 @@ func verifyObjects(ctx context.Context, b objstore.Store, noIdentity error) (*Fi
 	sizes := make([]int, len(keys))
 	err := eachObject(ctx, keys, func(ctx context.Context, t *transfer) error {
 		content, err := t.read(ctx, b)
-		if err != nil && !isDamage(err) {
+		if err != nil && !manifest.IsLost(err) {
 			return err
 		}
 		i, _ := slices.BinarySearch(keys, t.key)

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/cold"
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
@@ -105,7 +105,7 @@ func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]
 		switch {
 		case err == nil:
 			continue // it is repaired, or another member's copy
-		case !cold.IsLost(err):
+		case !manifest.IsLost(err):
 			return err
 		case errors.Is(err, objstore.ErrNotFound) && originals[n.Key] > 0:
 			// Purge.check knows only the objects of this member's replicas.
@@ -142,7 +142,7 @@ func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]
 // readIndex returns an object's index, or nil if that is missing or damaged.
 func readIndex(ctx context.Context, store objstore.Store, id coldobject.ID) (*coldobject.Index, error) {
 	index, err := objcheck.Index(ctx, store, id.Key())
-	if cold.IsLost(err) {
+	if manifest.IsLost(err) {
 		return nil, nil
 	}
 	return index, err

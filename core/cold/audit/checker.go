@@ -164,7 +164,7 @@ func (c *checker) lost(ctx context.Context, d cold.Damage, known []cold.DamageNo
 	reading, cancel := context.WithTimeout(objstore.ReadOnce(ctx), timeout)
 	defer cancel()
 	d, err := c.read(reading, d)
-	if !cold.IsLost(err) {
+	if !manifest.IsLost(err) {
 		return nil, err
 	}
 	// The object may have been deleted rightly since the replicas or the root were read.
@@ -315,7 +315,7 @@ func (c *checker) sample(ctx context.Context, root *manifest.Root) {
 	for _, d := range slices.CompactFunc(reads, func(a, b cold.Damage) bool { return a.Key == b.Key }) {
 		if _, err := c.read(ctx, d); errors.Is(err, objstore.ErrNotFound) {
 			c.NotFound(d.Key)
-		} else if cold.IsLost(err) {
+		} else if manifest.IsLost(err) {
 			c.Report(d)
 		}
 	}

@@ -44,7 +44,7 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 			if !needed[n.Key] {
 				continue
 			}
-			if _, err := n.Check(ctx, m.Store); cold.IsLost(err) {
+			if _, err := n.Check(ctx, m.Store); manifest.IsLost(err) {
 				// The list may lag behind a repair.
 				return "damaged: the object " + n.Key + " is missing or damaged", nil
 			}
@@ -76,7 +76,8 @@ func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 	}
 	groups := make(map[uint32]bool)
 	for _, n := range damage {
-		if _, err := n.Check(ctx, m.Store); cold.IsLost(err) { // the list may lag behind a repair
+		// The list may lag behind a repair.
+		if _, err := n.Check(ctx, m.Store); manifest.IsLost(err) {
 			c.damaged[n.Key], groups[n.Group] = true, true
 		} else if err != nil {
 			return err

@@ -15,6 +15,9 @@ func IsCorrupt(err error) bool {
 	return ok
 }
 
+// ErrNoRange means that a cold object does not hold the requested range.
+var ErrNoRange = errors.New("range is not in the object")
+
 // suspect reports whether a read has found damage that may have arisen in a cache or in transit.
 func suspect(src Source, err error) bool {
 	_, inMemory := src.(Memory)

@@ -15,6 +15,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/heal"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/objstore/peerstore"
@@ -262,7 +263,7 @@ func TestASilentPeerIsNoLoss(t *testing.T) {
 		c := newCluster(t, false, in(1), intact)
 		a := c.members[0]
 		c.asked = func(string) error { return errors.New("refused") }
-		if err := c.read(t, a, 0, 4); !errors.Is(err, objstore.ErrUnavailable) || cold.IsLost(err) || a.finding(c.key) != heal.Damaged {
+		if err := c.read(t, a, 0, 4); !errors.Is(err, objstore.ErrUnavailable) || manifest.IsLost(err) || a.finding(c.key) != heal.Damaged {
 			t.Errorf("got %v and finding %d", err, a.finding(c.key))
 		}
 		c.asked = nil
@@ -316,7 +317,7 @@ func TestADeletedObjectStaysDeleted(t *testing.T) {
 func TestAnEmptyCopyProvesNoLossWhileAPeerIsSilent(t *testing.T) {
 	c := newCluster(t, false, emptied, intact)
 	c.asked = func(string) error { return objstore.ErrUnavailable }
-	if err := c.lookUp(t, c.members[0]); cold.IsLost(err) || !errors.Is(err, objstore.ErrUnavailable) {
+	if err := c.lookUp(t, c.members[0]); manifest.IsLost(err) || !errors.Is(err, objstore.ErrUnavailable) {
 		t.Errorf("the read of the index returns %v, want a temporary error", err)
 	}
 }

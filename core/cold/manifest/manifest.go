@@ -257,10 +257,3 @@ func (id *StoreIdentity) mayReplace(key string, term uint64, storedID string, st
 	}
 	return nil
 }
-
-// IsLost reports whether an error proves that a document, a table or a cold object is missing or
-// damaged. Any other error may pass.
-func IsLost(err error) bool {
-	return coldobject.IsCorrupt(err) || errors.Is(err, ErrDamaged) ||
-		errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
-}

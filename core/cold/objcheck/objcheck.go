@@ -46,7 +46,7 @@ func Of(err error) Result {
 	switch {
 	case err == nil:
 		return Intact
-	case errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, errEmpty):
+	case manifest.IsLost(err) && errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, errEmpty):
 		return Missing
 	case manifest.IsLost(err):
 		return Damaged

@@ -7,7 +7,7 @@ import (
 
 	"ursula/core/base/invariants"
 	"ursula/core/base/pacer"
-	"ursula/core/cold"
+	"ursula/core/cold/manifest"
 	"ursula/core/node/replica"
 	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
@@ -168,7 +168,7 @@ func (w foldWriter) explain(ctx context.Context, info *stream.Info, err error) e
 	if errors.Is(err, stream.ErrNotFound) {
 		err = configured.CheckMissingFold(ctx, w.o.Streams, info, err)
 	}
-	if cold.IsLost(err) {
+	if manifest.IsLost(err) {
 		return fmt.Errorf("%w: %w", errRowsLost, err)
 	}
 	return err

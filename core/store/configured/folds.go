@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/core/base/lru"
-	"ursula/core/cold"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -57,7 +57,7 @@ func (r Folds) skipsFold(info *stream.Info) bool {
 // checkLost turns an error of reading a fold into store.ErrFoldLost if the fold is lost and the
 // history replaces it.
 func (r Folds) checkLost(info *stream.Info, err error) error {
-	if !cold.IsLost(err) || info.NeedsFold() {
+	if !manifest.IsLost(err) || info.NeedsFold() {
 		return err
 	}
 	r.lost.Remove(info.Fold.ID)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
@@ -50,7 +50,7 @@ func (s stored) eachReadable(ctx context.Context, from, to uint64, visit func(at
 			visit(from, part)
 			from += uint64(len(part))
 		}
-		if !cold.IsLost(err) {
+		if !manifest.IsLost(err) {
 			return err
 		}
 		if errors.Is(err, objstore.ErrNotFound) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
@@ -70,7 +69,7 @@ func (n *Node) ReadStream(ctx context.Context, s *search.Stream, from, to uint64
 		if at := span.Cold; at != nil {
 			parts, err = n.open(coldobject.At(*at).Key()).read(ctx, at.Offset, at.Offset+span.To-span.From)
 		}
-		if span.Inherited != nil || cold.IsLost(err) || errors.Is(err, objstore.ErrNoCopyInReach) || errors.Is(err, objstore.ErrArchived) {
+		if span.Inherited != nil || manifest.IsLost(err) || errors.Is(err, objstore.ErrNoCopyInReach) || errors.Is(err, objstore.ErrArchived) {
 			return nil, gone
 		} else if err != nil {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/cold/repair"
 	"ursula/core/stream"
@@ -115,7 +116,7 @@ func (m *mover) indexOf(ctx context.Context, object uint64) (*coldobject.Index, 
 		return index, nil
 	}
 	index, err := objcheck.Index(ctx, m.options.Objects, m.key(object))
-	if err != nil && !cold.IsLost(err) {
+	if err != nil && !manifest.IsLost(err) {
 		return nil, err
 	}
 	m.indexes[object] = index

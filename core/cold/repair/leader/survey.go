@@ -112,7 +112,7 @@ func (n *Node) record(ctx context.Context, g cold.Group, s *survey) error {
 		}
 		if d.Anywhere = o.Damaged; o.Damaged {
 			// With the place of the damage, a recheck takes one request.
-			if at, err := d.Check(ctx, n.options.Objects); cold.IsLost(err) {
+			if at, err := d.Check(ctx, n.options.Objects); manifest.IsLost(err) {
 				d = at
 			}
 		}
