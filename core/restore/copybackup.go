@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ursula/core/cold"
 	"ursula/core/cold/backup/complete"
@@ -35,6 +36,7 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 	if err := s.open(ctx, name); err != nil {
 		return c, err
 	}
+	c.Saved = oldestPart(s.backup, s.parts)
 	if c.Fallback, err = s.fallback(ctx, name); err != nil {
 		return c, err
 	}
@@ -108,6 +110,22 @@ func orderBackups(ctx context.Context, b objstore.Conditional, ids []manifest.Ba
 type CopyReport struct {
 	Bytes    int64  // bytes that the target lacked
 	Fallback string // see Report
+	// Saved is when the backup's oldest part was saved, or zero if that is unknown.
+	Saved time.Time
+}
+
+// oldestPart returns the time of a backup's oldest part. A leader commits the backup's note before
+// it writes the part, so even the part of an idle group has the time of the backup. A part without
+// a time counts with that of the request.
+func oldestPart(id manifest.BackupID, parts []*manifest.BackupPart) time.Time {
+	times := make([]time.Time, len(parts))
+	for i, part := range parts {
+		times[i] = id.Time()
+		if part.Root.Cut != 0 {
+			times[i] = time.UnixMilli(part.Root.Cut)
+		}
+	}
+	return slices.MinFunc(times, time.Time.Compare)
 }
 
 // copyTo copies the backup's objects, and then its parts.

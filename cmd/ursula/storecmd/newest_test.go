@@ -2,6 +2,7 @@ package storecmd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -60,5 +61,46 @@ func TestCopyChoosesTheNewestCompleteBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect("backup c is in", "--newest")
+	})
+}
+
+func TestAStaleBackupIsCopiedAndFailsTheCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _, store := startWithStore(t)
+		copyTo := func(to string, args ...string) (string, error) {
+			cmd := NewCopyBackup()
+			cmd.SetErr(new(strings.Builder))
+			return run(t, cmd, append(args, "--from", store.URL, "--to", "dir:"+to)...)
+		}
+		// Neither the idle time before the backup nor the clock of its request counts.
+		time.Sleep(2 * time.Hour)
+		err := n.Cold().Backups.CreateBackup(t.Context(), "b", "19900101T000000Z")
+		time.Sleep(time.Minute)
+		if err := errors.Join(err, n.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := copyTo(t.TempDir(), "--newest", "--max-age", "1h"); err != nil {
+			t.Errorf("a fresh backup: %v", err)
+		}
+
+		time.Sleep(time.Hour)
+		to := t.TempDir()
+		for _, backup := range []string{"--newest", "--newest", "b"} { // the first one copies
+			out, err := copyTo(to, backup, "--max-age", "1h")
+			if text := fmt.Sprint(out, err); err == nil || !strings.Contains(text, "is stale") {
+				t.Errorf("%s of a stale backup: %q, %v", backup, out, err)
+			} else if strings.Contains(text, "not there yet") { // the alarm on AWS counts this line
+				t.Errorf("%s of a stale backup prints a success: %q", backup, text)
+			}
+		}
+		if out, err := copyTo(to, "--newest"); err != nil || !strings.Contains(out, "; 0 bytes were not there yet") {
+			t.Errorf("without --max-age: %q, %v", out, err)
+		}
+		if _, err := os.Stat(filepath.Join(to, manifest.BackupsPrefix, "b")); err != nil {
+			t.Error(err)
+		}
+		if _, err := copyTo(to, "--newest", "--max-age", "0s"); err == nil || !strings.Contains(err.Error(), "max-age") {
+			t.Errorf("--max-age 0s: %v", err)
+		}
 	})
 }
