@@ -132,9 +132,30 @@ func (s *source) fallback(ctx context.Context, name string) (string, error) {
 	return "", err
 }
 
+// checkNotOnlyBackups returns ErrOnlyBackups if the store has backups, but no trace of a cluster.
+// The groups of such a store are not lost: they were never there.
+func (s *source) checkNotOnlyBackups(ctx context.Context) error {
+	if used, err := s.usedByCluster(ctx, false); used || err != nil {
+		return err
+	}
+	ids, err := manifest.Backups(ctx, s.backend, 1)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: name one with --backup: %s", ErrOnlyBackups, newestNames(ids, ""))
+}
+
 // otherBackups names the newest backups with another name. No command lists those that a store had
 // at an earlier time.
 func otherBackups(ids []manifest.BackupID, except string) string {
+	if names := newestNames(ids, except); names != "" {
+		return "other backups: " + names
+	}
+	return "found no other backup"
+}
+
+// newestNames lists the names of the newest backups, apart from one name.
+func newestNames(ids []manifest.BackupID, except string) string {
 	const most = 40
 	newestFirst := func(a, b manifest.BackupID) int { return strings.Compare(b.Request, a.Request) }
 	var names []string
@@ -143,13 +164,10 @@ func otherBackups(ids []manifest.BackupID, except string) string {
 			names = append(names, id.Name)
 		}
 	}
-	if len(names) == 0 {
-		return "found no other backup"
-	}
 	if len(names) > most {
 		names = append(names[:most], fmt.Sprintf("and %d older", len(names)-most))
 	}
-	return "other backups: " + strings.Join(names, ", ")
+	return strings.Join(names, ", ")
 }
 
 // readParts reads a backup. The error wraps complete.ErrLacksPart if it is incomplete.

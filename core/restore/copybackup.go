@@ -33,7 +33,9 @@ import (
 // nothing, and the error wraps ErrDiverged.
 func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string) (c CopyReport, err error) {
 	s := &source{backend: from}
-	if err := s.open(ctx, name); err != nil {
+	if err := s.open(ctx, name); errors.Is(err, manifest.ErrDamaged) && s.backup.Name != "" {
+		return c, fmt.Errorf("%w: %w", ErrDamagedBackup, err)
+	} else if err != nil {
 		return c, err
 	}
 	c.Saved = oldestPart(s.backup, s.parts)
@@ -46,6 +48,9 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 	c.Bytes, err = s.copyTo(ctx, to)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = cmp.Or(s.confirmBackup(ctx), err)
+	}
+	if manifest.IsLost(err) { // copyTo replaces what is damaged in the destination
+		err = fmt.Errorf("%w: %w", ErrDamagedBackup, err)
 	}
 	return c, err
 }
@@ -71,6 +76,8 @@ func NewestBackup(ctx context.Context, b objstore.Conditional) (string, error) {
 	for _, id := range ids {
 		if err := s.readParts(ctx, id); err == nil {
 			return id.Name, nil
+		} else if errors.Is(err, manifest.ErrDamaged) {
+			return "", fmt.Errorf("backup %q: %w: %w", id.Name, ErrDamagedBackup, err)
 		} else if !errors.Is(err, complete.ErrLacksPart) {
 			return "", fmt.Errorf("backup %q: %w", id.Name, err)
 		}

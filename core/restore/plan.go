@@ -172,6 +172,11 @@ func (p *Plan) openStore(ctx context.Context) (err error) {
 		o.To, s.backend = cmp.Or(o.To, s.backend), nil
 		return nil
 	}
+	if o.Backup == "" && len(o.Survivors) == 0 {
+		if err := s.checkNotOnlyBackups(ctx); err != nil {
+			return err
+		}
+	}
 	if p.present, err = readPresent(ctx, s); err != nil || o.Backup == "" {
 		return err
 	}

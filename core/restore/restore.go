@@ -131,6 +131,12 @@ var (
 	ErrMember = errors.New("a cluster member, or a node with --cold local, may still use the directory")
 	// ErrIncomplete says that there are losses, and Options.Partial is not set.
 	ErrIncomplete = errors.New("not everything can be restored")
+	// ErrOnlyBackups says that Options.Backup is not set for a store without checkpoints, such as
+	// the destination of copies.
+	ErrOnlyBackups = errors.New("the store has only backups, and no checkpoints of a cluster")
+	// ErrDamagedBackup says that a backup cannot be copied, because its source has lost a part or
+	// an object of it.
+	ErrDamagedBackup = errors.New("the backup is damaged in the source")
 	// ErrDiverged says that the survivors and the store have different histories.
 	ErrDiverged = errors.New("the histories have diverged")
 )

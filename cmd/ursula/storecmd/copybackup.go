@@ -11,6 +11,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
+	"ursula/core/base/shellquote"
 	"ursula/core/restore"
 )
 
@@ -79,7 +80,7 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args [
 	if len(args) > 0 {
 		name = args[0]
 	} else if name, err = restore.NewestBackup(cmd.Context(), from); err != nil {
-		return fmt.Errorf("find the newest backup in %s: %w", source, err)
+		return fmt.Errorf("find the newest backup in %s: %w", source, withDamageAdvice(err, source))
 	}
 	to, err := thisMachine().Open(cmd.Context(), target)
 	if err != nil {
@@ -90,7 +91,7 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args [
 	copied, err := restore.CopyBackup(ctx, from, to, name)
 	stop()
 	if err != nil {
-		return fmt.Errorf("copy backup %s to %s: %w", name, target, err)
+		return fmt.Errorf("copy backup %s to %s: %w", name, target, withDamageAdvice(err, source))
 	}
 	if maxAge > 0 && began.Sub(copied.Saved) > maxAge {
 		// The alarm of terraform/modules/backup-copy counts the line of a success, so a stale
@@ -105,4 +106,14 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args [
 	printFallback(cmd.ErrOrStderr(), copied.Fallback)
 	printUnchecked(cmd.ErrOrStderr(), earlierObjects, target)
 	return err
+}
+
+// withDamageAdvice adds the next steps to the error of a damaged backup.
+func withDamageAdvice(err error, source coldstore.Description) error {
+	if !errors.Is(err, restore.ErrDamagedBackup) {
+		return err
+	}
+	verify := append([]string{"ursula", "ctl", "cold", "verify"}, storeFlags("--from", source)...)
+	return fmt.Errorf("%w. Repair the source (docs/operate/lost-objects.md), or copy an intact backup by its name. "+
+		"To list the damage: %s", err, shellquote.Join(verify...))
 }

@@ -55,12 +55,25 @@ func TestCopyChoosesTheNewestCompleteBackup(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, manifest.BackupKey(ids[1], 0)), []byte("damage"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		expect(`backup "b": `, "--newest")
+		expect(`backup "b": the backup is damaged in the source`, "--newest")
+		expect("Repair the source", "b")
 
 		if err := os.Rename(filepath.Join(dir, manifest.BackupsPrefix, "b"), filepath.Join(dir, manifest.BackupsPrefix, "before-loss-20260102T000000Z")); err != nil {
 			t.Fatal(err)
 		}
 		expect("backup c is in", "--newest")
+
+		_, err = run(t, NewRestore(), "--from", to, "--data", t.TempDir(), "--dry-run")
+		if err == nil || !strings.Contains(err.Error(), "name one with --backup: a, b, c") {
+			t.Errorf("a restore from the copies without --backup: %v", err)
+		}
+
+		for _, objects := range []string{"g00000", "private"} {
+			if err := os.RemoveAll(filepath.Join(dir, objects)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		expect("copy backup c to "+to+": the backup is damaged in the source", "--newest")
 	})
 }
 
