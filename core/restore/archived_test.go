@@ -46,6 +46,63 @@ func (g glacier) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 	}
 }
 
+// archive is a store in which a lifecycle rule has archived some objects. As in S3, Stat fails for
+// them.
+type archive struct {
+	objstore.Conditional
+	keys map[string]bool
+}
+
+func (a archive) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if a.keys[key] {
+		return objstore.Object{}, objstore.ErrArchived
+	}
+	return a.Conditional.Stat(ctx, key)
+}
+
+func (a archive) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if a.keys[key] {
+		return 0, objstore.ErrArchived
+	}
+	return a.Conditional.Get(ctx, key, dst, offset)
+}
+
+func (a archive) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for o, err := range a.Conditional.List(ctx, prefix) {
+			o.Archived = a.keys[o.Key]
+			if !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+func TestACopyGoesOnBesideArchivedObjects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, copies := newShared(t), newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		backUp(t, n, "first")
+		add(t, n, 5, "more")
+		backUp(t, n, "second")
+		closeNode(t, n)
+		if _, err := restore.CopyBackup(t.Context(), s, copies, "first"); err != nil {
+			t.Fatal(err)
+		}
+		to := archive{copies, make(map[string]bool)}
+		for key := range contentsOf(t, copies) {
+			to.keys[key] = strings.HasSuffix(key, ".cold")
+		}
+		if c, err := restore.CopyBackup(t.Context(), s, to, "second"); err != nil || c.Archived == 0 {
+			t.Fatalf("%+v, %v", c, err)
+		}
+		if f, err := restore.Verify(t.Context(), copies); err != nil || f.Summary() != nil || len(f.Backups) != 2 {
+			t.Errorf("once the objects are readable: %+v, %v", f, err)
+		}
+	})
+}
+
 func TestAnArchivedObjectIsNeitherLostNorIntact(t *testing.T) {
 	// The text is longer than what a digest in a table keeps of a stream's end.
 	text := strings.Repeat("ARCHIVED", 15)

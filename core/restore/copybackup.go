@@ -45,7 +45,7 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 	if err := s.claimCopy(ctx, to); err != nil {
 		return c, err
 	}
-	c.Bytes, err = s.copyTo(ctx, to)
+	err = s.copyTo(ctx, to, &c)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = cmp.Or(s.confirmBackup(ctx), err)
 	}
@@ -119,6 +119,9 @@ type CopyReport struct {
 	Fallback string // see Report
 	// Saved is when the backup's oldest part was saved, or zero if that is unknown.
 	Saved time.Time
+	// Archived counts the backup's objects that the destination has in a storage class that needs
+	// a restore.
+	Archived int
 }
 
 // oldestPart returns the time of a backup's oldest part. A leader commits the backup's note before
@@ -135,11 +138,24 @@ func oldestPart(id manifest.BackupID, parts []*manifest.BackupPart) time.Time {
 	return slices.MinFunc(times, time.Time.Compare)
 }
 
-// copyTo copies the backup's objects, and then its parts.
-func (s *source) copyTo(ctx context.Context, to objstore.Conditional) (int64, error) {
-	keys, err := s.toCopy(ctx, to)
+// copyTo copies the backup's objects, and then its parts. It counts the objects in c.
+func (s *source) copyTo(ctx context.Context, to objstore.Conditional, c *CopyReport) error {
+	needed, err := neededBy(ctx, s.backend, s.parts)
 	if err != nil {
-		return 0, err
+		return err
+	}
+	stored, err := listNeeded(ctx, to, needed)
+	if err != nil {
+		return err
+	}
+	for _, object := range stored {
+		if object.Archived {
+			c.Archived++
+		}
+	}
+	keys, err := s.toCopy(ctx, to, needed, stored)
+	if err != nil {
+		return err
 	}
 	var copied atomic.Int64
 	err = eachObject(ctx, keys, func(ctx context.Context, t *transfer) error {
@@ -147,10 +163,26 @@ func (s *source) copyTo(ctx context.Context, to objstore.Conditional) (int64, er
 		copied.Add(n)
 		return err
 	})
+	c.Bytes = copied.Load()
 	if err != nil {
-		return copied.Load(), err
+		return err
 	}
-	return copied.Load(), eachGroup(len(s.parts), func(i int) error { return manifest.WriteBackup(ctx, to, s.backup, s.parts[i]) })
+	return eachGroup(len(s.parts), func(i int) error { return manifest.WriteBackup(ctx, to, s.backup, s.parts[i]) })
+}
+
+// listNeeded returns those of the needed objects that a store has, by key. Unlike Stat, which reads
+// a byte in S3, a listing also works for archived objects.
+func listNeeded(ctx context.Context, b objstore.Store, needed map[string]bool) (map[string]objstore.Object, error) {
+	stored := make(map[string]objstore.Object)
+	for object, err := range b.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		if needed[object.Key] {
+			stored[object.Key] = object
+		}
+	}
+	return stored, nil
 }
 
 // claimCopy reserves a store for copies of this cluster's backups, or checks that it is reserved.
@@ -195,11 +227,10 @@ func checkUnused(ctx context.Context, to objstore.Store) error {
 }
 
 // toCopy returns the keys of the backup's objects that a store lacks, or has damaged copies of.
-func (s *source) toCopy(ctx context.Context, to objstore.Conditional) (keys []string, err error) {
-	needed, err := neededBy(ctx, s.backend, s.parts)
-	if err != nil {
-		return nil, err
-	}
+// stored is the result of listNeeded.
+func (s *source) toCopy(
+	ctx context.Context, to objstore.Conditional, needed map[string]bool, stored map[string]objstore.Object,
+) (keys []string, err error) {
 	related, err := s.relatedIn(ctx, to)
 	if err != nil {
 		return nil, err
@@ -212,14 +243,12 @@ func (s *source) toCopy(ctx context.Context, to objstore.Conditional) (keys []st
 		if err != nil {
 			return err
 		}
-		there, err := to.Stat(ctx, t.key)
+		there, found := stored[t.key]
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
-		case errors.Is(err, objstore.ErrNotFound):
+		case !found:
 			keys = append(keys, t.key)
-		case err != nil:
-			return err
 		case there.Size == size:
 			unproven[t.key] = true
 		default:
@@ -234,6 +263,9 @@ func (s *source) toCopy(ctx context.Context, to objstore.Conditional) (keys []st
 	// others have to be read.
 	for i := 0; i < len(related) && len(unproven) > 0; i++ {
 		shared, err := neededBy(ctx, to, related[i])
+		if errors.Is(err, objstore.ErrArchived) { // the source may still have the same tables
+			shared, err = neededBy(ctx, s.backend, related[i])
+		}
 		if err != nil && !manifest.IsLost(err) {
 			return nil, err
 		}
@@ -291,7 +323,7 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 	slices.SortFunc(ids, func(a, b manifest.BackupID) int { return cmp.Compare(b.Request, a.Request) })
 	for _, id := range ids[:min(len(ids), maxCompared)] {
 		parts, err := manifest.ReadBackupParts(ctx, to, id)
-		if manifest.IsLost(err) {
+		if manifest.IsLost(err) || errors.Is(err, objstore.ErrArchived) {
 			continue
 		} else if err != nil {
 			return nil, err
@@ -320,12 +352,12 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 }
 
 // lineagesOf returns a backup's lineages by group. They are in the metadata entries, and not in the
-// roots of the parts. A damaged one is empty.
+// roots of the parts. A damaged or archived one is empty.
 func lineagesOf(ctx context.Context, b objstore.Store, parts []*manifest.BackupPart) (map[uint32]manifest.Lineage, error) {
 	lineages := make([]manifest.Lineage, len(parts))
 	err := eachGroup(len(parts), func(i int) error {
 		metadata, err := cold.ReadMetadata(ctx, b, &parts[i].Root)
-		if manifest.IsLost(err) {
+		if manifest.IsLost(err) || errors.Is(err, objstore.ErrArchived) {
 			return nil
 		} else if err != nil {
 			return err

@@ -103,6 +103,10 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args [
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "backup %s is in %s; %d bytes were not there yet\n",
 			name, target, copied.Bytes)
 	}
+	if copied.Archived > 0 {
+		cmd.PrintErrf("warning: %d objects of the backup are archived in %s, and must be made readable before a restore "+
+			"(docs/operate/lost-objects.md#archived-objects)\n", copied.Archived, target)
+	}
 	printFallback(cmd.ErrOrStderr(), copied.Fallback)
 	printUnchecked(cmd.ErrOrStderr(), earlierObjects, target)
 	return err
