@@ -251,6 +251,40 @@ func (s *source) keepBackups(ctx context.Context, next manifest.BackupID) error 
 	return err
 }
 
+// nameUnfinished returns the names of the backups that keepBackups has not noted, because they lack
+// parts. The operator deletes them by name, so one that shares its name with a noted backup, or
+// with next, is renamed.
+func (s *source) nameUnfinished(ctx context.Context, next manifest.BackupID) (names []string, err error) {
+	stored, err := manifest.Backups(ctx, s.backend, 1)
+	if err != nil {
+		return nil, err
+	}
+	taken := map[string]bool{next.Name: true}
+	// An interrupted rename leaves parts of a noted backup under its other name. Dated names identify both.
+	known := map[string]bool{datedName(next): true}
+	for _, n := range s.notes[0] {
+		taken[n.Name], known[datedName(n.BackupID)] = true, true
+	}
+	for _, id := range stored {
+		if known[datedName(id)] || known[id.Name] || taken[datedName(id)] {
+			continue
+		}
+		name := id.Name
+		if taken[name] {
+			parts, err := manifest.ReadBackupParts(ctx, s.backend, id)
+			if manifest.IsLost(err) {
+				continue // it cannot be renamed, and its name would delete the other backup
+			} else if err != nil {
+				return nil, err
+			}
+			name = datedName(id)
+			s.shadowed = append(s.shadowed, &source{backend: s.backend, backup: id, parts: parts})
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}
+
 // note gives each group a note of a backup. parts are sorted by group, and nil if they cannot be
 // read.
 func (s *source) note(id manifest.BackupID, parts []*manifest.BackupPart) {

@@ -3,6 +3,7 @@ package restore_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -165,6 +166,57 @@ func TestAPartialRestoreLosesOnlyTheStreamsOfLostParts(t *testing.T) {
 			if err != nil || got != want || want == streams || c.to && len(found.Damage) > 0 {
 				t.Errorf("%+v: %d streams, want %d; %+v, %v", c, got, want, found, err)
 			}
+		}
+	})
+}
+
+// The second unfinished backup has the name of a complete one, as after an interrupted copy.
+func TestAnUnfinishedBackupIsNamedListedAndDeletedAfterARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, s := t.Context(), newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		backUp(t, n, "b")
+		closeNode(t, n)
+		whole := manifest.BackupID{Name: "b", Request: "r-b"}
+		part, err := manifest.ReadBackup(ctx, s, whole, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"a", "b"} {
+			if err := manifest.WriteBackup(ctx, s, manifest.BackupID{Name: name, Request: "later"}, part); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		o := restore.Options{Node: s.options(t, faultfs.New())}
+		report, err := restore.Restore(ctx, s, o)
+		if err != nil || !slices.Equal(report.Unfinished, []string{"a", "b-later"}) {
+			t.Fatalf("%+v, %v", report, err)
+		}
+		n = open(t, o.Node)
+		defer closeNode(t, n)
+		expectListed := func(want string) {
+			t.Helper()
+			checkpoint()
+			all, err := n.Cold().Backups.CheckedBackups(ctx)
+			var got []string
+			for _, b := range all {
+				got = append(got, fmt.Sprint(b.Name, ":", b.Complete()))
+			}
+			if err != nil || strings.Join(got, " ") != want {
+				t.Errorf("listed %q, want %q: %v", got, want, err)
+			}
+		}
+		expectListed("b:true a:false b-later:false")
+		for _, name := range report.Unfinished {
+			if err := n.Cold().Backups.DeleteUnlessLastCopy(ctx, name); err != nil {
+				t.Error(err)
+			}
+		}
+		expectListed("b:true")
+		if stored, err := manifest.Backups(ctx, s, 1); err != nil || !slices.Equal(stored, []manifest.BackupID{whole}) {
+			t.Errorf("the store has %v: %v", stored, err)
 		}
 	})
 }

@@ -100,7 +100,10 @@ type Report struct {
 	Archived []string
 	// Kept is the named backup with the state that the store had; "" if none is needed.
 	Kept    string
-	Renamed []string // the new names of backups that have the name of a newer one
+	Renamed []string // the new names of backups that have the name of another one
+	// Unfinished names the backups that lack parts, and stay in the store that is taken over. They
+	// keep objects until they are deleted.
+	Unfinished []string
 	// Fallback is the dated name of the restored backup, if a newer one of the requested name lacks
 	// parts.
 	Fallback string

@@ -137,6 +137,11 @@ func (p *Plan) keepBackups(ctx context.Context) error {
 	if parts := p.keptParts(); parts != nil {
 		p.store.note(p.kept, parts)
 	}
+	unfinished, err := p.store.nameUnfinished(ctx, p.kept)
+	if err != nil {
+		return err
+	}
+	p.Unfinished = unfinished
 	for _, b := range p.store.shadowed {
 		if name := datedName(b.backup); !slices.Contains(p.Renamed, name) {
 			p.Renamed = append(p.Renamed, name)

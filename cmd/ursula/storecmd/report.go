@@ -36,7 +36,11 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 		fmt.Fprintf(w, "found: %d bytes of streams whose objects are missing or damaged are in other objects\n", r.Rebuilt)
 	}
 	for _, name := range r.Renamed {
-		fmt.Fprintf(w, "renamed: a backup with the name of a newer one is kept as %s\n", name)
+		fmt.Fprintf(w, "renamed: a backup with the name of another one is kept as %s\n", name)
+	}
+	for _, name := range r.Unfinished {
+		fmt.Fprintf(w, "unfinished: the backup %q lacks parts, and keeps objects. Once the node runs, delete it: %s\n",
+			name, shellquote.Join("ursula", "ctl", "backup", "delete", name))
 	}
 	printLosses(w, r)
 	printFallback(w, r.Fallback)

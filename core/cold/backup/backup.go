@@ -145,7 +145,7 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 
 // CheckedBackups is like Backups, but also reads the parts of the complete ones. Of the objects
 // that the parts name, it checks only those on the list of damage. It lists the backups even if the
-// store fails.
+// store fails. Otherwise it adds those that have parts in the store, but no notes.
 func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	all, err := m.Backups(ctx)
 	if err != nil {
@@ -168,7 +168,11 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 			checks.Go(func() error { m.checkParts(ctx, &all[i], damage); return nil })
 		}
 	}
-	return all, checks.Wait()
+	if err := checks.Wait(); err != nil {
+		return nil, err
+	}
+	unnoted, _ := m.unnoted(ctx, all) // a store that fails must not hide the noted backups
+	return append(all, unnoted...), nil
 }
 
 // checkParts sets s.Damage or s.Unchecked, unless the store has all parts of the backup intact.
