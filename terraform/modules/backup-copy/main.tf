@@ -11,6 +11,8 @@ data "aws_ecr_image" "this" {
 locals {
   name    = "${var.name}-backup-copy"
   command = ["ctl", "backup", "copy", "--newest", "--from", "s3://${var.bucket}/cold", "--to", var.destination]
+
+  age_limit = var.max_age == null ? [] : ["--max-age", var.max_age]
 }
 
 resource "aws_cloudwatch_log_group" "this" {
@@ -39,7 +41,7 @@ resource "aws_ecs_task_definition" "this" {
   container_definitions = jsonencode([{
     name        = "copy"
     image       = data.aws_ecr_image.this.image_uri
-    command     = local.command
+    command     = concat(local.command, local.age_limit)
     essential   = true
     environment = [{ name = "AWS_REGION", value = data.aws_region.here.region }]
     logConfiguration = {
@@ -95,7 +97,8 @@ resource "aws_scheduler_schedule" "this" {
   depends_on = [aws_iam_role_policy.this, aws_vpc_security_group_egress_rule.https]
 }
 
-# The alarm counts successes, so that it also notices a task that never starts.
+# The alarm counts successes, so that it also notices a task that never starts. The command does not
+# print this line for a backup that is older than max_age.
 resource "aws_cloudwatch_log_metric_filter" "copied" {
   name           = "copied"
   log_group_name = aws_cloudwatch_log_group.this.name
@@ -110,7 +113,7 @@ resource "aws_cloudwatch_log_metric_filter" "copied" {
 
 resource "aws_cloudwatch_metric_alarm" "not_copied" {
   alarm_name          = local.name
-  alarm_description   = "No backup has been copied for two days. The log group ${aws_cloudwatch_log_group.this.name} says why."
+  alarm_description   = "No backup has been copied for two days, or only stale ones. The log group ${aws_cloudwatch_log_group.this.name} says why."
   namespace           = one(aws_cloudwatch_log_metric_filter.copied.metric_transformation).namespace
   metric_name         = one(aws_cloudwatch_log_metric_filter.copied.metric_transformation).name
   statistic           = "Sum"

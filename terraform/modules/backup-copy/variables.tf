@@ -23,6 +23,17 @@ variable "destination" {
   }
 }
 
+variable "max_age" {
+  description = "Age above which a backup is stale, such as 36h. Its copy then counts as failed. Needs release 0.10 or later. Default: no limit."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.max_age == null || can(regex("^[1-9][0-9]*[mhd]$", var.max_age))
+    error_message = "max_age is a whole number of minutes, hours or days, such as 36h."
+  }
+}
+
 variable "release" {
   description = "Version of the program, which is the tag of its image. Run push-image.sh first."
   type        = string

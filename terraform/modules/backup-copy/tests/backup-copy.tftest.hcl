@@ -31,6 +31,36 @@ run "copy" {
   }
 }
 
+run "no_age_limit_by_default" {
+  command = plan
+
+  assert {
+    condition     = !strcontains(aws_ecs_task_definition.this.container_definitions, "--max-age")
+    error_message = "An image of release 0.9 lacks the flag."
+  }
+}
+
+run "age_limit" {
+  command = plan
+
+  variables {
+    max_age = "36h"
+  }
+  assert {
+    condition     = strcontains(aws_ecs_task_definition.this.container_definitions, "\"--max-age\",\"36h\"")
+    error_message = "The task passes max_age to the command."
+  }
+}
+
+run "age_without_unit" {
+  command = plan
+
+  variables {
+    max_age = "36"
+  }
+  expect_failures = [var.max_age]
+}
+
 run "own_bucket" {
   command = plan
 
