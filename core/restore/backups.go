@@ -260,7 +260,8 @@ func (s *source) nameUnfinished(ctx context.Context, next manifest.BackupID) (na
 		return nil, err
 	}
 	taken := map[string]bool{next.Name: true}
-	// An interrupted rename leaves parts of a noted backup under its other name. Dated names identify both.
+	// An interrupted rename leaves parts of a noted backup under its other name. Dated names
+	// identify both.
 	known := map[string]bool{datedName(next): true}
 	for _, n := range s.notes[0] {
 		taken[n.Name], known[datedName(n.BackupID)] = true, true
