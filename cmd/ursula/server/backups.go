@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"ursula/control/placement"
 	"ursula/core/cold/backup"
 	"ursula/core/node/replica"
@@ -8,7 +10,7 @@ import (
 
 // startBackups starts scheduled backups, if they are on, and returns the function that reports on
 // them. A drill neither creates nor deletes any.
-func (s *storage) startBackups() func() placement.BackupSchedule {
+func (s *storage) startBackups(status func() placement.Status) func() placement.BackupSchedule {
 	schedule := s.config.Backups
 	if schedule.Interval == 0 || s.config.Drill {
 		return func() placement.BackupSchedule { return placement.BackupSchedule{} }
@@ -20,9 +22,27 @@ func (s *storage) startBackups() func() placement.BackupSchedule {
 		Now:      s.node.Now,
 		Log:      s.log,
 	}
+	if s.config.Cluster.Enabled() {
+		scheduler.Self = s.config.Cluster.NodeID
+		scheduler.Members = func() []backup.Member { return backupMembers(status()) }
+	}
 	s.goUntil(stopBackups, scheduler.Run)
 	return func() placement.BackupSchedule {
 		overdue, last := scheduler.Overdue()
 		return placement.BackupSchedule{Interval: int64(schedule.Interval.Seconds()), Keep: schedule.Keep, Last: last, Overdue: overdue}
 	}
+}
+
+// backupMembers returns the schedules that the members report.
+func backupMembers(status placement.Status) (members []backup.Member) {
+	for _, m := range status.Members {
+		reported := m.Health.Backups
+		members = append(members, backup.Member{
+			ID: m.ID,
+			// A report without the state of the store is not from the member's health.Monitor.
+			Reported: m.Reachable && m.Health.Store != "",
+			Schedule: backup.Schedule{Interval: time.Duration(reported.Interval) * time.Second, Keep: reported.Keep},
+		})
+	}
+	return members
 }

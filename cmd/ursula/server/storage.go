@@ -140,7 +140,7 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 		Obstacles:        parts.Obstacles,
 		Interval:         s.config.Cold.Interval,
 		AutomaticBackups: parts.AutomaticBackups,
-		Backups:          s.startBackups(),
+		Backups:          s.startBackups(status),
 		HeartbeatFailing: parts.Heartbeat.Failing,
 	}, status)
 	scrubs := scrub.Start(scrub.Options{
