@@ -52,7 +52,7 @@ func needsStep(n BackupNote) bool { return (n.To == 0 || n.Gone) && n.Name != ""
 func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 	notes := r.Backups()
 	r.published.pins.update(notes, r.gate.Findings().Backups, time.Now()) // before a step changes a note
-	for _, n := range notes {
+	for _, n := range startingAfter(notes, r.failedBackup) {
 		if !needsStep(n) {
 			continue
 		}
@@ -63,6 +63,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 		}
 		if n.Gone {
 			if err := w.deletePart(ctx, r, n.BackupID); err != nil {
+				r.failedBackup = n.Name
 				w.roots.publishFailed(ctx, r, r.published.term, err)
 				return
 			}
@@ -73,6 +74,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 		} else {
 			n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID)
 			if n.To == 0 && (r.published == nil || r.backoff.Closed(time.Now())) {
+				r.failedBackup = n.Name
 				return
 			} else if n.To == 0 {
 				continue // the part has to wait, but another backup's step need not
@@ -86,6 +88,13 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 		// Wake the flusher for the backup's next step, or to delete garbage that the backup kept.
 		w.kick()
 	}
+}
+
+// startingAfter returns the notes, which are sorted by name, with those up to the given name moved
+// to the end. A backup whose step keeps failing thus holds up no other.
+func startingAfter(notes []BackupNote, name string) []BackupNote {
+	next := max(slices.IndexFunc(notes, func(n BackupNote) bool { return n.Name > name }), 0)
+	return slices.Concat(notes[next:], notes[:next])
 }
 
 // deletePart deletes the group's part of a backup, unless the claim on the root is lost. A restored
@@ -134,7 +143,12 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		return 0, manifest.BackupDamage{}
 	}
 	if len(missing) > 0 {
-		w.checkpoints.options.Reader.suspect(r.Damage(), missing)
+		// Once the part or its note says "damaged", an operator may delete another backup. The
+		// guard of the last good copy reads only the list of damage.
+		if err := w.listDamage(ctx, r, missing); err != nil {
+			w.noteFailed(r, err)
+			return 0, manifest.BackupDamage{}
+		}
 		part.BackupDamage = manifest.BackupDamage{Missing: len(missing), FirstMissing: missing[0]}
 		w.log.Error("a backup needs objects that the store lacks", "backup", id.Name, "group", r.ID(), "objects", len(missing), "first", missing[0])
 	}
@@ -157,6 +171,24 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		return 0, manifest.BackupDamage{}
 	}
 	return part.To, part.BackupDamage
+}
+
+// listDamage adds the objects that the group's checkpoint lacks to the list of damage.
+func (w *backupWriter) listDamage(ctx context.Context, r *replica, missing []string) error {
+	options, known := w.checkpoints.options, r.Damage()
+	if options.RecordDamage == nil {
+		options.Reader.suspect(known, missing)
+		return nil
+	}
+	var notes []DamageNote
+	for _, key := range missing {
+		note := DamageNote{Damage: Damage{Key: key}, Group: r.ID()}
+		if i := slices.IndexFunc(known, note.sameEntry); i >= 0 {
+			note.Damage = known[i].Damage // the object may be damaged rather than absent
+		}
+		notes = append(notes, note)
+	}
+	return r.jobs.call(func() error { return options.RecordDamage(ctx, notes) })
 }
 
 // unknownVersion is a value for published.metadata that forces the next checkpoint to write the

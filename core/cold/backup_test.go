@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,6 +130,57 @@ func TestABackupThatCannotBeDeletedStopsNoCheckpoint(t *testing.T) {
 		w.create("v1/a", "acknowledged")
 		pass(time.Minute)
 		w.checkPublished(t)
+	})
+}
+
+func TestABackupThatCannotBeDeletedStopsNoOtherBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.flusher.Claimed(keepsBackups{w.store}, testStore)
+		w.backUp("a")
+		w.backUp("b")
+		pass(time.Minute)
+		w.dropBackups()
+		w.backUp("c")
+		pass(5 * time.Minute)
+		if notes := w.group.Backups(); len(notes) != 3 || notes[2].To == 0 {
+			t.Errorf("the backups are %+v", notes)
+		}
+	})
+}
+
+func TestABackupSaysDamagedOnlyOnceTheDamageIsListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		key := w.stored(t, "v1/a")
+		var accepts atomic.Bool
+		w.recordDamage = func(_ context.Context, notes []cold.DamageNote) error {
+			if !accepts.Load() {
+				return errFault
+			}
+			for _, n := range notes {
+				w.group.do(*n.Add())
+			}
+			return nil
+		}
+		w.takeAway(t, key)
+		w.succeed()
+		w.restart(t)
+		w.backUp("b")
+		pass(time.Minute)
+		note := w.group.Backups()[0]
+		w.wantObject(t, manifest.BackupKey(note.BackupID, 0), false)
+		if note.To != 0 {
+			t.Fatalf("before the damage is listed, the note is %+v", note)
+		}
+		accepts.Store(true)
+		pass(5 * time.Minute)
+		note, listed := w.group.Backups()[0], w.group.Damage()
+		if note.FirstMissing != key || len(listed) != 1 || listed[0].Key != key {
+			t.Errorf("the note is %+v, and the list has %+v", note, listed)
+		}
 	})
 }
 

@@ -55,6 +55,8 @@ type world struct {
 	requests int           // number of backup requests
 
 	violations *invariants.Violations
+	// recordDamage is Options.RecordDamage. It takes effect at the next restart.
+	recordDamage func(context.Context, []cold.DamageNote) error
 
 	splitting sync.Mutex      // protects splitOff from the heartbeat
 	splitOff  []*machineGroup // groups created by splits
@@ -126,15 +128,16 @@ func (w *world) restartOn(t tester, store objstore.Store) {
 	}
 	w.reader = cold.NewReader(w.store, 0)
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store:       store,
-		Reader:      w.reader,
-		Budget:      w.budget,
-		ObjectBytes: 10_000,
-		Compress:    always,
-		Pacer:       w.pacer,
-		Manifest:    &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
-		Violations:  w.violations,
-		AskChild:    w.askChild,
+		Store:        store,
+		Reader:       w.reader,
+		Budget:       w.budget,
+		ObjectBytes:  10_000,
+		Compress:     always,
+		Pacer:        w.pacer,
+		Manifest:     &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
+		Violations:   w.violations,
+		AskChild:     w.askChild,
+		RecordDamage: w.recordDamage,
 	})
 	w.flusher.Claimed(w.store, testStore)
 	for _, g := range w.groups() {

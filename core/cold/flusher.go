@@ -92,6 +92,9 @@ type Options struct {
 	// wherever its replicas are. It may be called concurrently. If it is nil, only the damage of
 	// this node's replicas protects objects.
 	AskChild func(ctx context.Context, parent, child uint32) (damage []DamageNote, children []uint32, err error)
+	// RecordDamage adds proven damage to the list, and waits for that. If it is nil, the damage is
+	// only reported by Reader.TakeDamage. It may be called concurrently.
+	RecordDamage func(ctx context.Context, notes []DamageNote) error
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables
 	// tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())

@@ -49,6 +49,8 @@ type replica struct {
 	compaction  compactionState
 	scrub       *scrub // nil if no scrub is running
 	scrubbed    uint64 // request number (see Flusher.Scrub) of the last completed scrub
+
+	failedBackup string // name of the backup whose step failed last
 }
 
 func newReplica(g Group, set *replicaSet) *replica {

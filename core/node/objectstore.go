@@ -103,6 +103,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		Violations:     o.Violations,
 		Now:            o.Now,
 		AskChild:       s.askChild,
+		RecordDamage:   (&audit.Options{Groups: s, Commit: s.Commit}).RecordAll,
 	}
 	if roots, ok := objects.(objstore.Conditional); ok && o.CheckpointEvery != 0 {
 		s.useManifest(o, roots, fenced)

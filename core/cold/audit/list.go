@@ -104,6 +104,15 @@ func (a *Auditor) Record(ctx context.Context, notes []cold.DamageNote) error {
 	return nil
 }
 
+// RecordAll is like Auditor.Record, but fails if a note for which the list has room is not
+// committed, so that other members might not know of it. It needs only Groups and Commit.
+func (o *Options) RecordAll(ctx context.Context, notes []cold.DamageNote) error {
+	if uncommitted := o.record(ctx, notes); uncommitted > 0 {
+		return fmt.Errorf("%d objects could not be added to the list of damage", uncommitted)
+	}
+	return nil
+}
+
 // partOf returns the unrecorded notes of a group, and the listed ones by entry key. Both are
 // empty without a replica on this node; a later recheck repeats a failed commit to such a group.
 func (o *Options) partOf(group uint32) part {
@@ -129,8 +138,9 @@ type part struct {
 
 // record commits the notes that the list lacks. Each one is unrecorded until then, so that the node
 // acts on it even while a commit hangs. It gives up only when commits make no progress, because a
-// cold.Unrecorded has room for few of the notes of a large loss.
-func (o *Options) record(ctx context.Context, notes []cold.DamageNote) {
+// cold.Unrecorded has room for few of the notes of a large loss. It returns the number of notes
+// that fit into the list, and whose commit has failed.
+func (o *Options) record(ctx context.Context, notes []cold.DamageNote) (uncommitted int) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stalled := time.AfterFunc(checkTimeout, cancel)
@@ -155,14 +165,19 @@ func (o *Options) record(ctx context.Context, notes []cold.DamageNote) {
 	}
 	for _, n := range due {
 		p := parts[n.Group]
-		if (n.Listed() || n.Fits(len(p.listed), cold.MaxDamageNotes)) && o.add(ctx, n) {
+		fits := n.Listed() || n.Fits(len(p.listed), cold.MaxDamageNotes)
+		if fits && o.add(ctx, n) {
 			p.listed[n.EntryKey()] = n
 			p.unrecorded.Remove(n)
 			stalled.Reset(checkTimeout)
-		} else {
-			p.unrecorded.Add(n) // the notes before it may have made room
+			continue
+		}
+		p.unrecorded.Add(n) // the notes before it may have made room
+		if fits {
+			uncommitted++
 		}
 	}
+	return uncommitted
 }
 
 // add commits a note, and reports whether the list has it.

@@ -113,3 +113,15 @@ func TestSlowCommitsLoseNoNote(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordAllFailsUntilTheListHasTheDamage(t *testing.T) {
+	l := &leader{leaderless: true}
+	o, notes := Options{Groups: l, Commit: l.Commit}, []cold.DamageNote{{Damage: cold.Damage{Key: "object"}}}
+	if err := o.RecordAll(t.Context(), notes); err == nil {
+		t.Error("no error without a leader")
+	}
+	l.change(func() { l.leaderless = false })
+	if err := o.RecordAll(t.Context(), notes); err != nil || len(l.listed()) != 1 {
+		t.Errorf("%v, and the list has %+v", err, l.listed())
+	}
+}
