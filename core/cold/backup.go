@@ -51,7 +51,8 @@ func needsStep(n BackupNote) bool { return (n.To == 0 || n.Gone) && n.Name != ""
 // group's root, because the root must first be claimed for the new term (see rootClaimer).
 func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 	notes := r.Backups()
-	r.published.pins.update(notes, r.gate.Findings().Backups, time.Now()) // before a step changes a note
+	// The pins must see each note before a step changes it.
+	r.published.pins.update(notes, r.gate.Findings().Backups, time.Now())
 	for _, n := range startingAfter(notes, r.failedBackup) {
 		if !needsStep(n) {
 			continue
