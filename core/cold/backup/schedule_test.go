@@ -43,6 +43,7 @@ type cluster struct {
 	version uint64
 	entries [2]map[string]forward.Entry
 	created []string // names, in the order of their first notes
+	members []backup.Member
 	faults
 }
 
@@ -172,19 +173,27 @@ func (c *cluster) manager() *backup.Manager {
 const everyNode = -1
 
 func (c *cluster) start(node int64) (s *backup.Scheduler, stop func()) {
-	s = &backup.Scheduler{
+	s = c.scheduler(node)
+	return s, c.run(s)
+}
+
+func (c *cluster) scheduler(node int64) *backup.Scheduler {
+	return &backup.Scheduler{
 		Schedule: backup.Schedule{Interval: interval, Keep: keep},
 		Manager:  c.manager(),
 		Leads:    func() bool { return c.leader.Load() == node || c.leader.Load() == everyNode },
 		Now:      func() time.Time { return time.Now().Round(0).Add(time.Duration(c.offset.Load())) },
 		Log:      slog.New(slog.DiscardHandler),
 	}
+}
+
+func (c *cluster) run(s *backup.Scheduler) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
 	stop = func() { cancel(); running.Wait() }
 	c.t.Cleanup(stop)
-	return s, stop
+	return stop
 }
 
 // want checks how many backups were ever created, and which of them exist, by their positions.
