@@ -36,15 +36,15 @@ func Warnings(s Status) []string {
 		nodes[text] = append(nodes[text], m.ID)
 	}
 	if overdue != nil && overdue.Last.IsZero() {
-		warnings = append(warnings, "a scheduled backup is overdue: none is known to have been completed")
+		warnings = append(warnings, "a scheduled backup is overdue: none is known to be intact")
 	} else if overdue != nil {
-		warnings = append(warnings, "a scheduled backup is overdue: the last one was completed at "+utc(overdue.Last))
+		warnings = append(warnings, "a scheduled backup is overdue: the newest intact one was begun at "+utc(overdue.Last))
 	}
 	if len(schedules) > 1 {
 		for i, text := range schedules {
 			schedules[i] = fmt.Sprintf("%s (node %s)", text, strings.Join(nodes[text], ", "))
 		}
-		warnings = append(warnings, "the nodes' backup schedules differ, and only that of the leader of group 0 applies: "+strings.Join(schedules, "; "))
+		warnings = append(warnings, "the nodes' backup schedules differ, and backups are made at the interval of the leader of group 0: "+strings.Join(schedules, "; "))
 	}
 	return warnings
 }

@@ -20,10 +20,10 @@ func TestBackupSchedulesCauseWarningsAndNoProblems(t *testing.T) {
 	}{
 		{[]placement.BackupSchedule{{}, {}}, nil},
 		{[]placement.BackupSchedule{fine, fine}, nil},
-		{[]placement.BackupSchedule{never, late}, []string{"a scheduled backup is overdue: the last one was completed at 1970-01-01T00:00:00Z"}},
+		{[]placement.BackupSchedule{never, late}, []string{"a scheduled backup is overdue: the newest intact one was begun at 1970-01-01T00:00:00Z"}},
 		{[]placement.BackupSchedule{{}, never, never}, []string{
-			"a scheduled backup is overdue: none is known to have been completed",
-			"the nodes' backup schedules differ, and only that of the leader of group 0 applies: none (node 0); every 1m, keep 7 (node 1, 2)",
+			"a scheduled backup is overdue: none is known to be intact",
+			"the nodes' backup schedules differ, and backups are made at the interval of the leader of group 0: none (node 0); every 1m, keep 7 (node 1, 2)",
 		}},
 	} {
 		var s admin.Status

@@ -17,6 +17,7 @@ import (
 	"ursula/control/placement"
 	"ursula/control/stores"
 	"ursula/core/cold/audit"
+	"ursula/core/cold/backup"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/objstore/observed"
@@ -206,6 +207,9 @@ func (m *Monitor) Metrics() otel.Health {
 	}
 	for _, flag := range h.Flags() {
 		metrics.Conditions = append(metrics.Conditions, otel.Condition(flag))
+	}
+	if seconds := h.Backups.Interval; seconds != 0 {
+		metrics.BackupAgeLimit = int64(backup.Schedule{Interval: time.Duration(seconds) * time.Second}.MaxAge().Seconds())
 	}
 	if h.Backups.Overdue {
 		metrics.BackupOverdue = 1

@@ -99,8 +99,8 @@ type Damage struct {
 type BackupSchedule struct {
 	Interval int64     `json:"interval_seconds"`
 	Keep     int       `json:"keep"`
-	Last     time.Time `json:"last,omitzero"`     // when the last one was completed
-	Overdue  bool      `json:"overdue,omitempty"` // also if none was ever completed
+	Last     time.Time `json:"last,omitzero"`     // when the newest intact one was requested
+	Overdue  bool      `json:"overdue,omitempty"` // also if none is intact
 }
 
 // Certificate is a certificate that a server depends on.

@@ -277,11 +277,13 @@ groups:
           summary: "A loss or a restore has left a backup, which keeps deleted bytes until you delete it."
           runbook: docs/operate/troubleshooting.md#an-automatic-backup-exists
       - alert: UrsulaBackupOld
-        expr: max by (cluster) (ursula_backup_age_seconds) > 8 * 86400
+        expr: |
+          max by (cluster) (ursula_backup_age_seconds) > 8 * 86400
+          unless max by (cluster) (ursula_backup_age_seconds) < max by (cluster) (ursula_backup_age_limit_seconds)
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "The newest complete backup is more than eight days old."
+          summary: "The newest complete backup is more than eight days old, and older than any schedule allows."
           runbook: docs/operate/troubleshooting.md#a-backup-is-damaged-or-old
       - alert: UrsulaBackupOverdue
         expr: max by (cluster) (ursula_backup_overdue) > 0

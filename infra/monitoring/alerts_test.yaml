@@ -142,6 +142,24 @@ tests:
         exp_samples:
           - {labels: '{cluster="overdue"}', value: 1}
 
+  - name: a backup is old after eight days, unless the schedule is longer
+    interval: 5m
+    input_series:
+      - {series: 'ursula_backup_age_seconds{cluster="release-0.9", instance="a"}', values: "800000x15"}
+      - {series: 'ursula_backup_age_seconds{cluster="off", instance="b"}', values: "800000x15"}
+      - {series: 'ursula_backup_age_limit_seconds{cluster="off", instance="b"}', values: "0x15"}
+      - {series: 'ursula_backup_age_seconds{cluster="monthly", instance="c"}', values: "800000x15"}
+      - {series: 'ursula_backup_age_limit_seconds{cluster="monthly", instance="c"}', values: "2599200x15"}
+      - {series: 'ursula_backup_age_seconds{cluster="late", instance="d"}', values: "2600000x15"}
+      - {series: 'ursula_backup_age_limit_seconds{cluster="late", instance="d"}', values: "2599200x15"}
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="UrsulaBackupOld", alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{cluster="release-0.9"}', value: 1}
+          - {labels: '{cluster="off"}', value: 1}
+          - {labels: '{cluster="late"}', value: 1}
+
   - name: a Prometheus without any server says so
     interval: 1m
     alert_rule_test:

@@ -91,6 +91,7 @@ func TestReleasedMetricsComeFromTheirFields(t *testing.T) {
 		"ursula_backups_automatic":                f.AutomaticBackups,
 		"ursula_backup_age_seconds":               f.BackupAge,
 		"ursula_backup_overdue":                   h.BackupOverdue,
+		"ursula_backup_age_limit_seconds":         h.BackupAgeLimit,
 		"ursula_health_problems":                  h.Problems,
 		"ursula_store_failing":                    h.StoreFailing,
 		"ursula_store_lag_seconds":                h.Lag,

@@ -51,6 +51,7 @@ type Health struct {
 	DamagedRoots   int64
 	FilesUnusable  int64
 	BackupOverdue  int64
+	BackupAgeLimit int64 // seconds; 0 without a schedule
 
 	CertificateRemaining int64 // seconds, or Absent
 	CertificateExpiring  int64

@@ -39,8 +39,8 @@ func TestAStandaloneNodeCreatesAScheduledBackupExceptInADrill(t *testing.T) {
 		awaitBackup(t, s.node.Cold().Backups, func(all []admin.Backup) bool {
 			return len(all) == 1 && all[0].Complete() && strings.HasPrefix(all[0].Name, "scheduled-")
 		})
-		if got := s.monitor.Metrics().BackupOverdue; got != 0 {
-			t.Errorf("the gauge is %d", got)
+		if got := s.monitor.Metrics(); got.BackupOverdue != 0 || got.BackupAgeLimit != 90*60 {
+			t.Errorf("the gauges are %+v", got)
 		}
 		s.end()
 	}
