@@ -26,11 +26,9 @@ type Member struct {
 func NewMember(id string, directory datadir.NodeIdentity, o leader.Options, s *stores.Manager) *Member {
 	if s.Monitor != nil { // a volatile store has no audit
 		o.Record = s.Auditor.Record
-		o.Archived = func() (keys []string) {
+		o.Unreadable = func() (keys []string) {
 			for _, u := range s.Monitor.Unreadable() {
-				if errors.Is(u.Err, objstore.ErrArchived) {
-					keys = append(keys, u.Key)
-				}
+				keys = append(keys, u.Key)
 			}
 			return keys
 		}

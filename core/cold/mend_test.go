@@ -21,8 +21,10 @@ import (
 )
 
 // leader returns the servers' side of a repair, for the world's current flusher.
-func (w *world) leader() *leader.Node {
-	return leader.New(leader.Options{
+func (w *world) leader() *leader.Node { return leader.New(w.leaderOptions()) }
+
+func (w *world) leaderOptions() leader.Options {
+	return leader.Options{
 		Flusher: w.flusher, Objects: w.store, Documents: w.store, Groups: func() int { return len(w.groups()) },
 		Identity: func(context.Context) (manifest.StoreIdentity, error) { return testStore, nil },
 		Damage: func() (notes []cold.DamageNote) {
@@ -39,7 +41,7 @@ func (w *world) leader() *leader.Node {
 			}
 			return nil
 		},
-	})
+	}
 }
 
 // mending is a world and its repair.

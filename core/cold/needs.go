@@ -50,6 +50,8 @@ type PartNeeds struct {
 	// TablesLost means that Objects is unknown, because a table is missing or damaged.
 	TablesLost bool
 	Objects    []uint64 // see deletion.StreamObjects
+	// Unread is the error of a read that proves no loss. Objects is then unknown, and Keys may be.
+	Unread error
 }
 
 // ReadNeeds reads a group's root and its parts of backups. documents is nil without a manifest. A
@@ -75,10 +77,8 @@ func ReadNeeds(ctx context.Context, objects objstore.Store, documents objstore.C
 		}
 		part, known := earlier.part(note)
 		if !known {
-			if part, err = readPartNeeds(ctx, objects, documents, g.ID(), note); err != nil {
-				failed = cmp.Or(failed, err)
-				continue
-			}
+			part, err = readPartNeeds(ctx, objects, documents, g.ID(), note)
+			part.Unread, failed = err, cmp.Or(failed, err)
 		}
 		n.Parts = append(n.Parts, part)
 	}
@@ -89,7 +89,7 @@ func (n *Needs) part(note BackupNote) (PartNeeds, bool) {
 	if n != nil {
 		for _, p := range n.Parts {
 			if p.BackupID == note.BackupID && p.To == note.To {
-				return p, p.Lost == nil && !p.TablesLost
+				return p, p.Lost == nil && !p.TablesLost && p.Unread == nil
 			}
 		}
 	}

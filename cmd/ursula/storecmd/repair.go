@@ -205,6 +205,12 @@ func (p repairPrinter) event(e repair.Event) {
 		}
 	case repair.Archived:
 		fmt.Fprintln(p.out, "archived:", e.Key)
+	case repair.Unchecked:
+		what := e.Key
+		if len(e.Backups) > 0 {
+			what = "backup " + e.Backups[0]
+		}
+		fmt.Fprintf(p.out, "not checked: %s: %v\n", what, e.Err)
 	case repair.Searched:
 		if e.Err == nil {
 			fmt.Fprintf(p.out, "searched: %s\n", e.Source)
@@ -268,10 +274,11 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	if !errors.Is(err, repair.ErrLacking) {
 		return fmt.Errorf("repair: %w", err)
 	}
+	unreadable := adviseOnUnreadable(s)
 	if s.LostBytes == 0 && s.LostObjects == 0 {
-		return fmt.Errorf("%w: %s", err, archiveAdvice)
-	} else if s.Archived > 0 {
-		fmt.Fprintln(p.notes, "note:", archiveAdvice)
+		return fmt.Errorf("%w: %s", err, unreadable)
+	} else if unreadable != "" {
+		fmt.Fprintln(p.notes, "note:", unreadable)
 	}
 	advice := "Name further copies with --from. The repair does not search edges, or recent appends in memory, so try to read the streams at each node and edge before a restart"
 	switch {
@@ -282,4 +289,17 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	}
 	return fmt.Errorf("%w: no proven copy was found of %d bytes of streams, and of %d objects that backups or checkpoints need. %s (docs/operate/lost-objects.md)",
 		err, s.LostBytes, s.LostObjects, advice)
+}
+
+// adviseOnUnreadable returns the advice on archived and unchecked objects, or "" if there are none.
+func adviseOnUnreadable(s repair.Summary) string {
+	var advice []string
+	if s.Unchecked > 0 {
+		advice = append(advice, "what is reported as not checked may lack data: make it readable, and repeat the command "+
+			"(docs/operate/lost-objects.md#read-the-report)")
+	}
+	if s.Archived > 0 {
+		advice = append(advice, archiveAdvice)
+	}
+	return strings.Join(advice, "; ")
 }

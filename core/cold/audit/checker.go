@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -107,7 +108,8 @@ func (c *checker) checkSuspects(ctx context.Context) {
 }
 
 // recheckObjects removes the notes of objects that are readable again or no longer needed. To limit
-// the requests to the store, it stops reading objects once a batch of them is still lost.
+// the requests to the store, it stops reading objects once a batch of them is still lost or
+// unreadable.
 func (c *checker) recheckObjects(ctx context.Context) {
 	byKey, obsolete, sizes := c.ownNotes()
 	if clear(c.current); len(byKey) == 0 {
@@ -127,7 +129,8 @@ func (c *checker) recheckObjects(ctx context.Context) {
 		} else {
 			due = c.needed(ctx, d, notes)
 		}
-		if errors.Is(err, objstore.ErrArchived) {
+		if objcheck.IsWithheld(err) {
+			reads--
 			continue
 		} else if err != nil {
 			break
@@ -266,7 +269,7 @@ func (c *checker) checkRoots(ctx context.Context) {
 	}
 	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
 	for _, group := range due[:min(len(due), batch)] {
-		if err == nil && group != next {
+		if outage := err != nil && !objcheck.IsWithheld(err); !outage && group != next {
 			_, err = c.checkRoot(ctx, group)
 		}
 	}

@@ -138,8 +138,19 @@ type ObjectPage struct {
 	// intact.
 	Needed []string `json:"needed,omitempty"`
 	// Archived has the first keys of the needed objects that are in an archive. They are not among
-	// Objects, because nothing may replace them.
+	// Objects, because nothing may replace them. It also has the keys of Unchecked, so that a
+	// command of release 0.9, which ignores that field, reports no success.
 	Archived []string `json:"archived,omitempty"`
+	// Unchecked has the first of the other things that the leader could not read.
+	Unchecked []UncheckedObject `json:"unchecked,omitempty"`
+}
+
+// UncheckedObject is a needed object or document whose condition is unknown, for example because
+// access to it is denied. For a root or a backup's part, the objects that it needs are unknown too.
+type UncheckedObject struct {
+	Key    string `json:"key"`
+	Backup string `json:"backup,omitempty"` // the name, if Key is that of a backup's part
+	Reason string `json:"reason"`
 }
 
 // Object is a cold object, an object with metadata entries, or a backup's part. After a split,

@@ -17,6 +17,7 @@ const (
 	LostObject              // an object or document that more than streams need: Key, Backups
 	Unpredicted             // a dry run cannot see the objects that this one names: Key, Backups
 	Archived                // a needed object that must be restored from an archive: Key
+	Unchecked               // see UncheckedObject: Key, Backups, Err
 	Searched                // Source, and Err if some of it could not be read
 	NotSearched             // Source, Err
 	NotNeeded               // a suspect that no group needs: Key
@@ -52,11 +53,14 @@ type Summary struct {
 	LostBytes   int64
 	LostObjects int
 	Archived    int
+	Unchecked   int
 	Unread      int // sources that could not be read, or not completely
 	Unpredicted int
 }
 
-func (s *Summary) lacks() bool { return s.LostBytes > 0 || s.LostObjects > 0 || s.Archived > 0 }
+func (s *Summary) lacks() bool {
+	return s.LostBytes > 0 || s.LostObjects > 0 || s.Archived > 0 || s.Unchecked > 0
+}
 
 // reporter passes events on, and adds them up.
 type reporter struct {
@@ -79,6 +83,8 @@ func (r *reporter) report(e Event) {
 		s.LostObjects++
 	case Archived:
 		s.Archived++
+	case Unchecked:
+		s.Unchecked++
 	case Unpredicted:
 		s.Unpredicted++
 	case Searched, NotSearched:

@@ -108,15 +108,31 @@ func (g *group) eachObjectPage(ctx context.Context, visit func(*ObjectPage) erro
 			for _, key := range page.Needed {
 				g.needed.Store(key, true)
 			}
-			for _, key := range page.Archived {
-				if _, known := g.archived.LoadOrStore(key, true); !known {
-					g.report(Event{Kind: Archived, Key: key})
-				}
-			}
+			g.reportUnreadable(&page)
 			err = visit(&page)
 		}
 		if q.After = page.Next; err != nil || page.Next == "" {
 			return err
+		}
+	}
+}
+
+// reportUnreadable reports what the leader could not read, once for each key.
+func (g *group) reportUnreadable(page *ObjectPage) {
+	var events []Event
+	for _, u := range page.Unchecked { // first, because Archived repeats their keys
+		e := Event{Kind: Unchecked, Key: u.Key, Err: errors.New(u.Reason)}
+		if u.Backup != "" {
+			e.Backups = []string{u.Backup}
+		}
+		events = append(events, e)
+	}
+	for _, key := range page.Archived {
+		events = append(events, Event{Kind: Archived, Key: key})
+	}
+	for _, e := range events {
+		if _, known := g.unreadable.LoadOrStore(e.Key, true); !known {
+			g.report(e)
 		}
 	}
 }

@@ -60,17 +60,18 @@ type Progress struct {
 // run is one call of Run.
 type run struct {
 	Options
-	cluster  Cluster
-	memory   *semaphore.Weighted
-	sources  *sources
-	sought   sync.Map // the keys of the objects that had no whole copy
-	needed   sync.Map // the suspects that a group needs
-	archived sync.Map // the keys that have been reported as archived
-	unproven unprovenCopies
+	cluster    Cluster
+	memory     *semaphore.Weighted
+	sources    *sources
+	sought     sync.Map // the keys of the objects that had no whole copy
+	needed     sync.Map // the suspects that a group needs
+	unreadable sync.Map // the keys that have been reported as archived or unchecked
+	unproven   unprovenCopies
 	reporter
 }
 
-// Run repairs a cluster. The error wraps ErrLacking if something is, or would be, left.
+// Run repairs a cluster. The error wraps ErrLacking if something is, or would be, left, or
+// could not be checked.
 // The summary is valid after any error.
 func Run(ctx context.Context, c Cluster, o Options) (Summary, error) {
 	if len(o.Suspects) > MaxSuspects {

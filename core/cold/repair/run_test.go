@@ -39,18 +39,19 @@ type cluster struct {
 	repair.Cluster
 	t *testing.T
 
-	mu       sync.Mutex
-	objects  map[string]*lost
-	changes  int
-	calls    int
-	fail     func(call int) error
-	forgets  bool // the cluster acknowledges objects, and still lacks them
-	finished error
-	sized    bool     // the cluster knows the sizes of its objects
-	first    uint64   // the number of the first object
-	backups  []string // those that need the objects
-	accept   []string
-	refuses  bool // the cluster finds that no copy fits
+	mu        sync.Mutex
+	objects   map[string]*lost
+	changes   int
+	calls     int
+	fail      func(call int) error
+	forgets   bool // the cluster acknowledges objects, and still lacks them
+	finished  error
+	sized     bool     // the cluster knows the sizes of its objects
+	first     uint64   // the number of the first object
+	backups   []string // those that need the objects
+	accept    []string
+	refuses   bool // the cluster finds that no copy fits
+	unchecked []repair.UncheckedObject
 }
 
 func newCluster(t *testing.T, objects int) *cluster {
@@ -121,6 +122,9 @@ func (c *cluster) Finish(context.Context) error {
 
 func (c *cluster) Objects(_ context.Context, q repair.Query) (p repair.ObjectPage, err error) {
 	err = c.call(func() {
+		for _, u := range c.unchecked {
+			p.Unchecked, p.Archived = append(p.Unchecked, u), append(p.Archived, u.Key)
+		}
 		p.Next = c.page(q.After, func(o *lost) {
 			lacking := repair.Object{Key: o.Key, Bytes: o.live, Backups: c.backups}
 			if c.sized {

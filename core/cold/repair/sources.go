@@ -12,6 +12,8 @@ import (
 
 	"ursula/core/base/iolock"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
 )
@@ -31,7 +33,8 @@ type Source struct {
 	Err         error             // why the source could not be opened
 }
 
-// maxFailures is the number of failed reads in a row after which a source is given up.
+// maxFailures is the number of failed reads in a row after which a source is given up. Reads of
+// archived or denied objects do not count.
 const maxFailures = 16
 
 var (
@@ -80,6 +83,8 @@ type source struct {
 	namesakes sync.Map
 	empty     bool
 	unproven  atomic.Bool // see search.Place
+	// hidesCheckpoint says that a root or a backup's part could not be read.
+	hidesCheckpoint atomic.Bool
 
 	mu       sync.Mutex
 	failure  error // the first one, or the one for which it was given up
@@ -196,7 +201,9 @@ func (s *source) isGivenUp() bool {
 func (s *source) fail(err error, giveUp bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failures++
+	if !objcheck.IsWithheld(err) {
+		s.failures++
+	}
 	giveUp = giveUp || s.failures >= maxFailures
 	if s.failure == nil || giveUp && !s.givenUp {
 		s.failure = err
@@ -205,8 +212,9 @@ func (s *source) fail(err error, giveUp bool) bool {
 	return s.givenUp
 }
 
-// watched is a store of a source. It records a cold object that cannot be read, and lets the search
-// go on without it. Any other failure gives the source up, since a proof may depend on the answer.
+// watched is a store of a source. It records a cold object, a root or a backup's part that cannot
+// be read, and lets the search go on without it. Any other failure gives the source up, since a
+// proof may depend on the answer.
 type watched struct {
 	objstore.Store
 	source *source
@@ -221,20 +229,30 @@ func noteNamesake(place search.Place, key string) {
 	}
 }
 
+// isNamesake distrusts all reusable keys of a source with an unreadable checkpoint, which might
+// have shown that another history has used them.
 func (w watched) isNamesake(key string) bool {
 	_, ok := w.source.namesakes.Load(storedKey{w.number, key})
-	return ok
+	return ok || w.source.hidesCheckpoint.Load()
 }
 
 func (w watched) outcome(ctx context.Context, key string, err error) error {
-	switch _, isObject := coldobject.ParseAnyKey(key); {
+	_, isObject := coldobject.ParseAnyKey(key)
+	_, isRoot := manifest.ParseRootKey(key)
+	isCheckpoint := isRoot || isPart(key)
+	switch {
 	case ctx.Err() != nil, errors.Is(err, objstore.ErrNotFound):
 	case err == nil, err == io.EOF:
 		w.source.mu.Lock()
 		w.source.failures = 0
 		w.source.mu.Unlock()
-	case !w.source.fail(err, !isObject):
-		return objstore.ErrNotFound
+	default:
+		if isCheckpoint {
+			w.source.hidesCheckpoint.Store(true)
+		}
+		if givenUp := w.source.fail(err, !isObject && !isCheckpoint); !givenUp {
+			return objstore.ErrNotFound
+		}
 	}
 	return err
 }

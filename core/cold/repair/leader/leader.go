@@ -33,8 +33,8 @@ type Options struct {
 	Damage func() []cold.DamageNote
 	// Record adds proven damage to the list; see audit.Auditor.Record. It may be nil.
 	Record func(context.Context, []cold.DamageNote) error
-	// Archived returns the keys that this node has found archived. It may be nil.
-	Archived func() []string
+	// Unreadable returns the keys that this node has found archived or denied. It may be nil.
+	Unreadable func() []string
 	// Origin returns the origin of a group's state, with those of the groups that it was split
 	// from. If it is nil, only the group's own lineage counts.
 	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
@@ -63,8 +63,8 @@ func New(o Options) *Node {
 	if o.Damage == nil {
 		o.Damage = func() []cold.DamageNote { return nil }
 	}
-	if o.Archived == nil {
-		o.Archived = func() []string { return nil }
+	if o.Unreadable == nil {
+		o.Unreadable = func() []string { return nil }
 	}
 	return &Node{options: o, surveys: make(map[uint32]*survey)}
 }

@@ -8,6 +8,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/cold/repair"
 	"ursula/core/stream"
 )
@@ -15,6 +16,14 @@ import (
 // Put implements repair.Cluster. If the object becomes garbage and is deleted meanwhile, the copy
 // is an orphan.
 func (n *Node) Put(ctx context.Context, group uint32, key string, content []byte) (repair.Outcome, error) {
+	outcome, err := n.put(ctx, group, key, content)
+	if objcheck.IsWithheld(err) { // a repetition would fail too, and then end the whole repair
+		return "", refuse("%w", err)
+	}
+	return outcome, err
+}
+
+func (n *Node) put(ctx context.Context, group uint32, key string, content []byte) (repair.Outcome, error) {
 	if len(content) > repair.MaxObject {
 		return "", refuse("an object has at most %d bytes", repair.MaxObject)
 	}
@@ -59,7 +68,7 @@ func (n *Node) Recovered(ctx context.Context, key string) error {
 	return n.options.Flusher.Recovered(ctx, key)
 }
 
-// needs reports whether a group's state, root or backups need an object.
+// needs reports whether a group's state, root or backups are known to need an object.
 func (n *Node) needs(ctx context.Context, g cold.Group, key string) (bool, error) {
 	if cold.StreamsNeed(g, key) {
 		return true, nil
@@ -70,7 +79,7 @@ func (n *Node) needs(ctx context.Context, g cold.Group, key string) (bool, error
 			return true, nil
 		}
 	}
-	needs, err := cold.ReadNeeds(ctx, n.options.Objects, n.options.Documents, g, earlier)
+	needs, _, err := n.readNeeds(ctx, g, earlier)
 	return err == nil && needs.Of(key).Any(), err
 }
 

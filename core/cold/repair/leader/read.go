@@ -3,7 +3,6 @@ package leader
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -69,7 +68,7 @@ func (n *Node) ReadStream(ctx context.Context, s *search.Stream, from, to uint64
 		if at := span.Cold; at != nil {
 			parts, err = n.open(coldobject.At(*at).Key()).read(ctx, at.Offset, at.Offset+span.To-span.From)
 		}
-		if span.Inherited != nil || manifest.IsLost(err) || errors.Is(err, objstore.ErrNoCopyInReach) || errors.Is(err, objstore.ErrArchived) {
+		if span.Inherited != nil || manifest.IsLost(err) || cannotCheck(err) {
 			return nil, gone
 		} else if err != nil {
 			return nil, err

@@ -134,6 +134,8 @@ func (n *Node) Renew(ctx context.Context, group uint32) error {
 	intact, err := n.rootIsIntact(ctx, group)
 	if err == nil {
 		err = n.options.Flusher.Renew(ctx, group, !intact)
+	} else if cannotCheck(err) {
+		err = nil // the group cannot claim its root, which each survey reports as unchecked
 	}
 	if err != nil {
 		return fmt.Errorf("group %d: %w", group, err)
@@ -157,7 +159,9 @@ func (n *Node) rootIsIntact(ctx context.Context, group uint32) (bool, error) {
 		return false, refusalOf(err)
 	}
 	for _, key := range root.Keys() {
-		if c, err := n.check(ctx, key); err != nil || c != intact {
+		if c, err := n.check(ctx, key); cannotCheck(err) {
+			return false, nil // no checkpoint can build on the object
+		} else if err != nil || c != intact {
 			return false, err
 		}
 	}

@@ -30,13 +30,14 @@ const (
 // immutable, and kept only for the later pages of its query: the next survey starts from the list
 // of damage. What it lists may have come back since, or may no longer be needed.
 type survey struct {
-	term     uint64
-	keys     []string // sorted
-	lacking  map[string]repair.Object
-	needed   []string // keys of the query's suspects that are needed
-	needs    *cold.Needs
-	archived []string // needed, and not among lacking
-	expiry   *time.Timer
+	term      uint64
+	keys      []string // sorted
+	lacking   map[string]repair.Object
+	needed    []string // keys of the query's suspects that are needed
+	needs     *cold.Needs
+	archived  []string                 // needed, and not among lacking
+	unchecked []repair.UncheckedObject // needed, and neither among lacking nor among archived
+	expiry    *time.Timer
 }
 
 // keep replaces the last survey of a group, or drops it if s is nil.
@@ -100,7 +101,7 @@ func (n *Node) record(ctx context.Context, g cold.Group, s *survey) error {
 		return nil
 	}
 	// An object may have been deleted rightly during the survey.
-	needs, err := cold.ReadNeeds(ctx, n.options.Objects, n.options.Documents, g, s.needs)
+	needs, _, err := n.readNeeds(ctx, g, s.needs)
 	if err != nil {
 		return err
 	}
@@ -149,14 +150,16 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 		v.sizes[coldobject.Of(g.ID(), object).Key()] = state.ObjectSize(object)
 	})
 	state.Release()
-	needs, err := cold.ReadNeeds(ctx, n.options.Objects, n.options.Documents, g, nil)
+	needs, unchecked, err := n.readNeeds(ctx, g, nil)
 	if err != nil {
 		return nil, err
 	}
-	v.found.needs = needs
+	v.found.needs, v.found.unchecked = needs, unchecked
 	v.add(needs.RootKeys...)
 	for _, part := range needs.Parts {
-		if err := v.addPart(ctx, part); err != nil {
+		if err := v.addPart(ctx, part); cannotCheck(err) {
+			v.found.unchecked = append(v.found.unchecked, uncheckedPart(g.ID(), part.BackupNote, err))
+		} else if err != nil {
 			return nil, err
 		}
 	}
@@ -200,8 +203,9 @@ func (v *surveyor) addPart(ctx context.Context, part cold.PartNeeds) error {
 	if part.Lost != nil {
 		return v.addLostPart(ctx, part.BackupNote, !errors.Is(part.Lost, objstore.ErrNotFound))
 	}
+	badTables := part.TablesLost || part.Unread != nil
 	for _, key := range part.Keys {
-		if id, _ := coldobject.ParseAnyKey(key); part.TablesLost || key == id.PrivateKey() {
+		if id, _ := coldobject.ParseAnyKey(key); badTables || key == id.PrivateKey() {
 			// Nothing has read an object with a private key.
 			v.suspects[key] = true
 		}
@@ -219,7 +223,7 @@ func (v *surveyor) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, key := range v.options.Archived() { // some archives do not show in listings
+	for _, key := range v.options.Unreadable() { // listings show no denials, and not all archives
 		delete(listed, key)
 	}
 	var unlisted, suspects []string
@@ -262,24 +266,28 @@ func (v *surveyor) list(ctx context.Context) (map[string]int64, error) {
 }
 
 func (v *surveyor) examine(ctx context.Context, keys []string, parallel int, read func(context.Context, string) (condition, error)) error {
-	conditions := make([]condition, len(keys))
+	conditions, failures := make([]condition, len(keys)), make([]error, len(keys))
 	all, running := errgroup.WithContext(ctx)
 	all.SetLimit(parallel)
 	for i := 0; i < len(keys) && running.Err() == nil; i++ {
-		all.Go(func() (err error) {
-			if conditions[i], err = read(running, keys[i]); objcheck.Of(err) == objcheck.Archived {
-				conditions[i], err = objcheck.Archived, nil
+		all.Go(func() error {
+			conditions[i], failures[i] = read(running, keys[i])
+			if cannotCheck(failures[i]) {
+				return nil
 			}
-			return err
+			return failures[i]
 		})
 	}
 	if err := errors.Join(all.Wait(), ctx.Err()); err != nil {
 		return err
 	}
 	for i, key := range keys {
-		if conditions[i] == objcheck.Archived {
+		switch err := failures[i]; {
+		case objcheck.Of(err) == objcheck.Archived:
 			v.found.archived = append(v.found.archived, key)
-		} else if conditions[i] != intact {
+		case err != nil:
+			v.found.unchecked = append(v.found.unchecked, repair.UncheckedObject{Key: key, Reason: err.Error()})
+		case conditions[i] != intact:
 			need := v.found.needs.Of(key)
 			o := repair.Object{Key: key, Size: v.sizes[key], Root: need.Root, Backups: need.Backups}
 			o.Damaged, o.Unreachable = conditions[i] == damaged, conditions[i] == unreachable

@@ -1,0 +1,108 @@
+package cold_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair"
+	"ursula/core/cold/repair/leader"
+	"ursula/core/objstore"
+)
+
+// failingKey is a store that fails all reads of one key.
+type failingKey struct {
+	objstore.Conditional
+	key string
+	err error
+}
+
+func (s failingKey) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if key == s.key {
+		return 0, s.err
+	}
+	return s.Conditional.Get(ctx, key, dst, offset)
+}
+
+func (s failingKey) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	if key == s.key {
+		return nil, "", s.err
+	}
+	return s.Conditional.Read(ctx, key, limit)
+}
+
+// leaderOn is like leader, but the repair uses the given store.
+func (m mending) leaderOn(store failingKey) *leader.Node {
+	o := m.leaderOptions()
+	o.Objects, o.Documents = store, store
+	o.Unreadable = func() []string { return []string{store.key} }
+	return leader.New(o)
+}
+
+// backUpAndGoOn makes a backup, and then stores v1/other and v1/lost in objects of their own. It
+// returns the keys of one item of each kind that the repair of v1/lost does not need.
+func (m mending) backUpAndGoOn() map[string]string {
+	m.create("v1/old", "old")
+	m.stored()
+	m.backUp("old")
+	m.stored()
+	m.delete("v1/old")
+	m.create("v1/other", "other")
+	m.create("v1/lost", "lost")
+	other, _ := m.commitObject("v1/other")
+	m.commitObject("v1/lost")
+	m.ok(m.flusher.Renew(m.t.Context(), 0, true))
+	id := m.group.Backups()[0].BackupID
+	part, err := manifest.ReadBackup(m.t.Context(), m.store, id, 0)
+	m.ok(err)
+	root, err := manifest.ReadRoot(m.t.Context(), m.store, 0)
+	m.ok(err)
+	return map[string]string{
+		"backup's part": manifest.BackupKey(id, 0), "backup's table": part.Root.Keys()[0],
+		"root": manifest.RootKey(0), "root's table": root.Keys()[0], "stream's object": other,
+	}
+}
+
+func TestAnUnreadableItemStopsNoRepairOfAnother(t *testing.T) {
+	for _, item := range []string{"backup's part", "backup's table", "root", "root's table", "stream's object"} {
+		for _, kind := range []error{objstore.ErrArchived, objstore.ErrRefused} {
+			t.Run(item+"/"+kind.Error(), func(t *testing.T) {
+				mend(t, func(t *testing.T, m mending) {
+					bad, lost := m.backUpAndGoOn()[item], m.keyOf("v1/lost")
+					content := m.copyStore()[lost]
+					m.ok(m.store.Delete(t.Context(), lost))
+					m.Cluster = m.leaderOn(failingKey{m.store, bad, errors.Join(kind, objstore.ErrUnavailable)})
+
+					page, err := m.Objects(t.Context(), repair.Query{})
+					if err != nil || len(page.Objects) != 1 || page.Objects[0].Key != lost {
+						t.Fatalf("the group lacks %+v, %v; want %s", page.Objects, err, lost)
+					}
+					if !slices.Contains(page.Archived, bad) {
+						t.Errorf("a command of release 0.9 learns of %q, and not of %s", page.Archived, bad)
+					}
+					onlyArchived := kind == objstore.ErrArchived && (item == "root's table" || item == "stream's object")
+					if (len(page.Unchecked) == 0) != onlyArchived {
+						t.Errorf("unchecked: %+v", page.Unchecked)
+					}
+					if outcome, err := m.Put(t.Context(), 0, lost, content); outcome != repair.Stored {
+						t.Fatalf("Put = %s, %v", outcome, err)
+					}
+					m.finish()
+				})
+			})
+		}
+	}
+}
+
+func TestAnOutageFailsASurveySoThatItIsRepeated(t *testing.T) {
+	mend(t, func(t *testing.T, m mending) {
+		for item, key := range m.backUpAndGoOn() {
+			_, err := m.leaderOn(failingKey{m.store, key, objstore.ErrUnavailable}).Objects(t.Context(), repair.Query{})
+			if !errors.Is(err, objstore.ErrUnavailable) {
+				t.Errorf("%s: %v", item, err)
+			}
+		}
+	})
+}
