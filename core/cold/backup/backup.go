@@ -182,23 +182,25 @@ func (m *Manager) checkParts(ctx context.Context, s *Status, damage []cold.Damag
 		s.Unchecked = err.Error()
 		return
 	}
-	switch parts, err := manifest.ReadBackupParts(ctx, m.Store, manifest.BackupID{Name: s.Name, Request: s.Request}); {
-	case errors.Is(err, objstore.ErrNotFound), err == nil && complete.Check(store, parts) != nil:
-		s.Damage = "incomplete: some groups have no part in the current store"
-	case errors.Is(err, manifest.ErrDamaged), errors.Is(err, objstore.ErrTooLarge):
-		s.Damage = "damaged: " + err.Error()
+	verdict, err := complete.Judge(ctx, m.Store, store, manifest.BackupID{Name: s.Name, Request: s.Request})
+	switch {
 	case err != nil:
+	case verdict.Damaged != nil:
+		s.Damage = "damaged: " + verdict.Damaged.Error()
+	case verdict.Partial != nil:
+		s.Damage = "incomplete: some groups have no part in the current store"
+	case verdict.Lacking != nil: // the notes of a saved backup record no damage
+		s.Damage = "damaged: it lacks " + verdict.Lacking.FirstMissing
+	default:
+		s.Damage, err = m.damageOf(ctx, verdict.Parts, damage)
+	}
+	if err != nil {
 		s.Unchecked = err.Error()
-	default: // the notes of a saved backup record no damage
-		if i := slices.IndexFunc(parts, func(p *manifest.BackupPart) bool { return p.Missing > 0 }); i >= 0 {
-			s.Damage = "damaged: it lacks " + parts[i].FirstMissing
-		} else if s.Damage, err = m.damageOf(ctx, parts, damage); err != nil {
-			s.Unchecked = err.Error()
-		}
 	}
 }
 
-// summarize combines the groups' notes of one backup into its Status.
+// summarize combines the groups' notes of one backup into its Status. The notes show only the
+// progress of its creation; complete.Judge says whether the backup is good.
 func summarize(notes []cold.BackupNote, groups int) Status {
 	s := Status{Name: notes[0].Name, Request: notes[0].Request, Of: groups}
 	// Index by first missing key, so that a note and a split's copy of it count only once.

@@ -1,4 +1,4 @@
-// Package complete decides whether a backup has the parts of all of its groups. It goes by the
+// Package complete decides whether a backup is good: see Judge. It goes by the
 // parts alone, so it needs no cluster. It does not know whether the store has the objects that the
 // parts name.
 package complete
@@ -36,14 +36,19 @@ func Check(id manifest.StoreIdentity, parts []*manifest.BackupPart) error {
 	if groups := Lacking(id, parts); len(groups) > 0 {
 		return &PartError{groups[0]}
 	}
+	if s := uncoveredSlot(id, parts); s >= 0 {
+		return fmt.Errorf("%w: no part has slot %d", ErrLacksPart, s)
+	}
+	return nil
+}
+
+// uncoveredSlot returns the first slot that no part has, or -1.
+func uncoveredSlot(id manifest.StoreIdentity, parts []*manifest.BackupPart) int {
 	covered := make([]bool, slot.Count(uint32(id.Groups)))
 	for _, part := range parts {
 		id.ShareOf(part.Root.Group, part.Root.Share).EachSlot(func(s uint32) { covered[s] = true })
 	}
-	if s := slices.Index(covered, false); s >= 0 {
-		return fmt.Errorf("%w: no part has slot %d", ErrLacksPart, s)
-	}
-	return nil
+	return slices.Index(covered, false)
 }
 
 // Lacking returns the groups that are known to need a part and have none, in ascending order.
