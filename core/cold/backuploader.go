@@ -1,6 +1,7 @@
 package cold
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -9,12 +10,12 @@ import (
 	"time"
 
 	"ursula/core/base/pacer"
+	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
-	"ursula/core/stream/slot"
 )
 
 // backupLoader reads named backups in the background, to learn which objects they need.
@@ -208,22 +209,14 @@ func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group u
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil
 	}
-	parts, err := manifest.ReadBackupParts(ctx, of.roots, n.BackupID)
+	verdict, err := complete.Judge(ctx, of.roots, of.store, n.BackupID)
 	if err != nil {
 		return err
 	}
-	covered := make([]bool, slot.Count(uint32(of.store.Groups)))
-	for _, part := range parts {
-		if part.Root.State == nil && part.Missing > 0 {
-			// A restore has saved the part in place of a root that it could not read.
-			return errIncomplete
-		}
-		of.store.ShareOf(part.Root.Group, part.Root.Share).EachSlot(func(s uint32) { covered[s] = true })
+	if !verdict.HasAllStreams {
+		return cmp.Or(verdict.Damaged, errIncomplete)
 	}
-	if slices.Contains(covered, false) {
-		return errIncomplete
-	}
-	*c = backupParts{n.BackupID, parts, time.Now().Add(partsCacheTime)}
+	*c = backupParts{n.BackupID, verdict.Parts, time.Now().Add(partsCacheTime)}
 	return nil
 }
 

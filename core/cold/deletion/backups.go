@@ -75,12 +75,11 @@ func (i *gateCheck) readBackups(ctx context.Context) error {
 func (i *gateCheck) checkComplete(ctx context.Context, p Parts) {
 	whole, known := i.request.Complete[p]
 	if !known && p.Count >= i.Identity.Groups {
-		parts, err := manifest.ReadBackupParts(ctx, i.Documents, p.Backup)
-		if err != nil {
+		verdict, err := complete.Judge(ctx, i.Documents, i.Identity, p.Backup)
+		if err != nil || verdict.Parts == nil {
 			return // another group's part must not stop deletions
 		}
-		p.Count = len(parts)
-		whole = complete.Check(i.Identity, parts) == nil && !slices.ContainsFunc(parts, func(p *manifest.BackupPart) bool { return p.Missing > 0 })
+		p.Count, whole = len(verdict.Parts), verdict.Good()
 	}
 	i.found.Complete[p] = whole
 }
