@@ -10,7 +10,6 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/backup/complete"
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -347,9 +346,6 @@ func (s *source) lostParts() (losses []error) {
 	return losses
 }
 
-// lacksRoot reports whether a restore has saved a part in place of a root that it could not read.
-func lacksRoot(part *manifest.BackupPart) bool { return part.Root.State == nil && part.Missing > 0 }
-
 // StoredBackup is a named backup as the store has it.
 type StoredBackup struct {
 	manifest.BackupID
@@ -375,17 +371,13 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 	// seem to lack objects.
 	all, parts := make([]StoredBackup, len(ids)), make([][]*manifest.BackupPart, len(ids))
 	for i, id := range ids {
-		all[i].BackupID = id
-		of := &source{backend: b, id: s.id, found: s.id.Groups, sizes: map[coldobject.ID]int64{}}
-		switch err := of.readParts(ctx, id); {
-		case err == nil:
-			parts[i] = of.parts
-		case errors.Is(err, complete.ErrLacksPart):
-			all[i].Partial = true
-		case errors.Is(err, manifest.ErrDamaged):
-			all[i].Unreadable = err
-		default:
+		verdict, err := complete.Judge(ctx, b, s.id, id)
+		if err != nil {
 			return nil, err
+		}
+		all[i] = StoredBackup{BackupID: id, Partial: verdict.Partial != nil, Unreadable: verdict.Damaged}
+		if !all[i].Partial {
+			parts[i] = verdict.Parts
 		}
 	}
 	checker := cold.NewRootChecker(b)
@@ -405,7 +397,7 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 					return nil, err
 				}
 			}
-			if lacksRoot(part) {
+			if complete.LacksRoot(part) {
 				missing = append(missing, part.FirstMissing)
 			}
 			all[i].Missing = append(all[i].Missing, missing...)

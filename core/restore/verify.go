@@ -294,7 +294,7 @@ func (v *verifier) check(ctx context.Context, s *source, unread error) (*view, e
 	}
 	for _, part := range s.parts {
 		v.pinned[part.Root.Group] = max(v.pinned[part.Root.Group], part.To)
-		if lacksRoot(part) {
+		if complete.LacksRoot(part) {
 			w.damage = append(w.damage, fmt.Errorf("group %d: %w", part.Root.Group, errNoRoot))
 		}
 	}
