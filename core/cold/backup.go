@@ -2,6 +2,7 @@ package cold
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -63,10 +64,14 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 			return
 		}
 		if n.Gone {
-			if err := w.deletePart(ctx, r, n.BackupID); err != nil {
+			deleted, err := w.deletePart(ctx, r, n.BackupID)
+			if err != nil {
 				r.failedBackup = n.Name
 				w.roots.publishFailed(ctx, r, r.published.term, err)
 				return
+			}
+			if !deleted {
+				continue
 			}
 		} else if n.Term != r.published.term {
 			// Commit this term to the note before writing the part, so that earlier leaders cannot
@@ -100,11 +105,22 @@ func startingAfter(notes []BackupNote, name string) []BackupNote {
 
 // deletePart deletes the group's part of a backup, unless the claim on the root is lost. A restored
 // cluster keeps the backups that it has found, and the old one may not have noticed the restore.
-func (w *backupWriter) deletePart(ctx context.Context, r *replica, id manifest.BackupID) error {
+//
+// If the store denies the deletion, deleted is false without an error, so that the group keeps its
+// claim and its other backups go on.
+func (w *backupWriter) deletePart(ctx context.Context, r *replica, id manifest.BackupID) (deleted bool, err error) {
 	if err := r.published.writer.Check(ctx); err != nil {
-		return err
+		return false, err
 	}
-	return deletion.BackupPart(ctx, w.claim.Load().roots, id, r.ID())
+	err = deletion.BackupPart(ctx, w.claim.Load().roots, id, r.ID())
+	if !errors.Is(err, objstore.ErrRefused) {
+		return err == nil, err
+	}
+	first := r.notes.Fail(time.Now())
+	if first {
+		w.log.Warn("the store refuses to delete a part of a backup", "backup", id.Name, "group", r.ID(), "err", err)
+	}
+	return false, nil
 }
 
 // noteFailed handles an error of NoteBackup. A refusal pauses only the group's backups: a full disk

@@ -2,6 +2,7 @@ package cold_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,7 @@ type world struct {
 	requests int           // number of backup requests
 
 	violations *invariants.Violations
+	documents  objstore.Conditional // if set, has the roots and parts after the next restart
 	// recordDamage is Options.RecordDamage. It takes effect at the next restart.
 	recordDamage func(context.Context, []cold.DamageNote) error
 
@@ -139,7 +141,7 @@ func (w *world) restartOn(t tester, store objstore.Store) {
 		AskChild:     w.askChild,
 		RecordDamage: w.recordDamage,
 	})
-	w.flusher.Claimed(w.store, testStore)
+	w.flusher.Claimed(cmp.Or[objstore.Conditional](w.documents, w.store), testStore)
 	for _, g := range w.groups() {
 		w.flusher.Add(g)
 	}

@@ -203,6 +203,17 @@ func boundsOf(notes []BackupNote) map[manifest.BackupID]uint64 {
 	return bounds
 }
 
+// deletingBounds returns deletion.Request.Deleting.
+func deletingBounds(notes []BackupNote) map[manifest.BackupID]uint64 {
+	bounds := make(map[manifest.BackupID]uint64)
+	for _, n := range notes {
+		if n.Gone {
+			bounds[n.BackupID] = n.To
+		}
+	}
+	return bounds
+}
+
 // onlyShared returns deletion.Request.Shared.
 func onlyShared(state *stream.Snapshot) []uint64 {
 	var used []uint64 // sorted
@@ -218,6 +229,7 @@ func (in *gateChecker) check(ctx context.Context, r *replica) {
 	s, p, notes, state := &r.gateCheck, r.published, r.Backups(), r.Freeze()
 	request := deletion.Request{Group: r.ID(), Term: p.term, Objects: state.Objects(), Shared: onlyShared(state), Backups: boundsOf(notes)}
 	state.Release()
+	request.Deleting = deletingBounds(notes)
 	request.Damaged = corruptKeys(r.Damage())
 	s.listed = request.Damaged
 	request.AcceptLoss = r.scrub != nil && r.scrub.accepting

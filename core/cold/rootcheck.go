@@ -50,7 +50,7 @@ func (v *RootChecker) exclude(ctx context.Context, notes []DamageNote) error {
 		if n.Missing() {
 			continue // the listing shows it
 		}
-		if _, err := n.Check(ctx, v.objects); manifest.IsLost(err) {
+		if _, err := n.Check(ctx, v.objects); manifest.IsLost(err) || objcheck.IsWithheld(err) {
 			v.damaged = append(v.damaged, n.Key)
 		} else if err != nil {
 			return err

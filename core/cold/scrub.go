@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -363,8 +364,8 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 }
 
 // withDeletedBytes selects from keys the objects that hold deleted or trimmed stream bytes,
-// according to the given copy of the group's state. It also selects damaged objects, because their
-// content is unknown.
+// according to the given copy of the group's state. It also selects damaged and withheld objects,
+// because their content is unknown.
 func (sc *scrubber) withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
 	needs := &stream.Needs{Snapshot: state}
 	for _, key := range keys {
@@ -376,7 +377,7 @@ func (sc *scrubber) withDeletedBytes(ctx context.Context, from source, keys []st
 		sc.checkpoints.options.Reader.report(err)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
-		case err != nil && !manifest.IsLost(err):
+		case err != nil && !manifest.IsLost(err) && !objcheck.IsWithheld(err):
 			return nil, err
 		case err != nil || isStale(nil, index, needs, id.In(from.group), true):
 			found = append(found, key)

@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -122,10 +123,8 @@ func (i *gateCheck) lacksPart(ctx context.Context, id manifest.BackupID, groups 
 // readBackup collects the vetoes of a backup with parts of the given groups, and checks this
 // group's part.
 func (i *gateCheck) readBackup(ctx context.Context, id manifest.BackupID, groups []uint32) error {
-	noted, bound := i.request.Backups[id], uint64(math.MaxUint64)
-	if noted != 0 {
-		bound = noted
-	}
+	noted := i.request.Backups[id]
+	bound := cmp.Or(noted, i.request.Deleting[id], math.MaxUint64)
 	for _, group := range groups {
 		own, veto := group == i.request.Group, Veto{Group: group, Backup: id.Name}
 		if !own && (!i.mayShare(group) || !i.mayNeed(partID{id, group}, bound)) {
@@ -170,7 +169,7 @@ func (i *gateCheck) readBackup(ctx context.Context, id manifest.BackupID, groups
 				}
 			}
 		}
-		if isOutage(err) {
+		if isOutage(err) && !objcheck.IsWithheld(err) { // the veto above covers a withheld object
 			return err
 		}
 		if own {

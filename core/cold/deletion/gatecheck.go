@@ -33,6 +33,8 @@ type Request struct {
 	// Backups maps each backup that the state knows to the highest object number that it may need,
 	// or to 0 while the group's part is being written or deleted.
 	Backups map[manifest.BackupID]uint64
+	// Deleting has the bounds of the backups whose parts are being deleted, or 0 if unwritten.
+	Deleting map[manifest.BackupID]uint64
 	// Complete caches Findings.Complete from earlier gate checks of any group, to avoid reading all
 	// parts again.
 	Complete map[Parts]bool

@@ -1,0 +1,112 @@
+package cold_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+)
+
+var (
+	errArchived = errors.Join(objstore.ErrArchived, objstore.ErrUnavailable)
+	errDenied   = errors.Join(objstore.ErrRefused, objstore.ErrUnavailable)
+)
+
+// withholding is a store that fails the reads and deletions of the keys with a prefix.
+type withholding struct {
+	*dirstore.Store
+	prefix string
+	err    error
+}
+
+func (s withholding) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if strings.HasPrefix(key, s.prefix) {
+		return 0, s.err
+	}
+	return s.Store.Get(ctx, key, dst, offset)
+}
+
+func (s withholding) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if strings.HasPrefix(key, s.prefix) {
+		return objstore.Object{}, s.err
+	}
+	return s.Store.Stat(ctx, key)
+}
+
+func (s withholding) Read(ctx context.Context, key string, most int64) ([]byte, objstore.Version, error) {
+	if strings.HasPrefix(key, s.prefix) {
+		return nil, "", s.err
+	}
+	return s.Store.Read(ctx, key, most)
+}
+
+func (s withholding) Delete(ctx context.Context, key string) error {
+	if strings.HasPrefix(key, s.prefix) {
+		return s.err
+	}
+	return s.Store.Delete(ctx, key)
+}
+
+// withhold starts a new leader, for which the keys with a prefix fail.
+func (w *world) withhold(t *testing.T, prefix string, err error) {
+	store := withholding{w.store, prefix, err}
+	w.succeed()
+	w.documents = store
+	w.restartOn(t, store)
+}
+
+// backUpAlone makes a backup that shares no object with the root, and returns its part and an
+// object with its stream's bytes.
+func (w *world) backUpAlone(t *testing.T, name string) (part *manifest.BackupPart, key string) {
+	key = w.stored(t, "v1/a")
+	w.backUp(name)
+	pass(time.Second)
+	part, err := manifest.ReadBackup(t.Context(), w.store, w.group.Backups()[0].BackupID, 0)
+	noError(t, err)
+	w.delete("v1/a")
+	w.scrubReport(t, w.flusher.Scrub())
+	return part, key
+}
+
+func TestAnUnreadableBackupKeepsOnlyObjectsUpToItsBound(t *testing.T) {
+	failures := map[string]error{"archived": errArchived, "denied": errDenied, "lost": objstore.ErrNotFound}
+	cases := []string{"archived table", "denied table", "lost table", "archived part", "denied part"}
+	inWorlds(t, cases, func(t *testing.T, w *world, c string) {
+		part, kept := w.backUpAlone(t, "b")
+		failure, what, _ := strings.Cut(c, " ")
+		prefix := part.Root.Keys()[0]
+		if what == "part" {
+			prefix = manifest.BackupsPrefix
+		}
+		w.withhold(t, prefix, failures[failure])
+		newer := w.drop(t)
+		pass(2 * testGrace)
+		w.wantObject(t, newer, false)
+		if r := w.scrubReport(t, w.flusher.Scrub()); !slices.Equal(r.Backups, []string{"b"}) {
+			t.Errorf("a scrub reports %+v", r)
+		}
+		w.wantObject(t, kept, true)
+	})
+}
+
+func TestAnUndeletablePartStopsNoOtherBackup(t *testing.T) {
+	inWorlds(t, []string{"denied"}, func(t *testing.T, w *world, _ string) {
+		w.backUpAlone(t, "a")
+		w.withhold(t, manifest.BackupsPrefix+"a/", errDenied)
+		w.dropBackups()
+		newer := w.drop(t)
+		pass(2 * testGrace)
+		w.wantObject(t, newer, false)
+		w.backUp("b")
+		pass(2 * time.Minute)
+		if notes := w.group.Backups(); len(notes) != 2 || notes[1].To == 0 {
+			t.Errorf("the notes are %+v", notes)
+		}
+	})
+}
