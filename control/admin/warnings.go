@@ -10,10 +10,20 @@ import (
 	"ursula/core/base/quantity"
 )
 
-// Warnings lists what needs an operator, but leaves the status healthy: an overdue scheduled
-// backup, and members with different schedules. Scripts wait for a healthy status between the steps
-// of a rollout, which may be what brings the schedule or its fix.
+// Warnings lists what needs an operator, but leaves the status healthy. Scripts wait for a healthy
+// status between the steps of a rollout, which may be what brings the fix.
 func Warnings(s Status) []string {
+	warnings := scheduleWarnings(s)
+	for _, m := range s.Members {
+		if cause := m.Health.DeletionsOverdue; m.Reachable && cause != "" {
+			warnings = append(warnings, fmt.Sprintf("objects are overdue for deletion on node %s, in %s", m.ID, cause))
+		}
+	}
+	return warnings
+}
+
+// scheduleWarnings reports an overdue scheduled backup, and members with different schedules.
+func scheduleWarnings(s Status) []string {
 	warnings := []string{}
 	var overdue *placement.BackupSchedule
 	var schedules []string

@@ -41,3 +41,14 @@ func TestBackupSchedulesCauseWarningsAndNoProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestOverdueDeletionsCauseAWarningAndNoProblem(t *testing.T) {
+	var m placement.MemberStatus
+	m.ID, m.Reachable, m.Health.DeletionsOverdue = "a", true, `group 3: backup "b" is unfinished`
+	var s admin.Status
+	s.Members = []placement.MemberStatus{m}
+	want := []string{`objects are overdue for deletion on node a, in group 3: backup "b" is unfinished`}
+	if got, problems := admin.Warnings(s), admin.HealthProblems(m.Health); !slices.Equal(got, want) || len(problems) > 0 {
+		t.Errorf("the warnings are %q, and the problems %q", got, problems)
+	}
+}

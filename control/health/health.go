@@ -58,8 +58,9 @@ type Node struct {
 	Obstacles func() []string
 	Interval  time.Duration // time between checkpoints
 
-	AutomaticBackups func() int64 // counts automatic backups in groups that the node leads
-	HeartbeatFailing func() bool  // see heartbeat.Reporter.Failing
+	AutomaticBackups func() int64  // counts automatic backups in groups that the node leads
+	OverdueCause     func() string // see cold.Flusher
+	HeartbeatFailing func() bool   // see heartbeat.Reporter.Failing
 
 	Backups func() placement.BackupSchedule // describes scheduled backups; optional
 }
@@ -119,6 +120,7 @@ func (m *Monitor) Health() placement.Health {
 	if n := m.options.Node; n != nil {
 		h = n.Health()
 		h.AutomaticBackups, h.HeartbeatFailing = n.AutomaticBackups(), n.HeartbeatFailing()
+		h.DeletionsOverdue = shortened(n.OverdueCause())
 		if n.Backups != nil {
 			h.Backups = n.Backups()
 		}
@@ -170,15 +172,19 @@ func (m *Monitor) needsStoreCheck() bool {
 func (m *Monitor) describeStore(h *placement.Health, s observed.Status) {
 	switch {
 	case s.Failure != nil:
-		text := s.Failure.Error()
 		h.Store, h.FailingSince = placement.StoreFailing, s.Since.UTC().Truncate(time.Second)
-		h.StoreError = strings.ToValidUTF8(text[:min(len(text), maxStoreError)], "")
+		h.StoreError = shortened(s.Failure.Error())
 	case s.Recovering && (!s.Verified || !m.needsStoreCheck()):
 		// A long probation must not keep the node from taking over.
 		h.Store = placement.StoreRecovering
 	case s.Verified:
 		h.Store = placement.StoreVerified
 	}
+}
+
+// shortened cuts a text to maxStoreError bytes.
+func shortened(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxStoreError)], "")
 }
 
 func describeUnreadable(h *placement.Health, objects []observed.Unreadable) {

@@ -47,6 +47,9 @@ type Health struct {
 	AutomaticBackups int64 `json:"automatic_backups,omitempty"`
 	// Backups is zero unless this member has a schedule for backups.
 	Backups BackupSchedule `json:"backup_schedule,omitzero"`
+	// DeletionsOverdue says why a group that this member leads keeps objects beyond their deadline.
+	// The text is only for display.
+	DeletionsOverdue string `json:"deletions_overdue,omitempty"`
 	// HeartbeatFailing means that this member should write the store's heartbeat, and keeps failing
 	// to.
 	HeartbeatFailing bool `json:"heartbeat_failing,omitempty"`

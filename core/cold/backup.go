@@ -154,7 +154,7 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	}
 	part := manifest.BackupPart{To: r.NextObject(), Root: r.published.root}
 	// The lineage tells a search which history the bytes belong to.
-	part.Root.Lineage = r.Lineage()
+	part.Root.Lineage, part.Root.Waiting = r.Lineage(), 0
 	if !r.inClaimedTerm() {
 		// The bound may be of a later term, and would then outrank the part of another leader.
 		return 0, manifest.BackupDamage{}

@@ -42,7 +42,7 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 		trace:    o.Trace,
 		count:    count,
 		now:      o.Now,
-		roots:    &rootClaimer{claim: c, puts: &uploads.puts, grace: o.Manifest.Grace, outdated: o.Manifest.Outdated},
+		roots:    &rootClaimer{claim: c, puts: &uploads.puts, grace: o.Manifest.Grace, now: o.Now, outdated: o.Manifest.Outdated},
 	}
 }
 
@@ -131,6 +131,10 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 		p.base, p.current = cut.Next(), true
 		// Objects may have become garbage because a split moved their streams.
 		p.releaseGarbage(unswept(r, cut), time.Now().Add(cp.manifest.Grace))
+		endStoring()
+		if !cp.storeWaiting(ctx, r) {
+			return false
+		}
 	} else if cp.write(ctx, r, cut, applied, plan, endStoring) {
 		r.Listed(p.root.Listing())
 	} else {
@@ -138,7 +142,28 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	}
 	// A rewrite that fails waits for an interval.
 	p.done, p.failures, p.postponed = p.begun, 0, plan.postponed && !failed
+	if p.firstDue.IsZero() {
+		p.firstDue = time.Now().Add(cp.manifest.Grace)
+	}
+	r.sweep.overdue.published = time.Now()
 	r.Published(p.term, p.root.Applied)
+	return true
+}
+
+// storeWaiting rewrites the root of an unchanged group if its Waiting field is outdated, and
+// reports whether the root is up to date.
+func (cp *checkpointer) storeWaiting(ctx context.Context, r *replica) bool {
+	p := r.published
+	if p.root.Waiting == p.waiting {
+		return true
+	}
+	next := p.root
+	next.Waiting = p.waiting
+	if err := r.jobs.call(func() error { return p.writer.Write(ctx, next) }); err != nil {
+		cp.roots.publishFailed(ctx, r, p.term, err)
+		return false
+	}
+	p.root = next
 	return true
 }
 
@@ -196,6 +221,7 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 		Tables:   tables,
 		Full:     full,
 		Share:    cut.Claim(),
+		Waiting:  p.waiting,
 	}
 	if len(t.table.Blocks) > 0 {
 		next.Tables = append(next.Tables, t.table)

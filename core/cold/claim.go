@@ -28,7 +28,8 @@ type rootClaimer struct {
 	claim    *atomic.Pointer[claim]
 	puts     *storeBackoff
 	grace    time.Duration
-	outdated func(error) // see Manifest.Outdated
+	now      func() time.Time // see Options.Now
+	outdated func(error)      // see Manifest.Outdated
 }
 
 // tryClaim claims the root of a group, and reports whether this node may now write that root. Until
@@ -54,6 +55,9 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 		writer: manifest.NewWriter(c.roots, c.store, r.ID()).WithLineage(r.Lineage), term: term,
 		unneeded: make(map[string]unneededObject),
 	}
+	if len(r.Garbage()) > 0 {
+		p.writer.HasGarbage(rc.now())
+	}
 	var err error
 	p.root, err = p.writer.Claim(ctx, term)
 	if err != nil {
@@ -63,12 +67,13 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 	}
 	// The index is 0 if the group has no checkpoint since the store was created or restored.
 	p.base.Index = p.root.Applied
+	p.waiting = p.root.Waiting
 	p.pins = newBackupPins(r.Backups(), rc.grace, time.Now())
 	// Keep this term's grace periods. If they restarted, a store that fails one write per period
 	// would never get an object deleted. The root is the last one that this leader wrote or tried
 	// to write, so it needs none of these objects.
 	if last := r.lastClaim; last != nil && last.term == term && p.root.Applied >= last.root.Applied {
-		p.unneeded, p.pins = last.unneeded, last.pins
+		p.unneeded, p.pins, p.firstDue = last.unneeded, last.pins, last.firstDue
 	}
 	r.published, r.lastClaim, r.sweep.scans = p, nil, 0
 	r.sweep.requestScan()

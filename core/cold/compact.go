@@ -43,7 +43,7 @@ func compactionOf(o *Options) Compaction {
 	case o.Manifest != nil:
 		return Compaction{Interval: o.Manifest.Interval}
 	case o.Compact != nil:
-		return Compaction{cmp.Or(o.Compact.Interval, DefaultInterval), o.Compact.Shared}
+		return Compaction{min(cmp.Or(o.Compact.Interval, DefaultInterval), MaxInterval), o.Compact.Shared}
 	}
 	return Compaction{}
 }

@@ -227,6 +227,7 @@ func NewFlusher(o Options) *Flusher {
 		puts:        &f.uploads.puts,
 		deletes:     storeBackoff{log: o.Logger},
 		violations:  o.Violations,
+		now:         o.Now,
 	}
 	f.scrubber = &scrubber{
 		store:       o.Store,
@@ -409,8 +410,8 @@ type FlushStats struct {
 	CompactedBytes stats.Counter // stream bytes in the objects written by compaction
 	Deleted        stats.Counter // objects deleted as garbage
 	Orphans        stats.Counter // objects deleted as orphans
-	// Overdue is a gauge of the objects that were due for deletion after the sweeper's last turn;
-	// see sweeper.measure.
+	// Overdue is a gauge of the objects that are kept beyond their grace periods, although no
+	// backup is known to need them; see Flusher.OverdueCause.
 	Overdue stats.Counter
 
 	// These gauges are about the groups that this node leads; see gateChecker.measure.

@@ -57,7 +57,6 @@ type gateCheckState struct {
 	backups map[manifest.BackupID]uint64 // see deletion.Request
 	changed time.Time                    // when a gate check first had these backups
 	damaged int64                        // Reader.Damaged
-	vetoed  int                          // number of objects that were due but vetoed
 	awaited bool                         // objects were due, and the sweeper has had no turn since
 }
 
@@ -95,7 +94,7 @@ func (in *gateChecker) refresh() {
 // dropOutdatedFindings closes the group's gate if its findings are of an earlier term.
 func (r *replica) dropOutdatedFindings() {
 	if s := &r.gateCheck; s.term != 0 && s.term != r.Term() {
-		s.term, s.vetoed = 0, 0
+		s.term = 0
 		r.gate.Update(deletion.Findings{})
 	}
 }
@@ -263,13 +262,13 @@ func (in *gateChecker) check(ctx context.Context, r *replica) {
 	if !maps.Equal(s.backups, request.Backups) {
 		s.changed = began
 	}
-	s.term, s.at, s.backups, s.damaged, s.vetoed = request.Term, time.Now(), request.Backups, damaged, 0
+	s.term, s.at, s.backups, s.damaged = request.Term, time.Now(), request.Backups, damaged
 	s.awaited = len(due) > 0
 	s.wanted = s.wanted || found.Unfinished
 	in.update(r, found)
 	// If the backups have changed, the next gate check follows at once.
 	if maps.Equal(request.Backups, bounds) {
-		in.postpone(s, p, found.Vetoes, due)
+		in.postpone(p, found.Vetoes, due)
 		in.adopt(ctx, r)
 	}
 	// A scrub that waits for this check must see the adopted backups.
@@ -322,15 +321,14 @@ func (in *gateChecker) report(r *replica, found deletion.Findings) {
 }
 
 // postpone handles the vetoes against objects that have passed their grace periods and all pins.
-func (in *gateChecker) postpone(s *gateCheckState, p *published, vetoes map[string]deletion.Veto, due []string) {
+func (in *gateChecker) postpone(p *published, vetoes map[string]deletion.Veto, due []string) {
 	at := time.Now().Add(in.retry())
 	for _, key := range due {
 		v, vetoed := vetoes[key]
 		if _, waiting := p.unneeded[key]; !vetoed || !waiting {
 			continue
 		}
-		p.reschedule(key, at)
-		s.vetoed++
+		p.postpone(key, at, vetoCause(v))
 		if v.Known {
 			in.options.Violations.Report(invariants.ObjectNeeded, "group", v.Group, "object", key, "backup", v.Backup)
 		}

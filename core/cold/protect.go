@@ -144,7 +144,7 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	if s.manifest == nil {
 		r.sweep.moved[object] = time.Now().Add(protectionRetry)
 	} else if p := r.published; p != nil {
-		p.reschedule(key, time.Now().Add(s.gateChecker.retry()))
+		p.postpone(key, time.Now().Add(s.gateChecker.retry()), causeDamage)
 	}
 	return true
 }

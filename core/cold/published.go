@@ -20,10 +20,15 @@ const (
 	DefaultRewrite  = 24 * time.Hour
 )
 
+// MaxInterval limits the time between a group's checkpoints, and between its compactions. Erasure
+// takes several of each, and would otherwise miss MinEraseWithin.
+const MaxInterval = oneDay
+
 // Manifest configures the checkpoints that a Flusher writes to the object store. They allow groups
 // to be read and rebuilt without their nodes.
 type Manifest struct {
-	// Interval is the time between checkpoints of a group that changes; 0 means DefaultInterval.
+	// Interval is the time between checkpoints of a group that changes; 0 means DefaultInterval. A
+	// value above MaxInterval counts as MaxInterval.
 	Interval time.Duration
 	// Grace is how long unreferenced objects are kept for readers of older roots; 0 means
 	// DefaultGrace.
@@ -49,7 +54,7 @@ func (m *Manifest) orDefault() *Manifest {
 		return nil
 	}
 	filled := *m
-	filled.Interval = cmp.Or(m.Interval, DefaultInterval)
+	filled.Interval = min(cmp.Or(m.Interval, DefaultInterval), MaxInterval)
 	filled.Grace = cmp.Or(m.Grace, DefaultGrace)
 	filled.Rewrite = cmp.Or(m.Rewrite, DefaultRewrite)
 	return &filled
@@ -89,6 +94,9 @@ type published struct {
 	unproposed []string
 	unneeded   map[string]unneededObject // unreferenced objects by key, except those in pins.kept
 	pins       *backupPins
+
+	waiting  int64     // the manifest.Root.Waiting of the next root
+	firstDue time.Time // end of the grace period that this term's first checkpoint began, or zero
 }
 
 // unneededObject is an object that neither the state nor the root needs.
@@ -97,6 +105,15 @@ type unneededObject struct {
 	// requested is the value of backupPins.requested when the root had dropped the object. Later
 	// backups copy later roots, and so cannot need it.
 	requested int
+	postponed string // why deleteAt was moved beyond the grace period, or ""
+}
+
+// postpone delays the deletion of an object in p.unneeded, which is then overdue.
+func (p *published) postpone(key string, deleteAt time.Time, cause string) {
+	if object, waiting := p.unneeded[key]; waiting {
+		object.deleteAt, object.postponed = deleteAt, cause
+		p.unneeded[key] = object
+	}
 }
 
 // reschedule sets the time at which an object in p.unneeded may be deleted.

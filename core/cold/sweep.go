@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/invariants"
@@ -36,6 +37,8 @@ type sweeper struct {
 	kick        func()
 
 	violations *invariants.Violations
+	now        func() time.Time                // see Options.Now
+	warning    atomic.Pointer[deletionWarning] // nil without overdue objects
 
 	// puts and deletes are the backoffs for failed uploads and failed deletions. They are separate
 	// because deletions must continue when uploads fail on a full store.
@@ -58,6 +61,8 @@ type sweepState struct {
 	// moved holds the earliest deletion time of each object that compaction has emptied. It is used
 	// only without a manifest.
 	moved map[uint64]time.Time
+
+	overdue overdueState
 }
 
 // requestScan asks for a scan for orphans that begins after this call.
@@ -144,23 +149,6 @@ func (s *sweeper) watch(r *replica) (unchanged func() bool) {
 	return func() bool {
 		return s.leads(r) && r.published == p && slices.Equal(all, s.replicas.all)
 	}
-}
-
-// measure counts the objects that are still due for deletion, up to maxGarbage for each group. It
-// returns how many of them are merely deferred, for example until a read or a gate check ends.
-func (s *sweeper) measure() (deferred int) {
-	overdue := 0
-	for _, r := range s.replicas.all {
-		if r.Leads() && (s.manifest == nil || r.published != nil) {
-			due, i := len(s.deletable(r)), &r.gateCheck
-			overdue += min(due+i.vetoed, maxGarbage)
-			if i.err == nil && r.gate.Hold() == 0 {
-				deferred += due
-			}
-		}
-	}
-	s.count.Overdue.Store(int64(overdue))
-	return deferred
 }
 
 // nextDue returns when the sweeper next has work: at the next scan for orphans, or when an

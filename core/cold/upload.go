@@ -233,18 +233,25 @@ func payload(f stream.Flush) int64 {
 type storeBackoff struct {
 	backoff.Cooldown
 	log *slog.Logger
+	err error // the last failure, unless a request has succeeded since
 }
 
 // failed records a failed request, and starts a pause for requests of its kind. It does nothing if
 // ctx is done, because the failure then says nothing about the store. Nor does it during a pause:
 // concurrent requests fail together.
 func (g *storeBackoff) failed(ctx context.Context, op string, err error) {
-	if now := time.Now(); ctx.Err() == nil && !g.Paused(now) && g.Fail(now) {
+	now := time.Now()
+	if ctx.Err() != nil || g.Paused(now) {
+		return
+	}
+	g.err = err
+	if g.Fail(now) {
 		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)
 	}
 }
 
 func (g *storeBackoff) succeeded() {
+	g.err = nil
 	if g.Succeed() {
 		g.log.Info("cold store works again")
 	}

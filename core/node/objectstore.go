@@ -37,7 +37,8 @@ type Cold struct {
 	AllGroups audit.Cluster   // argument for audit.List
 	Obstacles func() []string // see fence.Guard.Obstacles; nil without a manifest
 
-	AutomaticBackups func() int64 // see cold.FlushStats
+	AutomaticBackups func() int64  // see cold.FlushStats
+	OverdueCause     func() string // see cold.Flusher
 
 	Repair leader.Options // the caller adds Record, and Documents if Backups is set
 }
@@ -112,6 +113,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	}
 	s.flusher = cold.NewFlusher(flushing)
 	s.AutomaticBackups = func() int64 { return int64(s.flusher.Stats().AutomaticBackups) }
+	s.OverdueCause = s.flusher.OverdueCause
 	s.Groups = s
 	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp, Commit: s.Commit}
 	if o.Cluster != nil {

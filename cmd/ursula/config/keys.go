@@ -133,7 +133,7 @@ func groups() []group {
 				func(c *Config) value { return textOf(&c.Cold.Store.KMSKey) }},
 			{"cold-cache", "disk space for caching cold objects from S3; 0: cache in memory only",
 				func(c *Config) value { return sizeOf(&c.Cold.CacheBytes) }},
-			{"cold-interval", "interval between checkpoints to the object store",
+			{"cold-interval", "interval between checkpoints to the object store; more than 24h counts as 24h",
 				func(c *Config) value { return durationOf(&c.Cold.Interval) }},
 			{"cold-grace", "delay before unreferenced cold objects are deleted, which protects reads and restores in progress",
 				func(c *Config) value { return durationOf(&c.Cold.Grace) }},

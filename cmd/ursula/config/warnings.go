@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
+	"ursula/core/cold"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/origins"
 	"ursula/infra/aws/remotefile"
@@ -39,6 +40,9 @@ func (l *Loaded) warnOfIneffective(v *viper.Viper, flags *pflag.FlagSet, path st
 	}
 	if a := &l.Config.Access; a.splitsName() {
 		l.warn("auth-audience is split at its commas, and each part is accepted: if it is one audience, write [%q]", a.Audience)
+	}
+	if l.Config.Cold.Interval > cold.MaxInterval {
+		l.warn("cold-interval counts as 24h, because erasure would miss its deadline with a longer one")
 	}
 	if len(otherRoles) > 0 {
 		l.warn("%s ignores these settings: %s", role(flags), strings.Join(otherRoles, ", "))

@@ -141,6 +141,7 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 		Interval:         s.config.Cold.Interval,
 		AutomaticBackups: parts.AutomaticBackups,
 		Backups:          s.startBackups(status),
+		OverdueCause:     parts.OverdueCause,
 		HeartbeatFailing: parts.Heartbeat.Failing,
 	}, status)
 	scrubs := scrub.Start(scrub.Options{

@@ -1,12 +1,14 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
@@ -48,6 +50,10 @@ type Root struct {
 	// all roots, a restore knows that the cluster has stopped, and need not watch the Heartbeat
 	// document to find out.
 	Stopped bool `json:"stopped,omitempty"`
+	// Waiting is the time, in Unix milliseconds, since which each leader has found garbage and
+	// none has lasted until its deletion; otherwise 0. It serves only a warning. Older releases
+	// drop it.
+	Waiting int64 `json:"waiting,omitempty"`
 	// Earlier is set from the time that a restore claims the root until the group writes its next
 	// checkpoint. During that time the root's tables still hold the old cluster's checkpoint, but
 	// the claim has overwritten Epoch, Term, Applied and Lineage. Earlier keeps their old values,
@@ -140,9 +146,10 @@ type Writer struct {
 	stopped error          // if not nil, Write fails with this error
 	lineage func() Lineage // returns the group's current lineage; nil unless WithLineage was called
 
-	stored   Root // the root last seen in the object store
-	version  objstore.Version
-	replaced string
+	stored    Root // the root last seen in the object store
+	version   objstore.Version
+	replaced  string
+	garbageAt int64 // see HasGarbage
 }
 
 // NewWriter returns a Writer for a group's root, in the object store that has the given identity.
@@ -160,6 +167,9 @@ func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
 }
+
+// HasGarbage makes Claim keep Root.Waiting, or set it to now. Otherwise Claim clears it.
+func (w *Writer) HasGarbage(now time.Time) { w.garbageAt = now.UnixMilli() }
 
 // Replaced identifies the leader that wrote the previous root, which Claim has overwritten. It
 // returns the ID of that leader's span in the lineage, or "" if the previous root had no lineage.
@@ -184,6 +194,7 @@ func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	w.stopped = w.replace(ctx, func() Root {
 		claimed := w.stored
 		claimed.Stopped = false
+		claimed.Waiting = min(cmp.Or(claimed.Waiting, w.garbageAt), w.garbageAt)
 		return claimed
 	})
 	return w.stored, w.stopped
