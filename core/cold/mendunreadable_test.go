@@ -10,6 +10,8 @@ import (
 	"ursula/core/cold/repair"
 	"ursula/core/cold/repair/leader"
 	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // failingKey is a store that fails all reads of one key.
@@ -105,4 +107,33 @@ func TestAnOutageFailsASurveySoThatItIsRepeated(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestADryRunKnowsThatALostTableOfABackupHidesItsNeeds(t *testing.T) {
+	for item, want := range map[string]int{"backup's table": 1, "stream's object": 0} {
+		mend(t, func(t *testing.T, m mending) {
+			key := m.backUpAndGoOn()[item]
+			copies, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "/copies"})
+			m.ok(err)
+			m.ok(copies.Put(t.Context(), key, m.copyStore()[key]))
+			m.ok(m.store.Delete(t.Context(), key))
+			o := repair.Options{DryRun: true, Open: func(context.Context, repair.Description) []repair.Source {
+				return []repair.Source{{Name: "copies", Stores: []objstore.Store{copies}, Own: true}}
+			}}
+			var unproven []string
+			o.Report = func(e repair.Event) {
+				if e.Kind == repair.Acceptable {
+					unproven = append(unproven, e.Copy)
+				}
+			}
+			summary, err := repair.Run(t.Context(), m.Cluster, o)
+			if len(unproven) > 0 { // the test's first objects have reusable keys
+				o.Accept = unproven
+				summary, err = repair.Run(t.Context(), m.Cluster, o)
+			}
+			if err != nil || summary.Unpredicted != want {
+				t.Errorf("%s: %+v, %v; want %d unpredicted", item, summary, err, want)
+			}
+		})
+	}
 }

@@ -149,7 +149,8 @@ func TestRepairBringsAnEmptiedPrefixBack(t *testing.T) {
 	p.writers = append(p.writers, scribesNamed(t, p.Cluster, "later/", 2)...)
 	measure(t, p.writers, 2)
 
-	p.requireSaid(p.ctl("cold", "repair", "--dry-run"), "^would repair: .* from the old versions of s3://", "nothing would be lacking")
+	// The backup's tables are lost too, so a dry run cannot see all that the backup needs.
+	p.requireSaid(p.ctl("cold", "repair", "--dry-run"), "^would repair: .* from the old versions of s3://", "more may be lacking")
 	other := make(chan error)
 	go func() { _, err := p.try("cold", "repair"); other <- err }()
 	p.requireSaid(p.ctl("cold", "repair"), "nothing is lacking")

@@ -95,6 +95,9 @@ func TestThePrintedCommandAcceptsOnlyTheCopyThatItNames(t *testing.T) {
 	if !errors.Is(err, repair.ErrLacking) || printed == nil {
 		t.Fatalf("without consent: %v\n%s", err, out)
 	}
+	if !strings.Contains(err.Error(), "--accept-copy") {
+		t.Errorf("the advice omits the unproven copy: %v", err)
+	}
 	write("else")
 	if out, err := run(printed[1]); !errors.Is(err, repair.ErrLacking) || c.put != nil {
 		t.Fatalf("with other bytes under the key: %v\n%s", err, out)

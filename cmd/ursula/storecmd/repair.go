@@ -34,15 +34,16 @@ If it finds a complete copy of an object, it restores the object under its key. 
 other objects. It uses a copy only if it can prove that the bytes are the same. The command reads S3 with this machine's
 credentials, and only the nodes write.
 
-Release 0.6 and earlier could use a key twice, so such a key is no proof. If a copy has no other proof, the report prints the
-command with --accept-copy that takes it.
+If an intact copy has no proof, the report calls it unproven, and prints the command with --accept-copy that takes it.
+A copy from another history gives readers wrong bytes, so first read the upgrade steps on keys that may have been used twice:
+docs/operate/upgrading-earlier.md#repairing-objects-of-06-or-earlier.
 
 Nodes that keep objects on their own disks first read all their copies and repair the damaged ones. --dry-run skips this step.
 
 In S3, the command finds all missing objects, but only those damaged objects that the nodes have noticed. To find the others,
 first run 'ursula ctl cold verify'. It reads every object, and prints a repair command with the keys of the damaged OBJECTs.
 
-You can interrupt the command and run it again. If it cannot repair everything, it lists the rest and exits with 1.`,
+You can interrupt the command and run it again. If it cannot repair or check everything, it lists the rest and exits with 1.`,
 		Example: `  ursula ctl cold repair --dry-run
   ursula ctl cold repair --from s3://other-bucket/ursula`,
 		Args: usage.Args(checkObjectKeys),
@@ -83,8 +84,12 @@ You can interrupt the command and run it again. If it cannot repair everything, 
 				DryRun:   dryRun,
 				Accept:   accept,
 				Report: func(e repair.Event) {
-					if p.event(e); e.Kind == repair.Acceptable && !e.Rivals {
-						acceptable = append(acceptable, e.Copy)
+					p.event(e)
+					if e.Kind == repair.Acceptable {
+						p.unproven = true
+						if !e.Rivals {
+							acceptable = append(acceptable, e.Copy)
+						}
 					}
 				},
 				Progress: &progress,
@@ -102,7 +107,7 @@ You can interrupt the command and run it again. If it cannot repair everything, 
 		return p.end(summary, err)
 	}
 	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH of a store or data directory; may be repeated")
-	cmd.Flags().StringArrayVar(&accept, "accept-copy", nil, "take this `copy` of an object of release 0.6 or earlier without proof, by the name that a report has printed; may be repeated")
+	cmd.Flags().StringArrayVar(&accept, "accept-copy", nil, "take this unproven `copy` of an object, by the name that a report has printed; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read the copies and predict the result, but change nothing")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
@@ -172,6 +177,7 @@ func adviseRepair(w io.Writer, all []error) {
 type repairPrinter struct {
 	out, notes io.Writer
 	dryRun     bool
+	unproven   bool // the report names a copy that --accept-copy can take
 }
 
 func (p repairPrinter) event(e repair.Event) {
@@ -261,7 +267,9 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 		done, verdict = "would put back %d objects, and rebuild %d bytes of streams", "; nothing would be lacking"
 	}
 	if s.Unpredicted > 0 {
-		fmt.Fprintln(p.notes, "note: a dry run cannot see which objects a backup needs while its parts are lost")
+		verdict = "; more may be lacking"
+		fmt.Fprintln(p.notes, "note: a dry run cannot see which objects a backup needs while its parts or tables are lost, "+
+			"so the repair may find further losses, or further copies to accept")
 	}
 	switch {
 	case err == nil:
@@ -280,15 +288,44 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	} else if unreadable != "" {
 		fmt.Fprintln(p.notes, "note:", unreadable)
 	}
-	advice := "Name further copies with --from. The repair does not search edges, or recent appends in memory, so try to read the streams at each node and edge before a restart"
-	switch {
-	case s.Unread > 0:
-		advice = fmt.Sprintf("%d places could not be searched completely, and may have copies", s.Unread)
-	case s.LostBytes == 0:
-		advice = "Name further copies with --from, or create a new backup and then delete each one that is reported as lost"
+	return fmt.Errorf("%w: no proven copy was found of %s. %s (docs/operate/lost-objects.md)",
+		err, describeLosses(s), p.adviseOnLosses(s))
+}
+
+// describeLosses counts what has no proven copy.
+func describeLosses(s repair.Summary) string {
+	var losses []string
+	if s.LostBytes == 1 {
+		losses = append(losses, "1 byte of a stream")
+	} else if s.LostBytes > 1 {
+		losses = append(losses, fmt.Sprintf("%d bytes of streams", s.LostBytes))
 	}
-	return fmt.Errorf("%w: no proven copy was found of %d bytes of streams, and of %d objects that backups or checkpoints need. %s (docs/operate/lost-objects.md)",
-		err, s.LostBytes, s.LostObjects, advice)
+	if s.LostObjects == 1 {
+		losses = append(losses, "1 object that a backup or a checkpoint needs")
+	} else if s.LostObjects > 1 {
+		losses = append(losses, fmt.Sprintf("%d objects that backups or checkpoints need", s.LostObjects))
+	}
+	return strings.Join(losses, ", and of ")
+}
+
+// adviseOnLosses returns the next step. It suggests the deletion of a backup only if no copy is in
+// sight, and all backups could be checked.
+func (p repairPrinter) adviseOnLosses(s repair.Summary) string {
+	switch {
+	case s.Unread == 1:
+		return "1 place could not be searched completely, and may have copies"
+	case s.Unread > 1:
+		return fmt.Sprintf("%d places could not be searched completely, and may have copies", s.Unread)
+	case p.unproven:
+		return "Check whether --accept-copy may take the unproven copies, or name further copies with --from. " +
+			"Once a backup has its tables back, the repair may report further copies to accept"
+	case s.LostBytes > 0:
+		return "Name further copies with --from. The repair does not search edges, or recent appends in memory, " +
+			"so try to read the streams at each node and edge before a restart"
+	case s.Archived > 0 || s.Unchecked > 0:
+		return "Name further copies with --from"
+	}
+	return "Name further copies with --from, or create a new backup and then delete each one that is reported as lost"
 }
 
 // adviseOnUnreadable returns the advice on archived and unchecked objects, or "" if there are none.

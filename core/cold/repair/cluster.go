@@ -168,6 +168,9 @@ type Object struct {
 	// rewrite.
 	Root    bool     `json:"root,omitempty"`
 	Backups []string `json:"backups,omitempty"` // names
+	// Hides means that the object has tables of a backup, whose further needs are unknown until
+	// the object is back. Release 0.9 does not set it.
+	Hides bool `json:"hides,omitempty"`
 }
 
 // RangePage lists ranges by stream and position. A stream's ranges are all on one page.

@@ -258,7 +258,7 @@ func (g *group) offer(ctx context.Context, places []search.Place, at int, o Obje
 		g.Progress.Objects.Add(1)
 		g.report(Event{Kind: PutBack, Key: o.Key, Source: place.Name})
 	}
-	if g.DryRun && isPart(o.Key) {
+	if g.DryRun && (isPart(o.Key) || o.Hides) {
 		g.report(Event{Kind: Unpredicted, Key: o.Key, Backups: o.Backups})
 	}
 	return true, nil

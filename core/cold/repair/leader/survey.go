@@ -129,6 +129,7 @@ type surveyor struct {
 	found    *survey
 	sizes    map[string]int64 // of all needed objects, by key; 0 if the state does not know it
 	suspects map[string]bool
+	hiding   map[string]bool // see repair.Object.Hides
 }
 
 // survey compares what a group needs with a listing of the store and the list of damage. Those only
@@ -137,7 +138,7 @@ type surveyor struct {
 func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*survey, error) {
 	v := surveyor{
 		Node: n, group: g, found: &survey{term: g.Term(), lacking: make(map[string]repair.Object)},
-		sizes: make(map[string]int64), suspects: make(map[string]bool),
+		sizes: make(map[string]int64), suspects: make(map[string]bool), hiding: make(map[string]bool),
 	}
 	for _, key := range suspects {
 		v.suspects[key], v.suspects[coldobject.PrivatePrefix+key] = true, true
@@ -208,6 +209,9 @@ func (v *surveyor) addPart(ctx context.Context, part cold.PartNeeds) error {
 		if id, _ := coldobject.ParseAnyKey(key); badTables || key == id.PrivateKey() {
 			// Nothing has read an object with a private key.
 			v.suspects[key] = true
+		}
+		if badTables {
+			v.hiding[key] = true
 		}
 	}
 	v.add(part.Keys...)
@@ -291,6 +295,7 @@ func (v *surveyor) examine(ctx context.Context, keys []string, parallel int, rea
 			need := v.found.needs.Of(key)
 			o := repair.Object{Key: key, Size: v.sizes[key], Root: need.Root, Backups: need.Backups}
 			o.Damaged, o.Unreachable = conditions[i] == damaged, conditions[i] == unreachable
+			o.Hides = v.hiding[key]
 			v.found.lacking[key] = o
 		}
 	}
