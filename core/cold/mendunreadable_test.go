@@ -14,32 +14,11 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// failingKey is a store that fails all reads of one key.
-type failingKey struct {
-	objstore.Conditional
-	key string
-	err error
-}
-
-func (s failingKey) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
-	if key == s.key {
-		return 0, s.err
-	}
-	return s.Conditional.Get(ctx, key, dst, offset)
-}
-
-func (s failingKey) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
-	if key == s.key {
-		return nil, "", s.err
-	}
-	return s.Conditional.Read(ctx, key, limit)
-}
-
 // leaderOn is like leader, but the repair uses the given store.
-func (m mending) leaderOn(store failingKey) *leader.Node {
+func (m mending) leaderOn(store withholding) *leader.Node {
 	o := m.leaderOptions()
 	o.Objects, o.Documents = store, store
-	o.Unreadable = func() []string { return []string{store.key} }
+	o.Unreadable = func() []string { return []string{store.prefix} }
 	return leader.New(o)
 }
 
@@ -75,7 +54,7 @@ func TestAnUnreadableItemStopsNoRepairOfAnother(t *testing.T) {
 					bad, lost := m.backUpAndGoOn()[item], m.keyOf("v1/lost")
 					content := m.copyStore()[lost]
 					m.ok(m.store.Delete(t.Context(), lost))
-					m.Cluster = m.leaderOn(failingKey{m.store, bad, errors.Join(kind, objstore.ErrUnavailable)})
+					m.Cluster = m.leaderOn(withholding{m.store, bad, errors.Join(kind, objstore.ErrUnavailable)})
 
 					page, err := m.Objects(t.Context(), repair.Query{})
 					if err != nil || len(page.Objects) != 1 || page.Objects[0].Key != lost {
@@ -101,7 +80,7 @@ func TestAnUnreadableItemStopsNoRepairOfAnother(t *testing.T) {
 func TestAnOutageFailsASurveySoThatItIsRepeated(t *testing.T) {
 	mend(t, func(t *testing.T, m mending) {
 		for item, key := range m.backUpAndGoOn() {
-			_, err := m.leaderOn(failingKey{m.store, key, objstore.ErrUnavailable}).Objects(t.Context(), repair.Query{})
+			_, err := m.leaderOn(withholding{m.store, key, objstore.ErrUnavailable}).Objects(t.Context(), repair.Query{})
 			if !errors.Is(err, objstore.ErrUnavailable) {
 				t.Errorf("%s: %v", item, err)
 			}
