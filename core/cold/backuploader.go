@@ -178,23 +178,24 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	} else if own == nil {
 		return deletion.NewObjectSet(nil), nil
 	}
+	needs, err := deletion.ReadRootNeeds(ctx, objects, &own.Root)
+	if err != nil {
+		return nil, err
+	}
 	var ids []coldobject.ID
-	for _, key := range own.Root.Keys() { // no other object has the number of a private one
+	for _, key := range needs.All() { // no other object has the number of a private one
 		id, _ := coldobject.ParseAnyKey(key)
 		ids = append(ids, id)
 	}
 	for _, part := range c.parts {
-		var needed []uint64
-		var err error
-		if part == own {
-			needed, err = deletion.StreamObjects(ctx, objects, &part.Root)
-		} else if mayShare(&of.store, &part.Root, &own.Root) {
-			needed, err = deletion.Manifest{Objects: objects, Identity: of.store}.SharedWith(ctx, tables, &part.Root, group)
+		if !mayShare(&of.store, &part.Root, &own.Root) {
+			continue
 		}
+		shared, err := deletion.Manifest{Objects: objects, Identity: of.store}.SharedWith(ctx, tables, &part.Root, group)
 		if err != nil {
 			return nil, err
 		}
-		for _, object := range needed {
+		for _, object := range shared {
 			ids = append(ids, coldobject.Of(part.Root.Group, object))
 		}
 	}

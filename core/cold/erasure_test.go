@@ -12,6 +12,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 	"ursula/integration/lib/testtier"
@@ -107,7 +108,7 @@ func (a *archive) poll(t *testing.T) (stored int64, dropped []liveObject) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	needed, err := cold.NeededBy(t.Context(), a.store, root)
+	needed, err := deletion.ReadRootNeeds(t.Context(), a.store, root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,21 +118,21 @@ func (a *archive) poll(t *testing.T) (stored int64, dropped []liveObject) {
 				a.longestStay = max(a.longestStay, time.Since(at))
 			}
 		}
-		if !needed[key] && len(object.streams) > 1 {
+		if !needed.Has(key) && len(object.streams) > 1 {
 			dropped = append(dropped, object)
 		}
 	}
 	if a.longestStay > a.deadline {
 		t.Fatalf("deleted bytes have stayed for %v", a.longestStay)
 	}
-	maps.DeleteFunc(a.objects, func(key string, _ liveObject) bool { return !needed[key] })
+	maps.DeleteFunc(a.objects, func(key string, _ liveObject) bool { return !needed.Has(key) })
 	for object, err := range a.store.List(t.Context(), "") {
 		if err != nil {
 			t.Fatal(err)
 		}
 		stored += object.Size
 		_, known := a.objects[object.Key]
-		if _, ok := coldobject.ParseKey(object.Key); ok && needed[object.Key] && !known {
+		if _, ok := coldobject.ParseKey(object.Key); ok && needed.Has(object.Key) && !known {
 			a.objects[object.Key] = liveObject{time.Now(), a.holds(t, object)}
 		}
 	}

@@ -45,11 +45,10 @@ type Needs struct {
 // PartNeeds is what a group's part of a backup needs.
 type PartNeeds struct {
 	BackupNote
-	Lost error    // proof that the part itself is missing or damaged
-	Keys []string // the objects with its tables and metadata entries
+	Lost error // proof that the part itself is missing or damaged
+	deletion.RootNeeds
 	// TablesLost means that Objects is unknown, because a table is missing or damaged.
 	TablesLost bool
-	Objects    []uint64 // see deletion.StreamObjects
 	// Unread is the error of a read that proves no loss. Objects is then unknown, and Keys may be.
 	Unread error
 }
@@ -105,8 +104,7 @@ func readPartNeeds(ctx context.Context, objects objstore.Store, documents objsto
 	} else if err != nil {
 		return p, err
 	}
-	p.Keys = part.Root.Keys()
-	p.Objects, err = deletion.StreamObjects(ctx, objects, &part.Root)
+	p.RootNeeds, err = deletion.ReadRootNeeds(ctx, objects, &part.Root)
 	if p.TablesLost = manifest.IsLost(err); p.TablesLost {
 		return p, nil
 	}
@@ -122,11 +120,9 @@ func StreamsNeed(g Referrer, key string) bool {
 // Of returns what needs an object.
 func (n *Needs) Of(key string) Need {
 	need := Need{Streams: StreamsNeed(n.group, key), Root: slices.Contains(n.RootKeys, key)}
-	id, public := coldobject.ParseKey(key)
 	notes := n.group.Backups()
 	for _, p := range n.Parts {
-		has := slices.Contains(p.Keys, key) || public && id.Group <= n.group.ID() && hasObject(p.Objects, id.In(n.group.ID()))
-		if has && slices.ContainsFunc(notes, func(b BackupNote) bool { return b.BackupID == p.BackupID && !b.Gone }) {
+		if p.Has(key) && slices.ContainsFunc(notes, func(b BackupNote) bool { return b.BackupID == p.BackupID && !b.Gone }) {
 			need.Backups = append(need.Backups, p.Name)
 		}
 	}

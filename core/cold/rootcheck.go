@@ -2,32 +2,13 @@ package cold
 
 import (
 	"context"
-	"maps"
 	"slices"
 
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
-
-// NeededBy returns the keys of all objects that a root needs: those that hold its tables, its
-// metadata entries and its streams' bytes. It has to read the root's tables.
-func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
-	numbers, err := deletion.StreamObjects(ctx, objects, root)
-	if err != nil {
-		return nil, err
-	}
-	keys := make(map[string]bool, len(numbers))
-	for _, object := range numbers {
-		keys[coldobject.Of(root.Group, object).Key()] = true
-	}
-	for _, key := range root.Keys() {
-		keys[key] = true
-	}
-	return keys, nil
-}
 
 // RootChecker finds the objects that a root needs but the store lacks. It lists each group's
 // objects only once, and caches that listing. So check only roots that were written before the
@@ -72,7 +53,7 @@ func (v *RootChecker) Missing(ctx context.Context, root *manifest.Root) ([]strin
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
 		return missing, err
 	}
-	needed, err := NeededBy(ctx, v.objects, root)
+	needed, err := deletion.ReadRootNeeds(ctx, v.objects, root)
 	if manifest.IsLost(err) {
 		v.corrupt = err
 		return own, nil
@@ -80,7 +61,7 @@ func (v *RootChecker) Missing(ctx context.Context, root *manifest.Root) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	return v.absent(ctx, slices.Sorted(maps.Keys(needed)))
+	return v.absent(ctx, needed.All())
 }
 
 // absent returns those of the keys that are missing from the store or excluded, in order.

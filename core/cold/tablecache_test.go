@@ -14,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
@@ -122,9 +121,11 @@ func TestSeedsOfCachedTables(t *testing.T) {
 				w.flusher.Scrub() // moves streams to new objects
 			}
 			pass(testInterval)
-			needed, err := cold.NeededBy(t.Context(), w.store, w.root(t, 0))
+			needed, err := deletion.ReadRootNeeds(t.Context(), w.store, w.root(t, 0))
 			noError(t, err)
-			maps.Copy(everNeeded, needed)
+			for _, key := range needed.All() {
+				everNeeded[key] = true
+			}
 			candidates := slices.Sorted(maps.Keys(everNeeded))
 			// Older tables may name none of the candidates.
 			candidates = candidates[random.IntN(2)*random.IntN(len(candidates)):]
@@ -133,8 +134,8 @@ func TestSeedsOfCachedTables(t *testing.T) {
 			}
 			found := store.startDue(t, in, deletion.Request{Candidates: candidates})
 			for _, key := range candidates {
-				if _, vetoed := found.Vetoes[key]; vetoed != needed[key] || w.clears(found, key) == vetoed {
-					t.Fatalf("round %d: %s is needed: %v, vetoed: %v", round, key, needed[key], vetoed)
+				if _, vetoed := found.Vetoes[key]; vetoed != needed.Has(key) || w.clears(found, key) == vetoed {
+					t.Fatalf("round %d: %s is needed: %v, vetoed: %v", round, key, needed.Has(key), vetoed)
 				}
 			}
 		}
@@ -150,18 +151,18 @@ func TestGateReadsALargeTableOnce(t *testing.T) {
 		}
 		_, whole := startDue(unusedKey(0))
 		store.failEvery = 0
-		needed, err := cold.NeededBy(t.Context(), w.store, w.root(t, 0))
+		needed, err := deletion.ReadRootNeeds(t.Context(), w.store, w.root(t, 0))
 		noError(t, err)
-		startDue(slices.Collect(maps.Keys(needed))...) // the scrub may have left a table of changes
+		startDue(needed.All()...) // the scrub may have left a table of changes
 		w.delete(bulkyName(streams / 2))
 		pass(testInterval)
 		if _, read := startDue(unusedKey(0)); read > whole/16 {
 			t.Errorf("a small change costs %d of %d bytes", read, whole)
 		}
-		if _, read := startDue(slices.Collect(maps.Keys(needed))...); read == 0 || read > whole/4 {
+		if _, read := startDue(needed.All()...); read == 0 || read > whole/4 {
 			t.Errorf("finding a hidden row costs %d of %d bytes", read, whole)
 		}
-		if _, read := startDue(slices.Collect(maps.Keys(needed))...); read != 0 {
+		if _, read := startDue(needed.All()...); read != 0 {
 			t.Errorf("the same root costs %d bytes again", read)
 		}
 		w.stop()
@@ -264,9 +265,9 @@ func TestGateSkipsOnlyTheRootsOfSiblings(t *testing.T) {
 			edit(3, func(r *manifest.Root) { r.Share = w.root(t, 2).Share })
 			edit(1, func(r *manifest.Root) { r.State = w.root(t, 2).State })
 		case "sibling that lacks an object":
-			objects, err := deletion.StreamObjects(t.Context(), w.store, w.root(t, 2))
+			needs, err := deletion.ReadRootNeeds(t.Context(), w.store, w.root(t, 2))
 			noError(t, err)
-			w.takeAway(t, coldobject.Of(2, objects[0]).Key())
+			w.takeAway(t, coldobject.Of(2, needs.Objects[0]).Key())
 		}
 		store, in, request := &metered{Conditional: w.store}, new(deletion.GateChecker), deletion.Request{Group: 1, Candidates: []string{key}}
 		if found := store.startDue(t, in, request); w.clears(found, key) == strings.Contains(variant, "lacks") {

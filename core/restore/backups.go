@@ -389,7 +389,7 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 			}
 			if len(missing) > 0 {
 				// For a damaged table, these are all of the root's own objects, intact ones too.
-				switch _, err := cold.NeededBy(ctx, b, &part.Root); {
+				switch _, err := deletion.ReadRootNeeds(ctx, b, &part.Root); {
 				case err == nil, errors.Is(err, objstore.ErrNotFound):
 				case manifest.IsLost(err):
 					all[i].Unreadable, missing = err, nil

@@ -406,10 +406,12 @@ func neededBy(ctx context.Context, b objstore.Store, parts []*manifest.BackupPar
 	keys := make(map[string]bool) // groups that were split share some
 	var mu sync.Mutex
 	err := eachGroup(len(parts), func(i int) error {
-		needed, err := cold.NeededBy(ctx, b, &parts[i].Root)
+		needed, err := deletion.ReadRootNeeds(ctx, b, &parts[i].Root)
 		mu.Lock()
 		defer mu.Unlock()
-		maps.Copy(keys, needed)
+		for _, key := range needed.All() {
+			keys[key] = true
+		}
 		return err
 	})
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
@@ -185,11 +184,11 @@ func TestACopyOfOneHistoryReadsNoDataAgainAndRepairs(t *testing.T) {
 		}
 		after, hasData := contentsOf(t, vault), false
 		for _, part := range parts {
-			needed, err := cold.NeededBy(t.Context(), s, &part.Root)
+			needed, err := deletion.ReadRootNeeds(t.Context(), s, &part.Root)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for key := range needed {
+			for _, key := range needed.All() {
 				if hasData = hasData || strings.Contains(after[key], "kept 0"); after[key] != before[key] {
 					t.Errorf("the truncated copy of %s is not repaired", key)
 				}

@@ -118,9 +118,9 @@ func firstObject(t *testing.T, s shared) uint64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	objects, err := deletion.StreamObjects(t.Context(), s, root)
-	if err != nil || len(objects) == 0 {
-		t.Fatalf("objects %v, %v", objects, err)
+	needs, err := deletion.ReadRootNeeds(t.Context(), s, root)
+	if err != nil || len(needs.Objects) == 0 {
+		t.Fatalf("objects %v, %v", needs.Objects, err)
 	}
-	return objects[0]
+	return needs.Objects[0]
 }

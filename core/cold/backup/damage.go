@@ -10,6 +10,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
 	"ursula/core/cold/search"
@@ -34,14 +35,14 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 		if !slices.ContainsFunc(damage, func(n cold.DamageNote) bool { return n.Group == part.Root.Group }) {
 			continue
 		}
-		needed, err := cold.NeededBy(ctx, m.Store, &part.Root)
+		needed, err := deletion.ReadRootNeeds(ctx, m.Store, &part.Root)
 		if manifest.IsLost(err) {
 			return "damaged: " + err.Error(), nil
 		} else if err != nil {
 			return "", err
 		}
 		for _, n := range damage {
-			if !needed[n.Key] {
+			if !needed.Has(n.Key) {
 				continue
 			}
 			if _, err := n.Check(ctx, m.Store); manifest.IsLost(err) {
@@ -322,11 +323,7 @@ func (c *copySearch) passes(key string, check func() error) (bool, error) {
 
 // eachRange calls visit for each flushed range of a root's streams.
 func (c *copySearch) eachRange(ctx context.Context, root *manifest.Root, visit visitor) error {
-	return manifest.Each(objstore.ReadOnce(ctx), c.store, root, func(_ string, entry []byte) error {
-		e, err := stream.DecodeEntry(entry)
-		if err != nil {
-			return err
-		}
+	return deletion.EachEntry(ctx, c.store, root, func(e stream.Entry) error {
 		s, info := e.Flushed(), e.Info()
 		from := s.From
 		for _, extent := range s.Extents {

@@ -24,8 +24,8 @@ type partID struct {
 // partNeeds is what the tables of a backup's part say.
 type partNeeds struct {
 	tables digest // a part can be replaced while the backup is written
-	// objects holds the part's StreamObjects. For another group's part, it holds only those that
-	// the checked group has created.
+	// objects holds the part's RootNeeds.Objects. For another group's part, it holds only those
+	// that the checked group has created.
 	objects numbers
 }
 
@@ -190,8 +190,8 @@ func (f *Findings) addBackupDamage(missing []string, err error) {
 	}
 }
 
-// needsDamaged reports whether a root with the given sorted StreamObjects needs an object on the
-// list of damage.
+// needsDamaged reports whether a root with the given sorted RootNeeds.Objects needs an object on
+// the list of damage.
 func (i *gateCheck) needsDamaged(root *manifest.Root, objects []uint64) bool {
 	return slices.ContainsFunc(i.request.Damaged, func(key string) bool {
 		id, _ := coldobject.ParseAnyKey(key)

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"ursula/core/base/formats"
-	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/objcheck"
@@ -47,36 +44,12 @@ func (h descendants) add(children []stream.MovedSlots) {
 	}
 }
 
-// StreamObjects reads a root's tables, and returns the sorted numbers of the objects with its
-// streams' bytes (see coldobject.Of).
-func StreamObjects(ctx context.Context, objects objstore.Store, root *manifest.Root) ([]uint64, error) {
-	if err := checkFormat(root); err != nil {
-		return nil, err
-	}
-	found := make(map[uint64]bool)
-	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
-		pacer.From(ctx).Yield()
-		e, err := stream.DecodeEntry(entry)
-		if err != nil {
-			return fmt.Errorf("entry of %q: %w", name, err)
-		}
-		for _, object := range e.Objects() {
-			found[object] = true
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
-	}
-	return slices.Sorted(maps.Keys(found)), nil
-}
-
-// SharedWith returns those of a root's StreamObjects that another group has created.
+// SharedWith returns those of a root's RootNeeds.Objects that another group has created.
 func (m Manifest) SharedWith(ctx context.Context, tables *TableCache, root *manifest.Root, owner uint32) ([]uint64, error) {
 	return m.needed(ctx, tables, objcheck.NewListing(m.Objects), root, func(object uint64) bool { return coldobject.Of(root.Group, object).Group == owner })
 }
 
-// needed returns those of a root's StreamObjects that matter. Like that function, it fails if a
+// needed returns those of a root's RootNeeds.Objects that matter. Like ReadRootNeeds, it fails if a
 // table is missing.
 func (m *Manifest) needed(ctx context.Context, tables *TableCache, l *objcheck.Listing, root *manifest.Root, matters func(uint64) bool) (objects []uint64, err error) {
 	if err := checkFormat(root); err != nil {

@@ -207,10 +207,10 @@ func conditionOf(ctx context.Context, l *objcheck.Listing, keys []string) (condi
 	return intact, nil
 }
 
-// needs returns the keys of a root's StreamObjects, and the condition of its tables. It fails if
-// the current store does.
+// needs returns the keys of a root's RootNeeds.Objects, and the condition of its tables. It fails
+// if the current store does.
 func (m Manifest) needs(ctx context.Context, l *objcheck.Listing, root *manifest.Root) ([]string, condition, error) {
-	needed, err := StreamObjects(ctx, m.Objects, root)
+	needed, err := ReadRootNeeds(ctx, m.Objects, root)
 	switch {
 	case manifest.IsLost(err):
 		return nil, broken, nil
@@ -220,7 +220,7 @@ func (m Manifest) needs(ctx context.Context, l *objcheck.Listing, root *manifest
 		}
 		return nil, intact, err
 	}
-	return keysOf(root.Group, needed), intact, nil
+	return keysOf(root.Group, needed.Objects), intact, nil
 }
 
 // condition checks a root's tables and the objects that its streams need, except those with the

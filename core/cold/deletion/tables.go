@@ -103,7 +103,7 @@ func (s stack) ownKey(table int) countKey { return countKey{tables: s.digests[ta
 
 func (s stack) hiddenKey(table int) countKey { return countKey{s.slice(0, table+1).digest(), true} }
 
-// needed returns those of a root's StreamObjects that matter. It does not check that the tables
+// needed returns those of a root's RootNeeds.Objects that matter. It does not check that the tables
 // still exist.
 func (c *TableCache) needed(ctx context.Context, s stack, matters func(object uint64) bool) (objects []uint64, err error) {
 	defer func() {
