@@ -167,10 +167,11 @@ func (s *Scheduler) writeEntry(ctx context.Context, key string, version uint64, 
 	if err != nil {
 		return err
 	}
-	return s.Manager.Groups.Commit(ctx, firstGroup, &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+	batch := &stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: key, Version: version}},
 		Sets:   []stream.MetadataSet{{Key: key, Value: encoded}},
-	}})
+	}
+	return s.Manager.Groups.Commit(ctx, firstGroup, &stream.Command{Op: stream.OpMetadata, Metadata: batch})
 }
 
 // follow does the chores of every node, and on the leader also the next step.

@@ -32,7 +32,9 @@ func (v Verdict) Good() bool { return v.Damaged == nil && v.Partial == nil && v.
 
 // Judge reads the parts of a backup. An error means that there is no verdict, for example because
 // the store is down, or a part is archived or of a newer format.
-func Judge(ctx context.Context, b objstore.Conditional, store manifest.StoreIdentity, id manifest.BackupID) (Verdict, error) {
+func Judge(
+	ctx context.Context, b objstore.Conditional, store manifest.StoreIdentity, id manifest.BackupID,
+) (Verdict, error) {
 	parts, err := manifest.ReadBackupParts(ctx, b, id)
 	switch {
 	case err == nil:
