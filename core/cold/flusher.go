@@ -413,6 +413,8 @@ type FlushStats struct {
 	// Overdue is a gauge of the objects that are kept beyond their grace periods, although no
 	// backup is known to need them; see Flusher.OverdueCause.
 	Overdue stats.Counter
+	// OverdueUnpinned is Overdue without the objects of unfinished or unreadable backups.
+	OverdueUnpinned stats.Counter
 
 	// These gauges are about the groups that this node leads; see gateChecker.measure.
 	Missing        stats.Counter // missing objects that hold up deletions

@@ -23,6 +23,7 @@ const (
 // known to need them.
 type overdue struct {
 	objects int
+	pinned  int    // those of them that a pin keeps
 	cause   string // of the first objects counted
 }
 
@@ -59,7 +60,7 @@ func (f *Flusher) OverdueCause() string {
 // measure counts the overdue objects, up to maxGarbage for each group. It returns how many of them
 // are merely deferred, for example until a read or a gate check ends.
 func (s *sweeper) measure() (deferred int) {
-	var total int
+	var total, unpinned int
 	var first *deletionWarning
 	for _, r := range s.replicas.all {
 		if !r.Leads() {
@@ -75,12 +76,14 @@ func (s *sweeper) measure() (deferred int) {
 		}
 		found := s.overdueOf(r, due)
 		total += min(found.objects, maxGarbage)
+		unpinned += min(found.objects-found.pinned, maxGarbage)
 		if w := s.warn(r, found); w != nil && (first == nil || w.from.Before(first.from)) {
 			first = w
 		}
 		r.endWaiting(found)
 	}
 	s.count.Overdue.Store(int64(total))
+	s.count.OverdueUnpinned.Store(int64(unpinned))
 	s.warning.Store(first)
 	return deferred
 }
@@ -104,6 +107,7 @@ func (s *sweeper) overdueOf(r *replica, due int) (found overdue) {
 		for _, pin := range p.pins.all {
 			found.add(pin.overdue(now))
 		}
+		found.pinned = found.objects
 		found.add(s.waitingOf(r, p, now))
 	}
 	found.add(s.unreleased(r, p, now), "no checkpoint succeeds, and the last one may need them")

@@ -225,7 +225,7 @@ func restoreAndSweep(t *testing.T, from objstore.Conditional, backup string, use
 	use(n)
 	time.Sleep(5 * time.Minute)
 	synctest.Wait()
-	if overdue := n.Stats().Flush.Overdue; overdue > 0 {
+	if overdue := n.Stats().Flush.OverdueUnpinned; overdue > 0 {
 		t.Errorf("%d objects are due for deletion, and remain", overdue)
 	}
 	closeNode(t, n)
