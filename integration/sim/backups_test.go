@@ -21,6 +21,9 @@ const (
 	firstBackup  = "backup of the standalone node"
 	copiedBackup = "copied backup"
 	copiedDisks  = "copy of the data directories"
+
+	newestScheduled = "scheduled backup"
+	oldestScheduled = "scheduled backup that is next to be deleted"
 )
 
 // copiesURL names the store to which the operator copies backups.

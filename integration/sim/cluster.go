@@ -124,8 +124,9 @@ func (c *Cluster) add(kind string) *Server {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.added++
+	id := fmt.Sprint(kind, c.added)
 	s := &Server{
-		ID: fmt.Sprint(kind, c.added), Config: c.Plan.Config, cluster: c, edge: kind == "e",
+		ID: id, Config: c.Plan.configOf(id), cluster: c, edge: kind == "e",
 		ip: netip.AddrFrom4([4]byte{10, 0, byte(c.added >> 8), byte(c.added)}), files: faultfs.New(), reserved: make(chan struct{}, 1),
 	}
 	s.Config.Listen, s.Config.AdminListen, s.Config.Data = s.address(publicPort), s.address(adminPort), "/data"

@@ -35,6 +35,7 @@ type operator struct {
 	backups map[string]*backup // by kind
 	named   int                // backups so far
 	deleted []string           // names of backups
+	samples []sampled          // for scheduled backups, oldest first
 }
 
 func newOperator(c *Cluster, l *load) *operator {
@@ -92,7 +93,7 @@ func (o *operator) actions() []action {
 // operatorStatistics returns everything that the operator counts in a fixed run.
 func operatorStatistics() (names []string) {
 	o := &operator{Cluster: new(Cluster)}
-	for _, kind := range []string{"split", "rollback", "restore", "recover", "restore of a " + namedBackup} {
+	for _, kind := range []string{"split", "rollback", "restore", "recover", "restore of a " + namedBackup, "restore of a " + newestScheduled} {
 		names = append(names, operatorPrefix+kind)
 	}
 	for _, a := range o.actions() {
@@ -287,8 +288,8 @@ func (o *operator) migrate() error {
 			_, err = o.Admin(s).Purge(ctx, purge)
 			// A leader may save its roots in the former store after other groups have left it.
 			// Those groups do not note the backup, so their parts stay behind, and the purge asks
-			// for consent.
-			if err != nil && strings.Contains(err.Error(), "a named backup (backups/before-loss-") {
+			// for consent. It also asks for a scheduled backup that rotation has deleted since.
+			if asksConsent(err, "before-loss-") || asksConsent(err, scheduledPrefix) {
 				o.Logf("operator: %v", err)
 				purge.WithBackups = true
 				_, err = o.Admin(s).Purge(ctx, purge)
@@ -300,6 +301,11 @@ func (o *operator) migrate() error {
 		}
 	}
 	return nil
+}
+
+// asksConsent reports whether a purge was refused for a backup whose name has a prefix.
+func asksConsent(err error, prefix string) bool {
+	return err != nil && strings.Contains(err.Error(), "a named backup (backups/"+prefix)
 }
 
 // replicateToAll makes every member a voter of every group, as a cluster must before it leaves S3.
@@ -324,6 +330,9 @@ func (o *operator) finish(ctx context.Context) error {
 	if err := o.AwaitHealthy(); err != nil {
 		return err
 	}
+	if err := o.awaitSchedule(); err != nil {
+		return err
+	}
 	status, err := o.Admin().AnyStatus(ctx)
 	if err == nil && len(o.Nodes()) > 1 {
 		err = o.CompareReplicas()
@@ -338,7 +347,7 @@ func (o *operator) finish(ctx context.Context) error {
 	}
 	stopping.Wait()
 	if o.store != "" {
-		if err := o.VerifyStore(o.store); err != nil {
+		if err := errors.Join(o.VerifyStore(o.store), o.adoptScheduled()); err != nil {
 			return err
 		}
 	}

@@ -22,9 +22,10 @@ type Plan struct {
 	Nodes, Edges int // one node is a standalone server
 	// Config is what all servers have in common; Config.Cold.Store names their object store.
 	Config     config.Config
-	Shards     int // shards per journal
-	PerNode    int // see server.Environment.GroupsPerNode
-	BatchBytes int // see server.Environment.BatchBytes
+	Choices    Choices // the settings in which servers differ
+	Shards     int     // shards per journal
+	PerNode    int     // see server.Environment.GroupsPerNode
+	BatchBytes int     // see server.Environment.BatchBytes
 
 	// Dense gives more episodes with fewer requests each, holds goroutines, restarts nodes on full
 	// disks, and adds forks.

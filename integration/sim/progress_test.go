@@ -24,6 +24,7 @@ const (
 	progressPrefix = "progress/"
 
 	checkedCheckpoint, checkedDeletion, checkedJournal = "checkpoint", "deletion", "short journal"
+	checkedRotation                                    = "rotation"
 
 	// erraticStore counts the sick nodes of which only some requests to the store fail or are slow.
 	erraticStore = progressPrefix + "suspended beside an erratic store"
@@ -48,7 +49,9 @@ const (
 	gracePerIndex  = 4 // times its index more, on a leader whose follower lags
 )
 
-func progressKinds() []string { return []string{checkedCheckpoint, checkedDeletion, checkedJournal} }
+func progressKinds() []string {
+	return []string{checkedCheckpoint, checkedDeletion, checkedJournal, checkedRotation}
+}
 
 // progress checks that background work keeps to the bounds of the manual. It looks at the object
 // store and the disks, and believes no report of a server. A bound applies once the cluster, or its
@@ -69,7 +72,8 @@ type progress struct {
 	inherited map[string]bool
 	// objects maps each object that has had bytes of a stream to the time since when nothing needs
 	// it; zero while something does.
-	objects map[string]time.Time
+	objects  map[string]time.Time
+	rotation rotation
 
 	long map[*process]time.Time // when each journal exceeded its limit
 }
@@ -86,6 +90,7 @@ func newProgress(l *load) *progress {
 	return &progress{
 		Cluster: l.cluster, load: l, probes: map[string]time.Time{}, long: map[*process]time.Time{},
 		store: l.cluster.Plan.Config.Cold.Store.URL, roots: map[uint32]*checkpoint{}, objects: map[string]time.Time{},
+		rotation: rotation{cluster: l.cluster},
 	}
 }
 
@@ -154,6 +159,7 @@ func (p *progress) checkStore() error {
 	d := p.Nodes()[0].Config.Cold.Store
 	if d.URL != p.store {
 		p.store, p.moving, p.roots, p.objects = d.URL, true, map[uint32]*checkpoint{}, map[string]time.Time{}
+		p.rotation.kept = nil
 	}
 	if !d.Shared() {
 		return nil
@@ -184,7 +190,7 @@ func (p *progress) checkStore() error {
 			}
 		}
 	}
-	return errors.Join(p.checkCheckpoints(), p.checkDeletions(present, pinned))
+	return errors.Join(p.checkCheckpoints(), p.checkDeletions(present, pinned), p.checkRotation())
 }
 
 // storeRecovered is recovered for work in the store. A node with an erratic store keeps its
