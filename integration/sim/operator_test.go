@@ -93,7 +93,8 @@ func (o *operator) actions() []action {
 // operatorStatistics returns everything that the operator counts in a fixed run.
 func operatorStatistics() (names []string) {
 	o := &operator{Cluster: new(Cluster)}
-	for _, kind := range []string{"split", "rollback", "restore", "recover", "restore of a " + namedBackup, "restore of a " + newestScheduled} {
+	restores := []string{"restore", "recover", "restore of a " + namedBackup, "restore of a " + newestScheduled}
+	for _, kind := range append(restores, "split", "rollback") {
 		names = append(names, operatorPrefix+kind)
 	}
 	for _, a := range o.actions() {

@@ -74,6 +74,7 @@ type progress struct {
 	// it; zero while something does.
 	objects  map[string]time.Time
 	rotation rotation
+	known    []*Server // the nodes whose backup schedules the cluster has had time to learn
 
 	long map[*process]time.Time // when each journal exceeded its limit
 }
@@ -90,7 +91,7 @@ func newProgress(l *load) *progress {
 	return &progress{
 		Cluster: l.cluster, load: l, probes: map[string]time.Time{}, long: map[*process]time.Time{},
 		store: l.cluster.Plan.Config.Cold.Store.URL, roots: map[uint32]*checkpoint{}, objects: map[string]time.Time{},
-		rotation: rotation{cluster: l.cluster},
+		rotation: rotation{cluster: l.cluster}, known: l.cluster.Nodes(),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -81,13 +82,42 @@ func (r *rotation) check(url string, keep int) error {
 	return nil
 }
 
-// checkRotation applies to a store once the cluster has moved there.
+// checkRotation wants rotation to keep as many backups as the most generous member would, also
+// while that member is down. It applies to a store once the cluster has moved there.
 func (p *progress) checkRotation() error {
 	low, _ := scheduleRange(p.Plan)
 	if low.Interval == 0 || p.moving {
 		return nil
 	}
-	return p.rotation.check(p.store, low.Keep)
+	if p.load.isOperated() {
+		p.known = nil // the members or their settings may change
+	} else if time.Now().After(p.recovered()) {
+		p.known = p.Nodes()
+	}
+	admitted := *p.load.serving.Load()
+	known := slices.DeleteFunc(slices.Clone(p.known), func(s *Server) bool { return !slices.Contains(admitted, s) })
+	return p.rotation.check(p.store, max(low.Keep, highestKeep(known)))
+}
+
+// highestKeep returns the highest backup-keep of the nodes that have a schedule.
+func highestKeep(nodes []*Server) (keep int) {
+	for _, s := range nodes {
+		if schedule := s.settings().Backups; schedule.Interval != 0 {
+			keep = max(keep, schedule.Keep)
+		}
+	}
+	return keep
+}
+
+// shareSchedules gives members with different schedules the time to learn each other's, before a
+// fault can stop one.
+func (c *Cluster) shareSchedules() error {
+	if len(c.Plan.Choices.Backups) < 2 || c.Plan.Nodes == 1 {
+		return nil
+	}
+	err := c.AwaitHealthy()
+	time.Sleep(2 * progressEvery)
+	return err
 }
 
 // sampled is the content of some streams at a time; see operator.sample.
@@ -122,7 +152,7 @@ func (o *operator) awaitSchedule() error {
 	began, r := time.Now(), rotation{cluster: o.Cluster}
 	isNew := func(name string) bool { return o.requestedAfter(name, began) }
 	for time.Since(began) < 2*(high.Interval+o.Plan.Skew) {
-		if err := r.check(o.store, low.Keep); err != nil {
+		if err := r.check(o.store, highestKeep(o.Nodes())); err != nil {
 			return err
 		}
 		if slices.ContainsFunc(r.kept, isNew) && len(r.kept) <= most {
@@ -130,7 +160,8 @@ func (o *operator) awaitSchedule() error {
 		}
 		time.Sleep(progressEvery)
 	}
-	return fmt.Errorf("the schedule has the backups %v after %v, want a new one and at most %d", r.kept, time.Since(began), most)
+	return fmt.Errorf("the schedule has the backups %v after %v, want a new one and at most %d",
+		r.kept, time.Since(began), most)
 }
 
 // adoptScheduled adds the oldest and the newest scheduled backup of a stopped cluster to those that
@@ -156,6 +187,41 @@ func (o *operator) adoptScheduled() error {
 		o.backups[oldestScheduled] = known[0]
 	}
 	return err
+}
+
+// TestFrequentBackupsLetObjectsGo has a grace period longer than the interval of the schedule. No
+// seed stays free of faults for long enough to see the deletion.
+func TestFrequentBackupsLetObjectsGo(t *testing.T) {
+	const grace = 3 * backups.MinInterval
+	plan := scenePlan(1)
+	plan.Config.Groups, plan.Config.Cold.Store.URL = 1, StoreURL
+	plan.Config.Cold.Interval, plan.Config.Cold.Grace = time.Second, grace
+	plan.Config.Backups = backups.Schedule{Interval: backups.MinInterval, Keep: 7}
+	play(t, plan, func(s *scene) {
+		client, ctx := s.Nodes()[0].Wire(), context.Background()
+		p := newProgress(&load{cluster: s.Cluster})
+		p.load.serve(s.Servers())
+		time.Sleep(progressEvery) // the stream lives between the first two backups
+		_, err := client.Create(ctx, "doomed", nil)
+		s.must(err)
+		for range 20 {
+			_, err := client.Append(ctx, "doomed", []byte("bytes"))
+			time.Sleep(plan.Config.Cold.Interval)
+			s.must(errors.Join(err, p.checkStore()))
+		}
+		_, err = client.Delete(ctx, "doomed")
+		time.Sleep(progressEvery)
+		s.must(errors.Join(err, p.checkStore()))
+		hasTable := func(key string) bool { return slices.Contains(p.roots[0].Keys(), key) }
+		doomed := slices.DeleteFunc(slices.Sorted(maps.Keys(p.objects)), hasTable)
+		if len(doomed) == 0 {
+			s.must(errors.New("the root still needs all objects of the stream"))
+		}
+		time.Sleep(grace + backups.MinInterval)
+		if i := slices.IndexFunc(doomed, s.watch.objects.exists); i >= 0 {
+			s.must(fmt.Errorf("%s is not deleted, although no backup needs it", doomed[i]))
+		}
+	})
 }
 
 // TestEarlyRotationIsReported shows that the check of rotation can fail.

@@ -79,7 +79,9 @@ func drawZones(p *Plan, r *rand.Rand) {
 
 func drawCompression(p *Plan, _ *rand.Rand) {
 	p.Choices.Compress = []config.Compress{config.CompressOn, config.CompressOff}
-	p.Choices.ColdCompress = []config.ColdCompress{config.ColdCompressAuto, config.ColdCompressOn, config.ColdCompressOff}
+	p.Choices.ColdCompress = []config.ColdCompress{
+		config.ColdCompressAuto, config.ColdCompressOn, config.ColdCompressOff,
+	}
 }
 
 // drawJournalShards stays within Plan.Shards, from which the limit of a journal's size follows.
