@@ -174,12 +174,15 @@ func (s *source) copyTo(ctx context.Context, to objstore.Conditional, c *CopyRep
 // a byte in S3, a listing also works for archived objects.
 func listNeeded(ctx context.Context, b objstore.Store, needed map[string]bool) (map[string]objstore.Object, error) {
 	stored := make(map[string]objstore.Object)
-	for object, err := range b.List(ctx, "") {
-		if err != nil {
-			return nil, err
-		}
-		if needed[object.Key] {
-			stored[object.Key] = object
+	// The store may also have any number of foreign objects.
+	for _, prefix := range []string{"g", coldobject.PrivatePrefix} {
+		for object, err := range b.List(ctx, prefix) {
+			if err != nil {
+				return nil, err
+			}
+			if needed[object.Key] {
+				stored[object.Key] = object
+			}
 		}
 	}
 	return stored, nil
