@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 )
@@ -11,16 +12,18 @@ import (
 // unnotedState is Status.Damage of a backup that has parts in the store, but no notes.
 const unnotedState = "incomplete: it was unfinished at a restore, and keeps objects until you delete it"
 
-// unnoted returns the backups that have parts in the store, but are not among the noted ones. A
-// restore notes no backup that the old cluster had not finished creating or deleting. Its parts
-// keep their objects all the same, and DeleteBackup removes them.
+// unnoted returns the unfinished backups that have parts in the store, but are not among the noted
+// ones. A restore notes no backup that the old cluster had not finished creating or deleting. Its
+// parts keep their objects all the same, and DeleteBackup removes them.
+//
+// It omits one that has the name of a noted backup, which DeleteBackup would remove instead.
 func (m *Manager) unnoted(ctx context.Context, noted []Status) ([]Status, error) {
 	stored, err := manifest.Backups(ctx, m.Store, 1)
 	if err != nil {
 		return nil, err
 	}
 	stored = slices.DeleteFunc(stored, deletion.IsSaved) // the groups note these later
-	stored = without(stored, noted)
+	stored = withoutNames(stored, noted)
 	if len(stored) == 0 {
 		return nil, nil
 	}
@@ -29,18 +32,27 @@ func (m *Manager) unnoted(ctx context.Context, noted []Status) ([]Status, error)
 	if err != nil {
 		return nil, err
 	}
+	store, err := manifest.ReadIdentity(ctx, m.Store)
+	if err != nil {
+		return nil, err
+	}
 	var found []Status
-	for _, id := range without(stored, notedNow) {
-		found = append(found, Status{Name: id.Name, Request: id.Request, Damage: unnotedState})
+	for _, id := range withoutNames(stored, notedNow) {
+		verdict, err := complete.Judge(ctx, m.Store, store, id)
+		if err != nil || verdict.Partial == nil {
+			continue // it is not known to be unfinished
+		}
+		written, lacking := len(verdict.Parts), max(len(complete.Lacking(store, verdict.Parts)), 1)
+		found = append(found, Status{
+			Name: id.Name, Request: id.Request, Groups: written, Of: written + lacking, Damage: unnotedState,
+		})
 	}
 	return found, nil
 }
 
-// without removes the given backups from ids.
-func without(ids []manifest.BackupID, backups []Status) []manifest.BackupID {
-	for _, s := range backups {
-		known := manifest.BackupID{Name: s.Name, Request: s.Request}
-		ids = slices.DeleteFunc(ids, func(id manifest.BackupID) bool { return id == known })
-	}
-	return ids
+// withoutNames removes from ids those that have the name of one of the given backups.
+func withoutNames(ids []manifest.BackupID, backups []Status) []manifest.BackupID {
+	return slices.DeleteFunc(ids, func(id manifest.BackupID) bool {
+		return slices.ContainsFunc(backups, func(s Status) bool { return s.Name == id.Name })
+	})
 }
