@@ -17,6 +17,10 @@ const (
 	// not part of the record, because a leader of release 0.9 would drop it from there.
 	membersKey    = "cluster/backup-members"
 	membersFormat = 1
+
+	// firstReportsWithin is how long a node waits for members of which no schedule is stored, after
+	// its first start with a schedule. Release 0.9 has stored none.
+	firstReportsWithin = 5 * time.Minute
 )
 
 var errMembersUnknown = errors.New("the members of the cluster are not known yet")
@@ -54,6 +58,9 @@ func (s *Scheduler) shareSchedules(ctx context.Context) (retention, error) {
 	if err != nil {
 		return all, err
 	}
+	if _, listed := stored[s.Self]; !listed {
+		s.awaitsReports = time.Now().Add(firstReportsWithin)
+	}
 	members := s.Members()
 	known := withReports(stored, append(slices.Clip(members), Member{ID: s.Self, Reported: true, Schedule: s.Schedule}))
 	if len(members) > 0 && s.Leads() { // a follower's list may lack a new member
@@ -67,10 +74,19 @@ func (s *Scheduler) shareSchedules(ctx context.Context) (retention, error) {
 	if !maps.Equal(known, stored) {
 		err = s.writeEntry(ctx, membersKey, version, memberSchedules{Format: membersFormat, Members: known})
 	}
-	if err == nil && len(members) == 0 {
+	waits := time.Now().Before(s.awaitsReports) && hasUnknown(members, known)
+	if err == nil && (len(members) == 0 || waits) {
 		err = errMembersUnknown
 	}
 	return all, err
+}
+
+// hasUnknown reports whether a member neither reports its schedule nor has a stored one.
+func hasUnknown(members []Member, known map[string]storedSchedule) bool {
+	return slices.ContainsFunc(members, func(m Member) bool {
+		_, stored := known[m.ID]
+		return !m.Reported && !stored
+	})
 }
 
 // withReports returns a copy of the stored schedules, in which those that members report replace

@@ -187,3 +187,28 @@ func (s *refusingStore) Read(ctx context.Context, key string, limit int64) ([]by
 	}
 	return s.Conditional.Read(ctx, key, limit)
 }
+
+// Release 0.9 has stored no schedules, and after a stop of all nodes, one may start later.
+func TestTheFirstRotationWaitsForAMemberThatStartsLate(t *testing.T) {
+	generous := backup.Member{ID: "1", Reported: true, Schedule: backup.Schedule{Interval: interval, Keep: keep}}
+	for name, test := range map[string]struct {
+		later backup.Member
+		kept  []int
+	}{
+		"late": {generous, []int{0, 1, 2}},
+		"down": {backup.Member{ID: "1"}, []int{2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(c *cluster) {
+				_, stop := c.filled()
+				stop()
+				c.setMembers(backup.Member{ID: "0"}, backup.Member{ID: "1"})
+				c.member(0, backup.Schedule{Interval: interval, Keep: 1})
+				time.Sleep(2 * time.Minute)
+				c.setMembers(backup.Member{ID: "0"}, test.later)
+				time.Sleep(interval / 4)
+				c.want(3, test.kept...)
+			})
+		})
+	}
+}

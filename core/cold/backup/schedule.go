@@ -78,9 +78,10 @@ type Scheduler struct {
 	inspection inspection // the last one; only Run uses it
 
 	// These are readings of the monotonic clock, and only Run uses them.
-	counted time.Time // up to when record.Uptime includes this leader's time
-	pruned  time.Time // the last attempt to delete backups
-	began   observed  // record.Began
+	awaitsReports time.Time // until when; see firstReportsWithin
+	counted       time.Time // up to when record.Uptime includes this leader's time
+	pruned        time.Time // the last attempt to delete backups
+	began         observed  // record.Began
 
 	mu      sync.Mutex
 	started time.Time // when Run began
