@@ -110,3 +110,16 @@ func TestALatePartOfAFormerLeaderKeepsItsObjects(t *testing.T) {
 		}
 	})
 }
+
+// The scrub never ends, and its command has long given up when the backup is deleted.
+func TestAnAbandonedScrubLeavesTheGracePeriodOfBackups(t *testing.T) {
+	inWorlds(t, []string{"undeletable object"}, func(t *testing.T, w *world, _ string) {
+		_, key := w.backUpAlone(t, "b")
+		w.withhold(t, w.drop(t), errDenied)
+		w.flusher.Scrub()
+		pass(3 * testGrace)
+		w.dropBackups()
+		pass(testGrace - time.Second)
+		w.wantObject(t, key, true)
+	})
+}

@@ -112,7 +112,7 @@ func newBackupPins(notes []BackupNote, grace time.Duration, now time.Time) *back
 func (r *replica) pinned() *backupPins {
 	pins, now := r.published.pins, time.Now()
 	pins.update(r.Backups(), r.gate.Findings().Backups, now)
-	pins.expire(now, r.scrub != nil && r.scrub.graceEnded)
+	pins.expire(now, r.scrub.freesDeletedBackups())
 	return pins
 }
 
@@ -265,7 +265,8 @@ func (p *backupPins) forget(key string) {
 	}
 }
 
-// namesFor returns the names of the existing backups that may need one of the given objects.
+// namesFor returns the names of the backups that may need one of the given objects, including those
+// in their grace periods.
 func (p *backupPins) namesFor(keys []string) (names []string) {
 	for _, pin := range p.all {
 		needed := func(key string) bool {
@@ -276,7 +277,7 @@ func (p *backupPins) namesFor(keys []string) (names []string) {
 			}
 			return pin.mayNeed(id, object.requested)
 		}
-		if !pin.deleted() && slices.ContainsFunc(keys, needed) {
+		if slices.ContainsFunc(keys, needed) {
 			names = append(names, pin.note.Name)
 		}
 	}

@@ -52,9 +52,14 @@ type scrub struct {
 	gateChecks int // gateCheckState.begun at the scrub's last checkpoint
 	// accepting means that the scrub is about to accept the losses that a gate check finds.
 	accepting                   bool
-	graceEnded                  bool // deleted backups keep no objects any more
+	graceEnded                  bool // shortenGrace is done
+	awaited                     bool // a command still polls; see scrubLease
 	digestsScrubbed, tablesRead bool // the jobs of scrubDigests and findBackupsByTables are done
 }
+
+// freesDeletedBackups reports whether a backup that is deleted now gets no grace period. A scrub
+// that cannot delete some object outlives its command, and must not affect all later backups.
+func (s *scrub) freesDeletedBackups() bool { return s != nil && s.graceEnded && s.awaited }
 
 // scrubStep runs one step of a scrub. If the step is complete, ok is true, and next is the
 // following step, or nil after the last one. If ok is false, the same step is run again later.
@@ -74,6 +79,7 @@ func (sc *scrubber) scrub(ctx context.Context) {
 			r.scrub = &scrub{report: ScrubReport{Group: r.ID(), ticket: ticket}, term: r.Term(), published: r.published, step: sc.scrubDigests}
 		}
 		if r.scrub != nil && ctx.Err() == nil {
+			r.scrub.awaited = ticket != 0
 			sc.advanceScrub(ctx, r)
 		}
 	}
@@ -247,6 +253,7 @@ func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bo
 	}
 	s.accepting, s.graceEnded = false, true
 	p, pins := r.published, r.pinned()
+	pins.expire(time.Now(), true)
 	s.unneeded = slices.Collect(maps.Keys(pins.kept))
 	for key, object := range p.unneeded {
 		s.unneeded = append(s.unneeded, key)
