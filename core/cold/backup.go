@@ -11,6 +11,7 @@ import (
 	"ursula/core/base/invariants"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 )
 
@@ -228,10 +229,17 @@ func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missi
 		w.checkpoints.options.Reader.report(checker.corrupt)
 		return err
 	})
-	if err != nil {
-		w.backupFailed(ctx, r, err)
+	if err == nil {
+		r.replacedWithheld = false
+		return missing, true
 	}
-	return missing, err == nil
+	if objcheck.IsWithheld(err) && !r.replacedWithheld {
+		// The next attempt gets new tables. If the store withholds those too, more would not help.
+		r.replacedWithheld = true
+		r.dropTables()
+	}
+	w.backupFailed(ctx, r, err)
+	return nil, false
 }
 
 func (w *backupWriter) backupFailed(ctx context.Context, r *replica, err error) {

@@ -51,6 +51,9 @@ type replica struct {
 	scrubbed    uint64 // request number (see Flusher.Scrub) of the last completed scrub
 
 	failedBackup string // name of the backup whose step failed last
+	// replacedWithheld means that a backup has asked for new tables because one was archived or
+	// denied, and that no backup has read the root's tables since.
+	replacedWithheld bool
 }
 
 func newReplica(g Group, set *replicaSet) *replica {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
@@ -107,6 +108,39 @@ func TestAnUndeletablePartStopsNoOtherBackup(t *testing.T) {
 		pass(2 * time.Minute)
 		if notes := w.group.Backups(); len(notes) != 2 || notes[1].To == 0 {
 			t.Errorf("the notes are %+v", notes)
+		}
+	})
+}
+
+// Tables can be written anew from the group's state.
+func TestAWithheldTableOfTheRootStopsNoBackup(t *testing.T) {
+	failures := map[string]error{"archived": errArchived, "denied": errDenied}
+	inWorlds(t, []string{"archived", "denied"}, func(t *testing.T, w *world, c string) {
+		w.stored(t, "v1/a")
+		w.drop(t)
+		tables := w.root(t, 0).Tables
+		table := coldobject.ID{Object: tables[len(tables)-1].Blocks[0].Object}
+		w.withhold(t, table.Key(), failures[c])
+		w.backUp("b")
+		pass(testGrace)
+		if n := w.group.Backups()[0]; n.To == 0 || n.Missing != 0 {
+			t.Errorf("the note is %+v", n)
+		}
+		w.checkBackups(t, true)
+	})
+}
+
+// An unfinished backup stops all deletions, so repeated rewrites would fill the store.
+func TestABackupRewritesWithheldTablesOnlyOnce(t *testing.T) {
+	inWorlds(t, []string{"all objects denied"}, func(t *testing.T, w *world, _ string) {
+		w.stored(t, "v1/a")
+		w.withhold(t, coldobject.Prefix(0), errDenied)
+		w.backUp("b")
+		pass(testGrace)
+		rewritten := w.root(t, 0).Full
+		pass(3 * testGrace)
+		if w.root(t, 0).Full != rewritten {
+			t.Error("the tables are rewritten again")
 		}
 	})
 }
