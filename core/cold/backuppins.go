@@ -256,6 +256,17 @@ func (p *backupPins) keep(key string, requested int) bool {
 	return pin != nil
 }
 
+// keptSinceClaim returns the number of objects that are kept for backups from before this leader's
+// claim, which were deleted before it could read them. Each election can add such a grace period.
+func (p *backupPins) keptSinceClaim() (objects int) {
+	for _, pin := range p.all {
+		if pin.ordinal == 0 && pin.deleted() && pin.keys == nil {
+			objects += pin.kept
+		}
+	}
+	return objects
+}
+
 func (p *backupPins) keeps(key string) bool { return p.kept[key].pin != nil }
 
 func (p *backupPins) forget(key string) {

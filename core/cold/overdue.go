@@ -107,6 +107,9 @@ func (s *sweeper) overdueOf(r *replica, due int) (found overdue) {
 		for _, pin := range p.pins.all {
 			found.add(pin.overdue(now))
 		}
+		if s.hasWaitedTooLong(p) {
+			found.add(p.pins.keptSinceClaim(), causeElections)
+		}
 		found.pinned = found.objects
 		found.add(s.waitingOf(r, p, now))
 	}
@@ -135,7 +138,10 @@ func (pin *backupPin) overdue(now time.Time) (objects int, cause string) {
 	return pin.kept, cause
 }
 
-const causeDamage = "they may repair damaged objects"
+const (
+	causeDamage    = "they may repair damaged objects"
+	causeElections = "elections or restarts keep interrupting --cold-grace, which each leader begins anew"
+)
 
 // waitingOf returns how many objects in p.unneeded are overdue, and the reason.
 func (s *sweeper) waitingOf(r *replica, p *published, now time.Time) (objects int, cause string) {
@@ -159,7 +165,7 @@ func (s *sweeper) waitingOf(r *replica, p *published, now time.Time) (objects in
 	case postponed != "" && r.gate.Hold() == 0:
 		return objects, postponed
 	case restarted && due == 0:
-		return objects, "elections or restarts keep interrupting --cold-grace, which each leader begins anew"
+		return objects, causeElections
 	}
 	return objects, s.obstacle(r)
 }
@@ -224,7 +230,10 @@ func (s *sweeper) hasWaitedTooLong(p *published) bool {
 // the garbage that it has taken over.
 func (r *replica) endWaiting(found overdue) {
 	p, now := r.published, time.Now()
-	if p != nil && p.waiting != 0 && found.objects == 0 && !p.firstDue.IsZero() && !now.Before(p.firstDue) {
+	if p == nil || p.waiting == 0 || p.firstDue.IsZero() || now.Before(p.firstDue) {
+		return
+	}
+	if found.objects == 0 && p.pins.keptSinceClaim() == 0 {
 		p.waiting, p.due, p.periodic = 0, now, false
 	}
 }

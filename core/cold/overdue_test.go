@@ -94,6 +94,34 @@ func TestFrequentElectionsMakeObjectsOverdue(t *testing.T) {
 	})
 }
 
+// Each leader outlasts the grace period, but not that of a backup that is deleted before the leader
+// may read it.
+func TestElectionsDuringTheGraceOfUnreadBackupsMakeObjectsOverdue(t *testing.T) {
+	inWorlds(t, []string{"rotation"}, func(t *testing.T, w *world, _ string) {
+		key := w.drop(t)
+		lead := func(backup string) {
+			w.backUp(backup)
+			pass(time.Second)
+			w.succeed()
+			w.restart(t)
+			pass(testGrace * 3 / 4)
+			w.dropBackup(backup)
+			pass(testGrace * 3 / 4)
+		}
+		lead("a")
+		w.wantOverdue(t, "")
+		w.stop()
+		pass(25 * time.Hour)
+		w.restart(t)
+		lead("b")
+		w.wantObject(t, key, true)
+		w.wantOverdue(t, "elections or restarts")
+		pass(2 * testGrace)
+		w.wantObject(t, key, false)
+		w.wantOverdue(t, "")
+	})
+}
+
 // An idle group must clear the record too, although it writes no checkpoint.
 func TestALastingLeaderEndsTheWaitOfAnIdleGroup(t *testing.T) {
 	inWorlds(t, []string{"idle"}, func(t *testing.T, w *world, _ string) {
