@@ -156,7 +156,7 @@ func (o *monthsOracle) excusedUntil(object *trackedObject, faults map[string]obj
 		if p == nil || object.id.Object > p.bound {
 			continue
 		}
-		// Another group's part counts too: unread, it may be that of a child that shares the object.
+		// Another group's part counts too, since it may be a child's that shares the object.
 		unreadPart := slices.ContainsFunc(b.parts[:], func(p *trackedPart) bool { return p != nil && faults[p.key] != "" })
 		if unreadPart || anyFaulty(p.tables, faults) {
 			object.excused = time.Now()
