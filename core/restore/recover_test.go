@@ -308,6 +308,7 @@ func TestAStoreWithoutItsIdentityIsRestored(t *testing.T) {
 		for i, damage := range []func() error{
 			func() error { return s.Delete(t.Context(), "identity.json") },
 			func() error { return s.Put(t.Context(), "identity.json", []byte("{")) },
+			func() error { return s.Put(t.Context(), "identity.json", make([]byte, 17<<10)) }, // oversized
 		} {
 			checkpoint()
 			checkAndClose(t, n)

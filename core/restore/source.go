@@ -292,7 +292,7 @@ func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 func (s *source) repairIdentity(ctx context.Context) error {
 	if _, err := manifest.ReadIdentity(ctx, s.backend); !manifest.IsLost(err) {
 		return err
-	} else if errors.Is(err, manifest.ErrDamaged) {
+	} else if !errors.Is(err, objstore.ErrNotFound) {
 		if err := setAside(ctx, s.backend, identityKey); err != nil {
 			return err
 		}
