@@ -124,6 +124,8 @@ func TestWarningsOfSettingsWithoutEffect(t *testing.T) {
 		"--trace-sample=1":                                        "without otlp-endpoint",
 		"--console=admin --admin-listen=:1":                       "other hosts can reach admin-listen",
 		"--sse-heartbeat=1d":                                      "shorter than sse-rotate",
+		"--cold-interval=24h":                                     "",
+		"--cold-interval=24h1s":                                   "cold-interval counts as 24h",
 		"--admin-hosts=a --admin-hosts=b":                         "only the last one counts",
 		"--cors-origin=https://*.com":                             "anybody can get a subdomain of com",
 		"--cors-origin=https://u:password@a.example":              `"https://u:xxxxx@a.example" allows no page`,
