@@ -12,6 +12,7 @@ import (
 	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -205,6 +206,8 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
 		if manifest.IsLost(err) { // an earlier table is unreadable
 			cp.options.Reader.report(err)
+			r.dropTables()
+		} else if len(merged) > 0 && objcheck.IsWithheld(err) { // a full table needs no earlier one
 			r.dropTables()
 		}
 		p.abandon(time.Now().Add(cp.manifest.Grace))

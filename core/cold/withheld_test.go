@@ -2,7 +2,9 @@ package cold_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
+	"ursula/core/stream"
 )
 
 var (
@@ -141,6 +144,29 @@ func TestABackupRewritesWithheldTablesOnlyOnce(t *testing.T) {
 		pass(3 * testGrace)
 		if w.root(t, 0).Full != rewritten {
 			t.Error("the tables are rewritten again")
+		}
+	})
+}
+
+// A root has at most 8 tables of changes, so later checkpoints must read earlier tables.
+func TestAWithheldTableOfTheRootStopsNoMerge(t *testing.T) {
+	failures := map[string]error{"archived": errArchived, "denied": errDenied}
+	inWorlds(t, []string{"archived", "denied"}, func(t *testing.T, w *world, c string) {
+		const streams = 1000 // a full table of at most one block would be rewritten, not kept
+		for i := range streams {
+			w.create(stream.Name(fmt.Sprintf("v1/%d%x", i, sha256.Sum256(fmt.Append(nil, i)))), "")
+		}
+		pass(2 * testInterval)
+		w.stored(t, "v1/a")
+		tables := w.root(t, 0).Tables
+		table := coldobject.ID{Object: tables[len(tables)-1].Blocks[0].Object}.Key()
+		w.withhold(t, table, failures[c])
+		for i := range 12 {
+			w.create(stream.Name(fmt.Sprint("v1/later", i)), string(record(1, 15_000)))
+			pass(2 * testInterval)
+		}
+		if got := w.root(t, 0).Streams; got != streams+13 {
+			t.Errorf("the root has %d streams, want %d", got, streams+13)
 		}
 	})
 }
