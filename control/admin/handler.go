@@ -410,6 +410,8 @@ var errorTable = problem.Table{
 	problem.On(repair.ErrRefused, http.StatusUnprocessableEntity, codeRefused),
 	problem.On(repair.ErrUnsupported, http.StatusConflict, codeUnsupported),
 	problem.On(errNoObject, http.StatusNotFound, codeNoObject),
+	problem.On(errArchivedObject, http.StatusServiceUnavailable, codeArchived),
+	problem.On(errDeniedObject, http.StatusServiceUnavailable, codeDenied),
 	problem.On(ErrNoFormerStore, http.StatusNotFound, "no-such-store"),
 	problem.On(moving.ErrNeeded, http.StatusConflict, "store-needed"),
 	problem.On(audit.ErrLastCopy, http.StatusConflict, "last-good-copy"),

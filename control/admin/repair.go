@@ -30,11 +30,19 @@ const (
 	codeRefused     = "repair-refused"
 	codeUnsupported = "upgrade-needed"
 	codeNoObject    = "no-such-object"
+	codeArchived    = "object-archived"
+	codeDenied      = "object-denied"
 )
 
 // errNoObject stands for objstore.ErrNotFound in the answer to a read. For other routes that is a
 // failure of the store.
 var errNoObject = errors.New("there is nothing to read")
+
+// These stand for objstore.ErrArchived and objstore.ErrRefused in the answer to a read.
+var (
+	errArchivedObject = errors.New("the object must be restored first")
+	errDeniedObject   = errors.New("the store denies the read")
+)
 
 // The requests and answers that package repair has no type for.
 type (
@@ -115,7 +123,7 @@ func repairRoutes(c repair.Cluster) []route {
 		repairStep("ranges", maxBody, func(ctx context.Context, q repair.Query) (any, error) { return c.Ranges(ctx, q) }),
 		repairStep("read", maxBody, func(ctx context.Context, r repair.Read) (any, error) {
 			part, err := c.Read(ctx, r)
-			return part, readError(err)
+			return part, objectReadError(err)
 		}),
 		repairStep("list", maxBody, func(ctx context.Context, l repair.Listing) (any, error) { return c.List(ctx, l) }),
 		repairStep("read-stream", maxBody, func(ctx context.Context, r repair.StreamRead) (any, error) {
@@ -184,6 +192,18 @@ func putObject(c repair.Cluster, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, outcomes{[]repair.Outcome{outcome}})
+}
+
+// objectReadError is readError for an object. It also marks the failures that concern only that
+// object, for which a repair does not give up the whole source.
+func objectReadError(err error) error {
+	switch {
+	case errors.Is(err, objstore.ErrArchived):
+		return fmt.Errorf("%w: %w", errArchivedObject, err)
+	case errors.Is(err, objstore.ErrRefused):
+		return fmt.Errorf("%w: %w", errDeniedObject, err)
+	}
+	return readError(err)
 }
 
 func readError(err error) error {

@@ -70,7 +70,13 @@ func (c repairClient) send(ctx context.Context, name string, query url.Values, b
 	switch {
 	case c.member != "" && errors.As(err, &failed): // its URL is made up
 		return fmt.Errorf("member %s: %w", c.member, failed.Err)
-	case errors.Is(err, ErrUnavailable) || !errors.As(err, &p):
+	case !errors.As(err, &p):
+		return err
+	case p.Code == codeArchived:
+		return fmt.Errorf("%w: %w", objstore.ErrArchived, err)
+	case p.Code == codeDenied:
+		return fmt.Errorf("%w: %w", objstore.ErrRefused, err)
+	case errors.Is(err, ErrUnavailable):
 		return err
 	case p.Code == codeNoObject:
 		return causedProblem{p, objstore.ErrNotFound}

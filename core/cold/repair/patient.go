@@ -33,7 +33,8 @@ func insist[T any](ctx context.Context, p patient, call func(context.Context) (T
 		result, err := call(attempt)
 		cancel()
 		final := errors.Is(err, ErrRefused) || errors.Is(err, ErrUnsupported) || errors.Is(err, objstore.ErrNotFound)
-		if err == nil || final || ctx.Err() != nil {
+		withheld := errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRefused)
+		if err == nil || final || withheld || ctx.Err() != nil {
 			return result, err
 		}
 		if failures == 1 {
