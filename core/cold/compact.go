@@ -369,7 +369,12 @@ func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) 
 		c.log.Warn("cold objects cannot be compacted now", "group", r.ID(), "err", err)
 		if bad != nil {
 			r.compaction.erasureScan.postpone(bad.object)
+			r.compaction.erasureScan.block(bad.object, err)
 			r.compaction.plannedAt = time.Time{}
+		} else if errors.Is(err, errNoDiskSpace) {
+			for object := range r.compaction.erasureScan.marks.Stale {
+				r.compaction.erasureScan.block(object, err)
+			}
 		}
 	}
 	r.compaction.due = time.Now().Add(c.settings.Interval)

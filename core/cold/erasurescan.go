@@ -28,11 +28,32 @@ type erasureScan struct {
 	// failed are the objects whose reads have failed without proof of damage. They are left out
 	// until the other work is done.
 	failed []uint64
-	missed outage // the next erasure scan also covers the windows that began in it
-	all    bool   // the next erasure scan covers all objects, not only that day's subset
+	// blocked are the objects that may have deleted bytes, and that compaction could not rewrite.
+	// Lost objects are on the list of damage instead.
+	blocked map[uint64]blockage
+	missed  outage // the next erasure scan also covers the windows that began in it
+	all     bool   // the next erasure scan covers all objects, not only that day's subset
 	// clean means that the erasure scan is done, and compaction has no readable stale object left
 	// to copy live bytes from.
 	clean bool
+}
+
+// blockage says since when, and why, compaction cannot rewrite an object.
+type blockage struct {
+	since time.Time
+	err   error
+}
+
+// block records that an object cannot be rewritten.
+func (e *erasureScan) block(object uint64, err error) {
+	if e.blocked == nil {
+		e.blocked = make(map[uint64]blockage)
+	}
+	b, known := e.blocked[object]
+	if !known {
+		b.since = time.Now()
+	}
+	e.blocked[object] = blockage{b.since, err}
 }
 
 // outage is a range of days, both included, on which a group may have had no leader. The zero value
@@ -101,6 +122,7 @@ func (r *replica) beginErasureScan(s erasureSchedule, now time.Time, state *stre
 	maps.Copy(stale, e.marks.Stale)
 	maps.DeleteFunc(stale, func(object uint64, _ bool) bool { return state.ObjectSize(object) == 0 })
 	e.marks.Stale = stale
+	maps.DeleteFunc(e.blocked, func(object uint64, _ blockage) bool { return state.ObjectSize(object) == 0 })
 }
 
 // postpone leaves an object out, because it cannot be read now.
@@ -159,6 +181,11 @@ func (c *compactor) scanBatch(ctx context.Context, r *replica, l frozenGroup) {
 		return
 	}
 	r.compaction.erasureScan.left = r.compaction.erasureScan.left[len(objects):]
+	for _, object := range objects {
+		if !slices.Contains(stale, object) {
+			delete(r.compaction.erasureScan.blocked, object)
+		}
+	}
 	for _, object := range lost {
 		r.compaction.erasureScan.marks.Unreadable[object] = true
 		if slices.Contains(tables, object) {

@@ -17,6 +17,9 @@ const (
 	// maxRestartDelay is how long elections may prolong the grace period before objects count as
 	// overdue. The deadline for erasure has more than that to spare (see reservedDays).
 	maxRestartDelay = oneDay
+	// maxBlockage is how long compaction may fail to rewrite an object before the object counts as
+	// overdue. The deadline for erasure has that to spare too.
+	maxBlockage = oneDay
 )
 
 // overdue counts a group's objects that are kept beyond their grace periods, although no backup is
@@ -75,9 +78,11 @@ func (s *sweeper) measure() (deferred int) {
 			deferred += due
 		}
 		found := s.overdueOf(r, due)
-		total += min(found.objects, maxGarbage)
+		reported := found
+		reported.add(r.unerased())
+		total += min(reported.objects, maxGarbage)
 		unpinned += min(found.objects-found.pinned, maxGarbage)
-		if w := s.warn(r, found); w != nil && (first == nil || w.from.Before(first.from)) {
+		if w := s.warn(r, reported); w != nil && (first == nil || w.from.Before(first.from)) {
 			first = w
 		}
 		r.endWaiting(found)
@@ -115,6 +120,22 @@ func (s *sweeper) overdueOf(r *replica, due int) (found overdue) {
 	}
 	found.add(s.unreleased(r, p, now), "no checkpoint succeeds, and the last one may need them")
 	return found
+}
+
+// unerased returns the number of live objects that may have deleted bytes, and that compaction has
+// failed to rewrite for maxBlockage. It also returns the reason.
+func (r *replica) unerased() (objects int, cause string) {
+	var first uint64 // the same one in each round
+	for object, b := range r.compaction.erasureScan.blocked {
+		if time.Since(b.since) < maxBlockage || !r.Refers(object) {
+			continue
+		}
+		if objects == 0 || object < first {
+			first, cause = object, "compaction cannot erase the deleted bytes that they may have: "+b.err.Error()
+		}
+		objects++
+	}
+	return objects, cause
 }
 
 // overdue returns the number of objects that a pin keeps without knowing that its backup needs

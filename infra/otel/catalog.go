@@ -168,7 +168,7 @@ func coldMetrics() []metricDef {
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.Deleted) }},
 		{"ursula.sweep.orphans", "{object}", true, "Deleted objects that no group had ever referenced.",
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.Orphans) }},
-		{"ursula.sweep.overdue", "{object}", false, "Unreferenced objects that are kept beyond --cold-grace although no backup is known to need them, up to 256 for each group.",
+		{"ursula.sweep.overdue", "{object}", false, "Unreferenced objects that are kept beyond --cold-grace although no backup is known to need them, and objects that compaction has failed to rewrite for a day, up to 256 for each group.",
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.Overdue) }},
 		{"ursula.cold.missing.objects", "{object}", false, "Missing objects for which groups that this node leads delete nothing.",
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.Missing) }},
