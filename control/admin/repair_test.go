@@ -59,7 +59,9 @@ func TestRepairOverHTTP(t *testing.T) {
 	if outcome, err := c.Put(t.Context(), 7, "g00007/1.cold", make([]byte, 100_000)); outcome != repair.Stored || r.got != "7 g00007/1.cold 100000" {
 		t.Errorf("Put = %s, %v; the server got %q", outcome, err, r.got)
 	}
-	known := []error{repair.ErrRefused, repair.ErrUnsupported, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRefused}
+	known := []error{
+		repair.ErrRefused, repair.ErrUnsupported, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRefused,
+	}
 	for _, r.err = range append(known, objstore.ErrUnavailable) {
 		_, err := c.Read(t.Context(), repair.Read{})
 		for _, each := range known {

@@ -11,7 +11,7 @@ func TestAnIntervalAboveADayCountsAsADay(t *testing.T) {
 		checkpoints := (&Manifest{Interval: given}).orDefault().Interval
 		compactions := compactionOf(&Options{Compact: &Compaction{Interval: given}}).Interval
 		if checkpoints != want || compactions != want {
-			t.Errorf("%v counts as %v for checkpoints and %v for compactions, want %v", given, checkpoints, compactions, want)
+			t.Errorf("%v: %v for checkpoints and %v for compactions, want %v", given, checkpoints, compactions, want)
 		}
 	}
 }
