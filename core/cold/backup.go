@@ -185,7 +185,7 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		return writer.Check(ctx)
 	})
 	if err != nil {
-		w.backupFailed(ctx, r, err)
+		w.roots.publishFailed(ctx, r, r.published.term, err)
 		return 0, manifest.BackupDamage{}
 	}
 	return part.To, part.BackupDamage
@@ -217,31 +217,56 @@ const unknownVersion = ^uint64(0)
 
 // checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint
 // references but that are missing from the store, or on the list of damage.
+//
+// After a failed check, it writes no checkpoint until the stored root can be checked, apart from
+// one that replaces the tables. An unfinished backup stops all deletions, so a checkpoint for each
+// attempt would fill the store.
 func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missing []string, ok bool) {
+	if r.rootUnreadable && !r.rewriteTables {
+		if _, err := w.checkRoot(ctx, r); err != nil {
+			w.checkFailed(ctx, r, err)
+			return nil, false
+		}
+	}
 	if !w.checkpoints.checkpoint(ctx, r) {
 		return nil, false
 	}
+	missing, err := w.checkRoot(ctx, r)
+	if err != nil {
+		w.checkFailed(ctx, r, err)
+		return nil, false
+	}
+	r.rootUnreadable, r.replacedWithheld = false, false
+	return missing, true
+}
+
+// checkRoot returns the keys of the missing or damaged objects that the stored root needs.
+func (w *backupWriter) checkRoot(ctx context.Context, r *replica) (missing []string, err error) {
 	root, damage, checker := r.published.root, r.Damage(), NewRootChecker(w.store)
-	err := r.jobs.call(func() (err error) {
+	err = r.jobs.call(func() (err error) {
 		if err = checker.exclude(ctx, damage); err == nil {
 			missing, err = checker.Missing(ctx, &root)
 		}
 		w.checkpoints.options.Reader.report(checker.corrupt)
 		return err
 	})
-	if err == nil {
-		r.replacedWithheld = false
-		return missing, true
+	return missing, err
+}
+
+// checkFailed handles an error of checkRoot by pausing the group's backups. The claim on the root
+// stays: no write has failed, and each new claim would write the root and a checkpoint.
+func (w *backupWriter) checkFailed(ctx context.Context, r *replica, err error) {
+	if ctx.Err() != nil {
+		return
 	}
 	if objcheck.IsWithheld(err) && !r.replacedWithheld {
 		// The next attempt gets new tables. If the store withholds those too, more would not help.
 		r.replacedWithheld = true
 		r.dropTables()
 	}
-	w.backupFailed(ctx, r, err)
-	return nil, false
-}
-
-func (w *backupWriter) backupFailed(ctx context.Context, r *replica, err error) {
-	w.roots.publishFailed(ctx, r, r.published.term, err)
+	if !r.rootUnreadable {
+		w.log.Warn("a backup waits until the group's checkpoint can be read", "group", r.ID(), "err", err)
+	}
+	r.rootUnreadable = true
+	r.notes.Fail(time.Now())
 }

@@ -32,7 +32,7 @@ type replica struct {
 	publishing *publishing
 
 	backoff    groupBackoff     // pauses the group's jobs after a failed proposal
-	notes      backoff.Cooldown // pauses the steps of backups after a refused note
+	notes      backoff.Cooldown // pauses the steps of backups after a refused note or a failed check
 	puts       backoff.Cooldown // pauses the group's uploads after a failed one
 	failedPuts int              // uploads that have failed in a row
 	published  *published       // nil unless this node has claimed the root (see rootClaimer)
@@ -54,6 +54,7 @@ type replica struct {
 	// replacedWithheld means that a backup has asked for new tables because one was archived or
 	// denied, and that no backup has read the root's tables since.
 	replacedWithheld bool
+	rootUnreadable   bool // a backup's last check of the root has failed
 }
 
 func newReplica(g Group, set *replicaSet) *replica {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -167,6 +168,54 @@ func TestAWithheldTableOfTheRootStopsNoMerge(t *testing.T) {
 		}
 		if got := w.root(t, 0).Streams; got != streams+13 {
 			t.Errorf("the root has %d streams, want %d", got, streams+13)
+		}
+	})
+}
+
+// writeCounter is a withholding store that counts the objects and documents written to it.
+type writeCounter struct {
+	withholding
+	writes   *atomic.Int64
+	readable *atomic.Bool
+}
+
+func (s writeCounter) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if s.readable.Load() || !strings.HasSuffix(key, ".cold") {
+		return s.Store.Get(ctx, key, dst, offset)
+	}
+	return s.withholding.Get(ctx, key, dst, offset)
+}
+
+func (s writeCounter) Put(ctx context.Context, key string, data ...[]byte) error {
+	s.writes.Add(1)
+	return s.Store.Put(ctx, key, data...)
+}
+
+func TestAStalledBackupWritesNoObjects(t *testing.T) {
+	failures := map[string]error{"archived": errArchived, "denied": errDenied, "failing": objstore.ErrUnavailable}
+	inWorlds(t, []string{"archived", "denied", "failing"}, func(t *testing.T, w *world, c string) {
+		w.stored(t, "v1/a")
+		store := writeCounter{withholding{w.store, coldobject.Prefix(0), failures[c]}, new(atomic.Int64), new(atomic.Bool)}
+		w.succeed()
+		w.restartOn(t, store)
+		w.backUp("b")
+		pass(testGrace)
+		before := store.writes.Load()
+		const intervals = 6
+		for i := range intervals * int(testInterval/time.Second) {
+			w.create(stream.Name(fmt.Sprint("v1/later", i)), "")
+			pass(time.Second)
+		}
+		if got := store.writes.Load() - before; got > 2*intervals {
+			t.Errorf("%d objects are written in %d intervals", got, intervals)
+		}
+		if n := w.group.Backups()[0]; n.To != 0 {
+			t.Fatalf("the backup has not stalled: %+v", n)
+		}
+		store.readable.Store(true)
+		pass(testGrace)
+		if n := w.group.Backups()[0]; n.To == 0 || n.Missing != 0 {
+			t.Errorf("once the objects are readable, the note is %+v", n)
 		}
 	})
 }
