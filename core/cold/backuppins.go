@@ -60,13 +60,18 @@ func (pin *backupPin) unread() bool {
 type doubt int
 
 const (
-	justified doubt = iota // the backup needs the objects, or is in its grace period
+	justified doubt = iota // the backup needs the objects, or needed them until its recent deletion
 	pending                // a read of the backup will tell
 	stuck                  // the backup is unfinished, unreadable or half deleted
+	// lapsing means that the backup was deleted unread, and is in its grace period. It ranks last,
+	// so that it does not hide a backup that would keep the objects beyond that period.
+	lapsing
 )
 
 func (pin *backupPin) doubt() doubt {
 	switch {
+	case pin.deleted() && pin.keys == nil:
+		return lapsing
 	case pin.deleted() || pin.keys != nil && !pin.note.Gone:
 		return justified
 	case pin.unread() && pin.err == nil:
@@ -74,6 +79,9 @@ func (pin *backupPin) doubt() doubt {
 	}
 	return stuck
 }
+
+// excuses reports whether the objects that a pin keeps are not overdue.
+func (pin *backupPin) excuses() bool { return pin.doubt() == justified || pin.doubt() == lapsing }
 
 // backupPins knows which cold objects a group's named backups may need. The group must not delete
 // these objects, even if its state no longer references them.
@@ -210,7 +218,7 @@ func (p *backupPins) nextCheck(now time.Time) (next time.Time) {
 // because that pin may now justify them.
 func (p *backupPins) touch(changed *backupPin) {
 	for _, pin := range p.all {
-		if pin.kept > 0 && (pin == changed || pin.doubt() != justified) {
+		if pin.kept > 0 && (pin == changed || !pin.excuses()) {
 			pin.changed, p.changed = true, true
 		}
 	}

@@ -141,7 +141,7 @@ func (r *replica) unerased() (objects int, cause string) {
 // overdue returns the number of objects that a pin keeps without knowing that its backup needs
 // them, and the reason.
 func (pin *backupPin) overdue(now time.Time) (objects int, cause string) {
-	if pin.kept == 0 || pin.doubt() == justified || pin.doubt() == pending && now.Before(pin.readAt) {
+	if pin.kept == 0 || pin.excuses() || pin.doubt() == pending && now.Before(pin.readAt) {
 		return 0, ""
 	}
 	switch {
