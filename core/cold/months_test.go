@@ -52,7 +52,7 @@ func budgetOf(seed uint64) workBudget {
 	return workBudget{total: 1_500_000, burst: 150_000, daily: 250_000, schedules: monthsMembers}
 }
 
-// reachedEvents counts what has happened in histories.
+// reachedEvents counts what has happened in a history.
 type reachedEvents struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -64,48 +64,32 @@ func (r *reachedEvents) add(event string) {
 	r.counts[event]++
 }
 
-// wantedEvents returns what the fixed seeds must reach.
-func wantedEvents() []string {
-	events := []string{
-		"60 days", "a write", "a deletion", "a fork", "a deleted source of a fork", "a whole deadline after a deletion",
-		"a scheduled backup", "a manual backup", "a damaged backup", "a stalled backup", "a manual deletion of a backup",
-		"a rotation", "a rotation by a less generous member", "the deletion of a backup's object", "a deletion by a scrub",
-		"a change of leader", "a restart with other settings", "a member that is down", "a member without a schedule",
-		"members with different schedules", "backups within the grace period",
-		"an outage of the store", "an outage of a group", "an outage of a group's writes",
-		"an object that is archived", "an object that is denied", "an object that is lost",
-		"a recent backup beside a bad object", "a repair", "a repair beside an unreadable object", "a restore",
-		"an alert of overdue objects", "an alert of an overdue backup",
-	}
-	for _, r := range []settingRange{coldIntervals, coldGraces, erasureDeadlines, backupIntervals, backupKeeps} {
-		events = append(events, "the least "+r.flag, "the greatest "+r.flag)
-	}
-	return events
+func (r *reachedEvents) has(event string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.counts[event] > 0
 }
 
 // TestSeedsOfMonths runs a cluster for up to 60 days under any accepted settings, with clients, an
-// operator and faults. monthsrules_test.go has the promises that must hold throughout.
+// operator and faults. monthsrules_test.go has the promises that must hold throughout. Most seeds
+// draw their steps, and some follow the plan in monthsplan_test.go.
 func TestSeedsOfMonths(t *testing.T) {
 	testtier.Slow(t)
-	reached := &reachedEvents{counts: make(map[string]int)}
 	histories.Run(t, 8, func(t *testing.T, seed uint64) {
+		reached := &reachedEvents{counts: make(map[string]int)}
 		c := newMonthsCluster(t)
 		c.oracle = newMonthsOracle(c, reached)
 		h := &monthsHistory{
 			monthsCluster: c, random: rand.New(rand.NewPCG(seed, 60)), reached: reached,
 			streams: make(map[stream.Name]*monthsStream), budget: budgetOf(seed),
 		}
-		h.play()
-	})
-	t.Log(reached.counts)
-	if !histories.PlaysAllHere() || t.Failed() {
-		return
-	}
-	for _, event := range wantedEvents() {
-		if reached.counts[event] == 0 {
-			t.Errorf("the histories are too tame: none has %s", event)
+		if isPlanned(seed) {
+			h.playPlan()
+		} else {
+			h.play()
 		}
-	}
+		t.Log(reached.counts)
+	})
 }
 
 // monthsHistory plays the clients, the operator and the faults of one seed.
@@ -148,6 +132,10 @@ func (h *monthsHistory) play() {
 		h.step()
 		h.pass(logUniform(h.random, time.Minute, 3*time.Hour))
 	}
+	h.finish()
+}
+
+func (h *monthsHistory) finish() {
 	if h.remaining() <= 0 {
 		h.reached.add("60 days")
 	}
@@ -230,9 +218,14 @@ func (h *monthsHistory) audit() {
 // rest leaves the cluster alone for long enough to meet a deadline for erasure.
 func (h *monthsHistory) rest() {
 	h.delete()
+	h.restFor(logUniform(h.random, 7*day, 20*day))
+}
+
+// restFor lets time pass after a deletion.
+func (h *monthsHistory) restFor(d time.Duration) {
 	began := time.Now()
 	h.logf("rest")
-	h.pass(logUniform(h.random, 7*day, 20*day))
+	h.pass(d)
 	if time.Since(began) > h.members[0].eraseWithin {
 		h.reached.add("a whole deadline after a deletion")
 	}
@@ -291,8 +284,9 @@ func (h *monthsHistory) newStream() *monthsStream {
 	return &monthsStream{name: name, group: routing.NewMap(monthsGroups).Group(name)}
 }
 
-func (h *monthsHistory) create() {
-	s := h.newStream()
+func (h *monthsHistory) create() { h.createStream(h.newStream()) }
+
+func (h *monthsHistory) createStream(s *monthsStream) {
 	h.streams[s.name] = s
 	h.change(func(contents *[monthsGroups]map[stream.Name]string) {
 		h.apply(s.group, stream.Command{Op: stream.OpCreate, Name: s.name, Expiry: stream.Forever()})
@@ -381,14 +375,17 @@ func (h *monthsHistory) noteIfUnneeded(s *monthsStream) {
 	}
 }
 
-// backUp does what `backup create` does. It applies rule 5 to the answer.
-func (h *monthsHistory) backUp() {
+func (h *monthsHistory) backUp() { h.backUpByName() }
+
+// backUpByName does what `backup create` does, and returns the name. It applies rule 5 to the
+// answer.
+func (h *monthsHistory) backUpByName() string {
 	h.serial++
 	m, name := h.pickMember(), fmt.Sprint("manual-", h.serial)
 	err := m.backups.CreateBackup(m.ctx, name, backup.NewRequest(time.Now()))
 	h.logf("create %s: %v", name, err)
 	if err != nil || !h.sleep(time.Second) {
-		return
+		return name
 	}
 	all, _ := m.backups.CheckedBackups(m.ctx) // it fails only if the work is spent
 	for _, b := range all {
@@ -399,6 +396,7 @@ func (h *monthsHistory) backUp() {
 			h.wantListed(b)
 		}
 	}
+	return name
 }
 
 func (h *monthsHistory) wantListed(b backup.Status) {
@@ -415,9 +413,13 @@ func (h *monthsHistory) deleteBackup() {
 	}
 	// The names of manual backups come first, and the newest scheduled one is last.
 	b := pickOne(h.random, []*trackedBackup{kept[0], kept[0], kept[len(kept)-1], pickOne(h.random, kept)})
+	h.deleteBackupByName(b.id.Name)
+}
+
+func (h *monthsHistory) deleteBackupByName(name string) {
 	m := h.pickMember()
-	err := m.backups.DeleteUnlessLastCopy(m.ctx, b.id.Name)
-	h.logf("delete %s: %v", b.id.Name, err)
+	err := m.backups.DeleteUnlessLastCopy(m.ctx, name)
+	h.logf("delete %s: %v", name, err)
 	if err == nil {
 		h.reached.add("a manual deletion of a backup")
 	} else if errors.Is(err, audit.ErrLastCopy) {
@@ -560,6 +562,7 @@ func (h *monthsHistory) startMember(index int, settings memberSettings) {
 	}
 	h.logf("start member %d with %v", index, settings)
 	h.start(index, settings)
+	settings.noteEnds(h.reached)
 	if s := settings.schedule; s.Interval != 0 && s.Interval < settings.grace {
 		h.reached.add("backups within the grace period")
 	}
@@ -583,7 +586,7 @@ func (h *monthsHistory) restartOne() {
 		m = h.members[i]
 	}
 	h.stopMember(m)
-	settings := drawSettings(h.random, h.reached)
+	settings := drawSettings(h.random)
 	settings.eraseWithin = m.eraseWithin
 	h.startMember(m.index, settings)
 	h.reached.add("a restart with other settings")
@@ -611,7 +614,7 @@ func (h *monthsHistory) stopAll() {
 func (h *monthsHistory) restartAll() {
 	h.stopAll()
 	h.allow(h.budget.burst)
-	shared := drawSettings(h.random, h.reached)
+	shared := drawSettings(h.random)
 	if former := h.members[0]; former != nil && h.random.IntN(3) > 0 {
 		shared.eraseWithin = former.eraseWithin
 	} else {
@@ -621,10 +624,10 @@ func (h *monthsHistory) restartAll() {
 		settings := shared
 		switch h.random.IntN(3) {
 		case 0:
-			settings.schedule = drawSchedule(h.random, h.reached)
+			settings.schedule = drawSchedule(h.random)
 		case 1:
 			if settings.schedule.Interval != 0 {
-				settings.schedule.Keep = int(backupKeeps.draw(h.random, h.reached))
+				settings.schedule.Keep = int(backupKeeps.draw(h.random))
 			}
 		}
 		if settings != shared && index < h.budget.schedules {
@@ -653,13 +656,18 @@ func (h *monthsHistory) suffer() {
 		h.append()
 		h.beginStalledBackup()
 	}
-	h.logf("an outage of %s (%d) begins", kind, group)
-	h.reached.add("an outage of " + kind)
-	h.outage = true
 	length := logUniform(h.random, 10*time.Minute, 10*day)
 	if interval := h.members[0].schedule.Interval; interval < 4*day && h.random.IntN(2) == 0 {
 		length = 5*interval/2 + time.Hour // a backup becomes due, and then too old
 	}
+	h.passOutage(kind, group, length)
+}
+
+// passOutage lets an outage that has just begun last, ends it, and lets the cluster recover.
+func (h *monthsHistory) passOutage(kind string, group uint32, length time.Duration) {
+	h.logf("an outage of %s (%d) begins", kind, group)
+	h.reached.add("an outage of " + kind)
+	h.outage = true
 	h.pass(length)
 	h.logf("the outage ends")
 	h.outage = false

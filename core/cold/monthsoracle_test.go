@@ -60,10 +60,16 @@ type trackedObject struct {
 
 	users    int       // roots and parts that need it
 	released time.Time // when users fell to 0; zero if it never had any
+	dropped  time.Time // when a root that needed it was last replaced
 	byBackup bool      // the last user was a part
+	missed   bool      // it was lost while nothing needed it
 	idle     time.Time // the first check that found it needed by nothing
 	excused  time.Time // the last check at which an unreadable backup may have needed it
+	unread   time.Time // when a backup that may have needed it was deleted before it had to be read
 }
+
+// orphaned reports whether only a scan of the store may find that the object is garbage.
+func (object *trackedObject) orphaned() bool { return object.released.IsZero() || object.missed }
 
 // trackedRoot is what a root or a part needs.
 type trackedRoot struct {
@@ -202,6 +208,11 @@ func (o *monthsOracle) wrotePart(id manifest.BackupID, group uint32, content []b
 	if b.complete() && time.Since(b.oldestPart()) > time.Hour {
 		o.reached.add("a stalled backup")
 	}
+	if m := o.cluster.leaders[0].Load(); m != nil && m.scheduler != nil && b.complete() && b.scheduled() {
+		if longerThan(b.oldestPart(), m.schedule.Interval, backupGrace(m.schedule)) {
+			o.reached.add("a scheduled backup that is stale once complete")
+		}
+	}
 }
 
 func (o *monthsOracle) backup(id manifest.BackupID) *trackedBackup {
@@ -245,6 +256,9 @@ func (o *monthsOracle) release(r trackedRoot, byBackup bool) {
 		if object := o.objects[key]; object != nil {
 			object.users--
 			object.released, object.byBackup = time.Now(), byBackup
+			if !byBackup {
+				object.dropped = time.Now()
+			}
 		}
 	}
 }
@@ -259,10 +273,47 @@ func (o *monthsOracle) deleted(by *monthsMember, key string) {
 			o.failf("%s is deleted, although its backup is not", key)
 		}
 		o.release(b.parts[group].trackedRoot, true)
+		o.noteIfUnread(b, group)
 		b.parts[group] = nil
 	} else if object := o.objects[key]; object != nil {
 		o.checkDeletion(by, key, object)
+		o.noteArchivedTables(object.id.Group)
 		delete(o.objects, key)
+	}
+}
+
+// noteIfUnread records the deletion of a part for the objects that it may have needed, as far as
+// the leader can tell without reading it. The leader must read it only once such an object's grace
+// period has ended. Until then, the object gets the grace period of the deleted backup.
+func (o *monthsOracle) noteIfUnread(b *trackedBackup, group uint32) {
+	m, claimed := o.cluster.leaders[group].Load(), latestOf(o.terms[group], o.outage)
+	if m == nil {
+		return
+	}
+	for _, object := range o.objects {
+		if object.id.Group != group || object.id.Object > b.parts[group].bound {
+			continue
+		}
+		graceBegan := latestOf(object.dropped, claimed)
+		if object.orphaned() && !object.idle.IsZero() {
+			graceBegan = latestOf(object.idle, claimed).Add(day) // at the latest
+		}
+		if !b.id.Time().After(graceBegan) && !longerThan(graceBegan, m.grace, pollSlack) {
+			object.unread = time.Now()
+		}
+	}
+}
+
+// noteArchivedTables records that a group deletes although a table of its backups is archived.
+func (o *monthsOracle) noteArchivedTables(group uint32) {
+	isArchived := func(key string) bool {
+		table, _ := o.cluster.store.peek(key)
+		return table.fault == faultArchived
+	}
+	for _, b := range o.backups {
+		if p := b.parts[group]; p != nil && slices.ContainsFunc(p.tables, isArchived) {
+			o.reached.add("a deletion beside an archived table of a backup")
+		}
 	}
 }
 

@@ -118,8 +118,9 @@ func (o *monthsOracle) checkDeletion(by *monthsMember, key string, object *track
 // checkRemoval applies rules 1 and 3 to an object that nothing may need.
 func (o *monthsOracle) checkRemoval(key string, faults map[string]objectFault) {
 	object := o.objects[key]
-	if object.users > 0 || o.referenced(object) || faults[key] == faultLost {
-		object.idle = time.Time{}
+	needed := object.users > 0 || o.referenced(object)
+	if needed || faults[key] == faultLost {
+		object.idle, object.missed = time.Time{}, !needed
 		return
 	}
 	if object.idle.IsZero() {
@@ -128,10 +129,10 @@ func (o *monthsOracle) checkRemoval(key string, faults map[string]objectFault) {
 	group := object.id.Group
 	m := o.cluster.leaders[group].Load()
 	wait := []time.Duration{m.interval, m.grace, sweepSlack}
-	if object.released.IsZero() {
+	if object.orphaned() {
 		wait = append(wait, day) // an orphan waits for the daily fence
 	}
-	since := latestOf(object.idle, o.terms[group], o.outage)
+	since := latestOf(object.idle, object.unread, o.terms[group], o.outage)
 	switch excused := o.excusedUntil(object, faults); {
 	case !longerThan(since, wait...):
 	case longerThan(latestOf(since, excused), wait...):
@@ -278,7 +279,8 @@ func (o *monthsOracle) checkRotation(b *trackedBackup) {
 				b.id.Name, left, index, known.leastKeep)
 		}
 		// The series of a schedule may be a little denser than its interval.
-		if wanted := 0.8 * float64(known.leastKeep-1) * known.interval.Hours(); o.reachWithout(b).Hours() < wanted {
+		wanted := 0.8 * float64(known.leastKeep-1) * known.interval.Hours()
+		if reach := o.reachWithout(b); reach != forever && reach.Hours() < wanted {
 			o.failf("rule 4: the schedule deletes %s, and the others reach back %v, but member %d keeps %d, %v apart",
 				b.id.Name, o.reachWithout(b), index, known.leastKeep, known.interval)
 		}

@@ -33,18 +33,25 @@ var (
 )
 
 // draw returns either end of the range, or a value of any order of magnitude between them.
-func (r settingRange) draw(random *rand.Rand, reached *reachedEvents) int64 {
+func (r settingRange) draw(random *rand.Rand) int64 {
 	switch random.IntN(12) {
 	case 0:
-		reached.add("the least " + r.flag)
 		return r.least
 	case 1:
-		reached.add("the greatest " + r.flag)
 		return r.limit
 	case 2, 3:
 		return logUniform(random, r.least, r.limit)
 	}
 	return logUniform(random, r.low, r.high)
+}
+
+func (r settingRange) noteEnd(value int64, reached *reachedEvents) {
+	switch value {
+	case r.least:
+		reached.add("the least " + r.flag)
+	case r.limit:
+		reached.add("the greatest " + r.flag)
+	}
 }
 
 func logUniform[T ~int64](random *rand.Rand, least, most T) T {
@@ -66,23 +73,34 @@ func (s memberSettings) String() string {
 		s.interval, s.grace, s.eraseWithin, s.schedule.Interval, s.schedule.Keep)
 }
 
-func drawSettings(random *rand.Rand, reached *reachedEvents) memberSettings {
-	return memberSettings{
-		interval:    time.Duration(coldIntervals.draw(random, reached)),
-		grace:       time.Duration(coldGraces.draw(random, reached)),
-		eraseWithin: time.Duration(erasureDeadlines.draw(random, reached)),
-		schedule:    drawSchedule(random, reached),
+// noteEnds records the settings that are at an end of their range, or off.
+func (s memberSettings) noteEnds(reached *reachedEvents) {
+	coldIntervals.noteEnd(int64(s.interval), reached)
+	coldGraces.noteEnd(int64(s.grace), reached)
+	erasureDeadlines.noteEnd(int64(s.eraseWithin), reached)
+	backupIntervals.noteEnd(int64(s.schedule.Interval), reached)
+	backupKeeps.noteEnd(int64(s.schedule.Keep), reached)
+	if s.schedule.Interval == 0 {
+		reached.add("a member without a schedule")
 	}
 }
 
-func drawSchedule(random *rand.Rand, reached *reachedEvents) backup.Schedule {
+func drawSettings(random *rand.Rand) memberSettings {
+	return memberSettings{
+		interval:    time.Duration(coldIntervals.draw(random)),
+		grace:       time.Duration(coldGraces.draw(random)),
+		eraseWithin: time.Duration(erasureDeadlines.draw(random)),
+		schedule:    drawSchedule(random),
+	}
+}
+
+func drawSchedule(random *rand.Rand) backup.Schedule {
 	if random.IntN(6) == 0 {
-		reached.add("a member without a schedule")
 		return backup.Schedule{}
 	}
 	return backup.Schedule{
-		Interval: time.Duration(backupIntervals.draw(random, reached)),
-		Keep:     int(backupKeeps.draw(random, reached)),
+		Interval: time.Duration(backupIntervals.draw(random)),
+		Keep:     int(backupKeeps.draw(random)),
 	}
 }
 
