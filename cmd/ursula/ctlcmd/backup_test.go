@@ -129,3 +129,21 @@ func TestBackupListShowsTheCheckOfTheStore(t *testing.T) {
 func (s *slow) DeleteUnlessLastCopy(ctx context.Context, name string) error {
 	return s.DeleteBackup(ctx, name)
 }
+
+func TestBackupCommandsWarnOfDeniedObjects(t *testing.T) {
+	backups := admin.NewBackups(&slow{}, func() string { return secret }, nil)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.Path, "backups") {
+			backups.ServeHTTP(w, r)
+			return
+		}
+		_, _ = io.WriteString(w, `{"node":"1","members":[{"id":"1","health":{"refused_objects":{"count":1}}}]}`)
+	}))
+	defer server.Close()
+	for _, args := range [][]string{{"backup", "create", "b"}, {"backup", "list"}} {
+		_, warnings, err := shell(t, append(args, "--admin", server.URL)...)
+		if err != nil || !strings.Contains(warnings, "warning: the store refuses to deliver some objects") {
+			t.Errorf("%v: %v\n%s", args, err, warnings)
+		}
+	}
+}

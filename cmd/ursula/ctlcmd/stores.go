@@ -96,8 +96,8 @@ func addAcceptLoss(cmd *cobra.Command, accept *bool) {
 	cmd.Flags().BoolVar(accept, "accept-loss", false, "continue even if this removes the last good copy of damaged data")
 }
 
-// warnOfStores says that a complete backup may be spread over two stores, or need archived objects.
-// It is only advice, so it ignores errors.
+// warnOfStores says that a complete backup may be spread over two stores, or need archived or
+// denied objects. It is only advice, so it ignores errors.
 func warnOfStores(cmd *cobra.Command, client *admin.Client) {
 	stores, _ := client.FormerStores(cmd.Context())
 	for _, s := range stores {
@@ -115,6 +115,10 @@ func warnOfStores(cmd *cobra.Command, client *admin.Client) {
 	}
 	if slices.ContainsFunc(status.Members, func(m placement.MemberStatus) bool { return m.Health.ArchivedObjects.Count > 0 }) {
 		cmd.PrintErrln("warning: some objects are archived: a backup that needs them cannot be copied or read until they are restored (docs/operate/lost-objects.md#archived-objects)")
+	}
+	if slices.ContainsFunc(status.Members, func(m placement.MemberStatus) bool { return m.Health.RefusedObjects.Count > 0 }) {
+		cmd.PrintErrln("warning: the store refuses to deliver some objects: a backup that needs them cannot be copied or restored; " +
+			"ursula ctl cluster status names them")
 	}
 	if len(used) > 1 {
 		cmd.PrintErrln("warning: the members use different stores: a backup that is made now can be restored only after the change of store has ended")
