@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"time"
 
 	"ursula/control/placement"
@@ -21,6 +22,7 @@ func (s *storage) startBackups(status func() placement.Status) func() placement.
 		Leads:    func() bool { return s.node.ReplicaSet().Leads(replica.MetadataGroup) },
 		Now:      s.node.Now,
 		Log:      s.log,
+		Withheld: func() []string { return s.withheldObjects(status) },
 	}
 	if s.config.Cluster.Enabled() {
 		scheduler.Self = s.config.Cluster.NodeID
@@ -31,6 +33,27 @@ func (s *storage) startBackups(status func() placement.Status) func() placement.
 		overdue, last := scheduler.Overdue()
 		return placement.BackupSchedule{Interval: int64(schedule.Interval.Seconds()), Keep: schedule.Keep, Last: last, Overdue: overdue}
 	}
+}
+
+// withheldObjects returns the keys of the objects that this node has found archived or denied, and
+// the first of each kind that the other members report.
+func (s *storage) withheldObjects(status func() placement.Status) (keys []string) {
+	if monitor := s.stores.Monitor; monitor != nil {
+		for _, object := range monitor.Unreadable() {
+			keys = append(keys, object.Key)
+		}
+	}
+	if !s.config.Cluster.Enabled() {
+		return keys
+	}
+	for _, m := range status().Members {
+		for _, key := range []string{m.Health.ArchivedObjects.First, m.Health.RefusedObjects.First} {
+			if m.Reachable && key != "" && !slices.Contains(keys, key) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
 }
 
 // backupMembers returns the schedules that the members report.

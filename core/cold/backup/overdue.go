@@ -94,6 +94,11 @@ func (s *Scheduler) newestIntact(ctx context.Context, candidates []attempt) (uni
 		}
 		s.Manager.checkParts(ctx, &status, damage)
 		if status.intact() {
+			if err := s.checkReported(ctx, a.BackupID); err != nil {
+				status.Unchecked = err.Error()
+			}
+		}
+		if status.intact() {
 			return a.Time().Unix(), doubtful, nil
 		}
 		doubtful = doubtful || status.Unchecked != ""

@@ -74,6 +74,9 @@ type Scheduler struct {
 	// unknown, and must not block. Members is nil on a standalone node.
 	Self    string
 	Members func() []Member
+	// Withheld returns the keys of the objects that nodes have found archived or denied. It must
+	// not block, and may be nil.
+	Withheld func() []string
 
 	inspection inspection // the last one; only Run uses it
 
@@ -343,8 +346,10 @@ func (s *Scheduler) prune(ctx context.Context, r *record, schedules retention) (
 	if err := s.checkNoDamage(ctx); err != nil {
 		return len(r.Backups) != before, err
 	}
-	intact, failure := s.intact(ctx, r, all)
-	for _, a := range schedules.surplus(r.Backups, intact) {
+	intact, unread := s.intact(ctx, r, all)
+	replaced, held := s.replaced(ctx, schedules.surplus(r.Backups, intact), intact)
+	failure := cmp.Or(held, unread)
+	for _, a := range replaced {
 		if err := s.remove(ctx, all, a.BackupID); err != nil {
 			failure = cmp.Or(failure, err)
 			continue
@@ -371,6 +376,27 @@ func (s *Scheduler) intact(ctx context.Context, r *record, all []Status) (intact
 		}
 	}
 	return intact, unread
+}
+
+// replaced returns those of the surplus backups that the newest intact one replaces; see successor.
+// The error is about one that stays, and leaves the result valid.
+func (s *Scheduler) replaced(ctx context.Context, surplus, intact []attempt) (replaced []attempt, held error) {
+	if len(surplus) == 0 || len(intact) == 0 {
+		return surplus, nil // without an intact backup, it has only a damaged one that makes room
+	}
+	newest := intact[len(intact)-1]
+	successor, err := s.readSuccessor(ctx, newest.BackupID)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range surplus {
+		if err := successor.checkReplaces(ctx, a.BackupID); err != nil {
+			held = fmt.Errorf("%s is not deleted, because an object of %s cannot be read: %w", a.Name, newest.Name, err)
+			continue
+		}
+		replaced = append(replaced, a)
+	}
+	return replaced, held
 }
 
 // remove deletes a backup, unless damage is listed. all has the backups that exist.

@@ -44,6 +44,7 @@ type cluster struct {
 	entries [2]map[string]forward.Entry
 	created []string // names, in the order of their first notes
 	members []backup.Member
+	tables  []manifest.Table // of the next parts of group 0
 	faults
 }
 
@@ -135,6 +136,9 @@ func (c *cluster) flush() {
 					note.BackupDamage = manifest.BackupDamage{Missing: 1, FirstMissing: "object"}
 				}
 				part := manifest.BackupPart{To: 1, Root: manifest.Root{Group: group}, BackupDamage: note.BackupDamage}
+				if group == 0 {
+					part.Root.Tables = c.tables
+				}
 				err = manifest.WriteBackup(context.Background(), c.store, note.BackupID, &part)
 				c.set(group, note.Entry())
 			}
