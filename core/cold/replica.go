@@ -32,7 +32,7 @@ type replica struct {
 	publishing *publishing
 
 	backoff    groupBackoff     // pauses the group's jobs after a failed proposal
-	notes      backoff.Cooldown // pauses the steps of backups after a refused note or a failed check
+	notes      backoff.Cooldown // pauses backups after a refused note or a failed check
 	puts       backoff.Cooldown // pauses the group's uploads after a failed one
 	failedPuts int              // uploads that have failed in a row
 	published  *published       // nil unless this node has claimed the root (see rootClaimer)
