@@ -52,8 +52,7 @@ bytes. --accept-loss lets such a group delete objects again.`,
 		if err := confirm.Ask(cmd, "Removing deleted bytes and unreferenced objects from the cluster at %s%s", c.target(), risk); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout,
-			fmt.Errorf("not complete after %v, so deleted bytes may remain; run the command again", timeout))
+		ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, scrubTimedOut(timeout))
 		defer cancel()
 		result, err := scrub(ctx, func(progress string) { fmt.Fprintln(cmd.ErrOrStderr(), progress) })
 		if err != nil {
@@ -65,6 +64,13 @@ bytes. --accept-loss lets such a group delete objects again.`,
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "resume deletions in groups that need missing or damaged objects")
 	confirm.AddFlag(cmd)
 	return cmd
+}
+
+// scrubTimedOut is the error of a scrub that has not ended in time.
+func scrubTimedOut(timeout time.Duration) error {
+	return fmt.Errorf("not complete after %v, so deleted bytes may remain; run the command again. "+
+		"Archived objects and denied deletions hold up a scrub: ursula ctl cluster status names archived objects, "+
+		"and the cause of overdue deletions (docs/operate/troubleshooting.md#deletions-lag)", timeout)
 }
 
 func printScrub(w io.Writer, r *admin.ScrubResult) error {

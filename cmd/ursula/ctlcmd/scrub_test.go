@@ -3,6 +3,7 @@ package ctlcmd
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"ursula/control/admin"
 )
@@ -36,5 +37,11 @@ func TestAScrubClaimsOnlyWhatItKnowsOfVersions(t *testing.T) {
 		if got := out.String(); err != nil || !strings.Contains(got, want) || strings.Contains(got, "warning") == strings.Contains(got, "no object") {
 			t.Errorf("%q, %v; want %q", got, err, want)
 		}
+	}
+}
+
+func TestAScrubThatTimesOutSaysWhereToFindTheCause(t *testing.T) {
+	if got := scrubTimedOut(time.Minute).Error(); !strings.Contains(got, "ursula ctl cluster status") {
+		t.Errorf("the error is %q", got)
 	}
 }
