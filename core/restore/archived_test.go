@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
@@ -67,6 +68,13 @@ func (a archive) Get(ctx context.Context, key string, dst []byte, offset int64) 
 	return a.Conditional.Get(ctx, key, dst, offset)
 }
 
+func (a archive) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	if a.keys[key] {
+		return nil, "", objstore.ErrArchived
+	}
+	return a.Conditional.Read(ctx, key, limit)
+}
+
 func (a archive) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		for o, err := range a.Conditional.List(ctx, prefix) {
@@ -76,6 +84,53 @@ func (a archive) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 			}
 		}
 	}
+}
+
+// tiered is an archive whose listing does not show which objects are archived.
+type tiered struct{ archive }
+
+func (s tiered) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return s.Conditional.List(ctx, prefix)
+}
+
+func TestABackupWithArchivedPartsHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, copies := newShared(t), newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		backUp(t, n, "first")
+		add(t, n, 5, "more")
+		backUp(t, n, "second")
+		closeNode(t, n)
+		from := archive{s, make(map[string]bool)}
+		for key := range contentsOf(t, s) {
+			from.keys[key] = strings.HasPrefix(key, manifest.BackupsPrefix+"first/")
+		}
+		all, err := restore.ListBackups(t.Context(), from)
+		if err != nil || len(all) != 2 || all[0].Withheld == nil || all[1].Withheld != nil {
+			t.Errorf("the list is %+v, %v", all, err)
+		}
+		if got, _, err := restore.NewestBackup(t.Context(), from); err != nil || got != "second" {
+			t.Errorf("the newest backup is %q, %v", got, err)
+		}
+		if _, err := restore.CopyBackup(t.Context(), from, copies, "second"); err != nil {
+			t.Errorf("a copy: %v", err)
+		}
+		o := restore.Options{Node: s.options(t, faultfs.New()), Backup: "first"}
+		if _, err := restore.Restore(t.Context(), from, o); !errors.Is(err, objstore.ErrArchived) {
+			t.Errorf("a restore of the archived backup: %v", err)
+		}
+		o = restore.Options{Node: s.options(t, faultfs.New()), Backup: "second"}
+		if _, err := restore.Restore(t.Context(), from, o); err != nil {
+			t.Fatalf("a restore in place: %v", err)
+		}
+		n = open(t, o.Node)
+		time.Sleep(3 * time.Hour) // until unneeded objects are deleted
+		closeNode(t, n)
+		if _, err := restore.CopyBackup(t.Context(), s, newShared(t), "first"); err != nil {
+			t.Errorf("the restored cluster has not kept the archived backup: %v", err)
+		}
+	})
 }
 
 func TestACopyGoesOnBesideArchivedObjects(t *testing.T) {
@@ -96,6 +151,12 @@ func TestACopyGoesOnBesideArchivedObjects(t *testing.T) {
 		}
 		if c, err := restore.CopyBackup(t.Context(), s, to, "second"); err != nil || c.Archived == 0 {
 			t.Fatalf("%+v, %v", c, err)
+		}
+		if c, err := restore.CopyBackup(t.Context(), s, tiered{to}, "second"); err != nil || !c.ReadArchived {
+			t.Errorf("if the listing does not show the archive: %+v, %v", c, err)
+		}
+		if c, err := restore.CopyBackup(t.Context(), s, copies, "second"); err != nil || c.ReadArchived {
+			t.Errorf("without an archive: %+v, %v", c, err)
 		}
 		if f, err := restore.Verify(t.Context(), copies); err != nil || f.Summary() != nil || len(f.Backups) != 2 {
 			t.Errorf("once the objects are readable: %+v, %v", f, err)

@@ -188,7 +188,8 @@ func (s *source) readParts(ctx context.Context, id manifest.BackupID) (err error
 }
 
 // backups returns the backups whose objects a restored cluster keeps, by name and age: those whose
-// parts have all slots, and the one that is restored. One with a damaged part comes without parts.
+// parts have all slots, and the one that is restored. One with a damaged, archived or denied part
+// comes without parts.
 func (s *source) backups(ctx context.Context) (all []*source, err error) {
 	minParts := s.id.Groups
 	if len(s.lacks) > 0 {
@@ -209,7 +210,7 @@ func (s *source) backups(ctx context.Context) (all []*source, err error) {
 			b.lacks = s.lacks
 		}
 		switch {
-		case err == nil, len(b.lacks) > 0, errors.Is(err, manifest.ErrDamaged):
+		case err == nil, len(b.lacks) > 0, errors.Is(err, manifest.ErrDamaged), isWithheld(err):
 			all = append(all, b)
 		case !errors.Is(err, complete.ErrLacksPart):
 			return nil, err
@@ -221,6 +222,11 @@ func (s *source) backups(ctx context.Context) (all []*source, err error) {
 // isPartial reports whether an error of readParts says that a part is missing or damaged.
 func isPartial(err error) bool {
 	return errors.Is(err, complete.ErrLacksPart) || errors.Is(err, manifest.ErrDamaged)
+}
+
+// isWithheld reports whether the store has refused a read because the object is archived or denied.
+func isWithheld(err error) bool {
+	return errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRefused)
 }
 
 // keepBackups notes all backups of the store, so that the new store deletes nothing that they need.
@@ -272,7 +278,7 @@ func (s *source) nameUnfinished(ctx context.Context, next manifest.BackupID) (na
 		name := id.Name
 		if taken[name] {
 			parts, err := manifest.ReadBackupParts(ctx, s.backend, id)
-			if manifest.IsLost(err) {
+			if manifest.IsLost(err) || isWithheld(err) {
 				continue // it cannot be renamed, and its name would delete the other backup
 			} else if err != nil {
 				return nil, err
@@ -353,6 +359,7 @@ type StoredBackup struct {
 	// interrupted.
 	Partial    bool
 	Unreadable error    // a part or one of its tables is damaged
+	Withheld   error    // a part or one of its tables is archived or denied
 	Missing    []string // sorted keys of the objects that it needs and the store lacks
 }
 
@@ -372,10 +379,10 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 	all, parts := make([]StoredBackup, len(ids)), make([][]*manifest.BackupPart, len(ids))
 	for i, id := range ids {
 		verdict, err := complete.Judge(ctx, b, s.id, id)
-		if err != nil {
+		if err != nil && !isWithheld(err) {
 			return nil, err
 		}
-		all[i] = StoredBackup{BackupID: id, Partial: verdict.Partial != nil, Unreadable: verdict.Damaged}
+		all[i] = StoredBackup{BackupID: id, Withheld: err, Partial: verdict.Partial != nil, Unreadable: verdict.Damaged}
 		if !all[i].Partial {
 			parts[i] = verdict.Parts
 		}
@@ -384,7 +391,9 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 	for i := range all {
 		for _, part := range parts[i] {
 			missing, err := checker.Missing(ctx, &part.Root)
-			if err != nil {
+			if isWithheld(err) {
+				all[i].Withheld = err
+			} else if err != nil {
 				return nil, err
 			}
 			if len(missing) > 0 {
@@ -393,6 +402,8 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 				case err == nil, errors.Is(err, objstore.ErrNotFound):
 				case manifest.IsLost(err):
 					all[i].Unreadable, missing = err, nil
+				case isWithheld(err):
+					all[i].Withheld = err
 				default:
 					return nil, err
 				}

@@ -56,33 +56,35 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 }
 
 // NewestBackup returns the name of the newest backup that has all its parts. It passes over the
-// automatic backups, which hold a state that a loss or a restore has replaced. A damaged part is an
-// error, because a job that kept copying an older backup would seem to succeed.
-func NewestBackup(ctx context.Context, b objstore.Conditional) (string, error) {
+// automatic backups, which hold a state that a loss or a restore has replaced. A damaged or
+// unreadable part is an error, because a job that kept copying an older backup would seem to
+// succeed. passedOver names the newer backups that lack parts, newest first.
+func NewestBackup(ctx context.Context, b objstore.Conditional) (name string, passedOver []string, err error) {
 	s := &source{backend: b}
 	if err := s.identify(ctx); err != nil {
-		return "", err
+		return "", nil, err
 	}
 	if err := s.list(ctx); err != nil {
-		return "", err
+		return "", nil, err
 	}
 	ids, err := manifest.Backups(ctx, b, 1)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	if ids, err = orderBackups(ctx, b, slices.DeleteFunc(ids, deletion.IsAutomatic)); err != nil {
-		return "", err
+		return "", nil, err
 	}
 	for _, id := range ids {
 		if err := s.readParts(ctx, id); err == nil {
-			return id.Name, nil
+			return id.Name, passedOver, nil
 		} else if errors.Is(err, manifest.ErrDamaged) {
-			return "", fmt.Errorf("backup %q: %w: %w", id.Name, ErrDamagedBackup, err)
+			return "", nil, fmt.Errorf("backup %q: %w: %w", id.Name, ErrDamagedBackup, err)
 		} else if !errors.Is(err, complete.ErrLacksPart) {
-			return "", fmt.Errorf("backup %q: %w", id.Name, err)
+			return "", nil, fmt.Errorf("backup %q: %w", id.Name, err)
 		}
+		passedOver = append(passedOver, id.Name)
 	}
-	return "", fmt.Errorf("%w: the store has no complete one, apart from automatic backups", manifest.ErrNoBackup)
+	return "", nil, fmt.Errorf("%w: the store has no complete one, apart from automatic backups", manifest.ErrNoBackup)
 }
 
 // orderBackups puts the newest first, by the bounds of group 0's parts. Those are object numbers,
@@ -95,7 +97,7 @@ func orderBackups(ctx context.Context, b objstore.Conditional, ids []manifest.Ba
 		part, err := manifest.ReadBackup(ctx, b, ids[i], 0)
 		if err == nil {
 			bounds[i] = part.To
-		} else if !manifest.IsLost(err) && !errors.Is(err, objstore.ErrArchived) {
+		} else if !manifest.IsLost(err) && !isWithheld(err) {
 			return fmt.Errorf("backup %q: %w", ids[i].Name, err)
 		}
 		return nil
@@ -122,6 +124,9 @@ type CopyReport struct {
 	// Archived counts the backup's objects that the destination has in a storage class that needs
 	// a restore.
 	Archived int
+	// ReadArchived means that a read in the destination has found an archived object. The backup
+	// may then need archived objects that Archived does not count.
+	ReadArchived bool
 }
 
 // oldestPart returns the time of a backup's oldest part. A leader commits the backup's note before
@@ -153,7 +158,9 @@ func (s *source) copyTo(ctx context.Context, to objstore.Conditional, c *CopyRep
 			c.Archived++
 		}
 	}
-	keys, err := s.toCopy(ctx, to, needed, stored)
+	watched := &archiveWatch{Conditional: to}
+	keys, err := s.toCopy(ctx, watched, needed, stored)
+	c.ReadArchived = watched.found.Load()
 	if err != nil {
 		return err
 	}
@@ -198,7 +205,11 @@ func (s *source) claimCopy(ctx context.Context, to objstore.Conditional) error {
 		}
 		id = s.id
 		id.Copy = true
-		return manifest.Claim(ctx, to, id)
+		err := manifest.Claim(ctx, to, id)
+		if errors.Is(err, manifest.ErrForeign) { // the advice of Claim is for a node
+			return fmt.Errorf("%w: it was claimed while this copy began: choose another prefix for the copy", manifest.ErrForeign)
+		}
+		return err
 	}
 	if err != nil {
 		return err
@@ -342,7 +353,7 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 		if !same {
 			// Lineages say nothing across a restore, but the source may still have that backup.
 			original, err := manifest.ReadBackupParts(ctx, s.backend, id)
-			if err != nil && !manifest.IsLost(err) {
+			if err != nil && !manifest.IsLost(err) && !isWithheld(err) {
 				return nil, err
 			}
 			same = reflect.DeepEqual(original, parts)

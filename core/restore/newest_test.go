@@ -1,13 +1,17 @@
 package restore_test
 
 import (
+	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ursula/core/cold/backup"
 	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/restore"
 	"ursula/core/storage/vfs/faultfs"
 )
@@ -23,7 +27,7 @@ func TestTheNewestBackupDoesNotDependOnClocks(t *testing.T) {
 			clock = clock.Add(-time.Hour)
 			err := n.Cold().Backups.CreateBackup(t.Context(), name, backup.NewRequest(clock))
 			time.Sleep(10 * time.Second)
-			got, failed := restore.NewestBackup(t.Context(), s)
+			got, _, failed := restore.NewestBackup(t.Context(), s)
 			if err := errors.Join(err, failed); err != nil || got != name {
 				t.Errorf("the newest backup is %q, want %q: %v", got, name, err)
 			}
@@ -74,6 +78,56 @@ func TestAReusedNameMeansItsLastBackupWhateverTheClocks(t *testing.T) {
 		}
 		if _, err := manifest.ReadBackup(t.Context(), copies, manifest.BackupID{Name: "daily", Request: request}, 0); err != nil {
 			t.Errorf("the last backup has lost its name: %v", err)
+		}
+	})
+}
+
+func TestANewerBackupThatLacksAPartIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		backUp(t, n, "first")
+		backUp(t, n, "second")
+		closeNode(t, n)
+		ids, err := manifest.Backups(t.Context(), s, 1)
+		if err == nil {
+			err = s.Delete(t.Context(), manifest.BackupKey(ids[1], 1))
+		}
+		got, passedOver, failed := restore.NewestBackup(t.Context(), s)
+		if err := errors.Join(err, failed); err != nil || got != "first" || !slices.Equal(passedOver, []string{"second"}) {
+			t.Errorf("the newest backup is %q, after %q: %v", got, passedOver, err)
+		}
+	})
+}
+
+// contested is a store that another cluster claims just before the caller does.
+type contested struct {
+	objstore.Conditional
+	winner manifest.StoreIdentity
+}
+
+func (c contested) Create(ctx context.Context, key string, data ...[]byte) (objstore.Version, error) {
+	if err := manifest.Claim(ctx, c.Conditional, c.winner); err != nil {
+		return "", err
+	}
+	return c.Conditional.Create(ctx, key, data...)
+}
+
+func TestTheLoserOfADestinationGetsAdviceForACopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		backUp(t, n, "b")
+		closeNode(t, n)
+		winner, err := manifest.ReadIdentity(t.Context(), s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		winner.Store = "other"
+		_, err = restore.CopyBackup(t.Context(), s, contested{newShared(t), winner}, "b")
+		if !errors.Is(err, manifest.ErrForeign) || !strings.HasSuffix(err.Error(), "another prefix for the copy") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

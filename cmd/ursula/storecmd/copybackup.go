@@ -3,6 +3,7 @@ package storecmd
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,10 +78,19 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args [
 	}
 	defer from.Close()
 	var name string
+	var passedOver []string
 	if len(args) > 0 {
 		name = args[0]
-	} else if name, err = restore.NewestBackup(cmd.Context(), from); err != nil {
+	} else if name, passedOver, err = restore.NewestBackup(cmd.Context(), from); err != nil {
 		return fmt.Errorf("find the newest backup in %s: %w", source, withDamageAdvice(err, source))
+	}
+	for _, newer := range passedOver {
+		cmd.PrintErrf("warning: passing over the newer backup %s, which lacks parts: "+
+			"it is being made or deleted, or the store has lost them\n", printableKey(newer))
+	}
+	if isInside(target, source) {
+		cmd.PrintErrf("warning: %s is inside %s, so the copy is lost together with the source, and whoever may read "+
+			"the source may read the admin secret in the copy: choose a destination elsewhere\n", target, source)
 	}
 	to, err := thisMachine().Open(cmd.Context(), target)
 	if err != nil {
@@ -106,10 +116,25 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, args [
 	if copied.Archived > 0 {
 		cmd.PrintErrf("warning: %d objects of the backup are archived in %s, and must be made readable before a restore "+
 			"(docs/operate/lost-objects.md#archived-objects)\n", copied.Archived, target)
+	} else if copied.ReadArchived {
+		cmd.PrintErrf("warning: %s has archived objects, and those that the backup needs must be made readable "+
+			"before a restore (docs/operate/lost-objects.md#archived-objects)\n", target)
 	}
 	printFallback(cmd.ErrOrStderr(), copied.Fallback)
 	printUnchecked(cmd.ErrOrStderr(), earlierObjects, target)
 	return err
+}
+
+// isInside reports whether one store is in a subdirectory, or under a longer prefix, of another.
+// Both must have the same endpoint.
+func isInside(inner, outer coldstore.Description) bool {
+	innerBucket, innerPath, innerErr := inner.Parse()
+	outerBucket, outerPath, outerErr := outer.Parse()
+	if innerErr != nil || outerErr != nil || innerBucket != outerBucket {
+		return false
+	}
+	relative, err := filepath.Rel(filepath.Join("/", outerPath), filepath.Join("/", innerPath))
+	return err == nil && relative != "." && filepath.IsLocal(relative)
 }
 
 // withDamageAdvice adds the next steps to the error of a damaged backup.

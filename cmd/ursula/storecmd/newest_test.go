@@ -10,7 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/cmd/ursula/coldstore"
 	"ursula/core/cold/manifest"
+	"ursula/core/restore"
 )
 
 func TestCopyChoosesTheNewestCompleteBackup(t *testing.T) {
@@ -116,4 +118,29 @@ func TestAStaleBackupIsCopiedAndFailsTheCommand(t *testing.T) {
 			t.Errorf("--max-age 0s: %v", err)
 		}
 	})
+}
+
+func TestADestinationInsideTheSourceIsRecognized(t *testing.T) {
+	for _, c := range []struct {
+		to, from string
+		want     bool
+	}{
+		{"s3://bucket/u/copies", "s3://bucket/u", true},
+		{"s3://bucket/copies", "s3://bucket", true},
+		{"dir:/u/copies", "dir:/u/", true},
+		{"s3://bucket/u-copies", "s3://bucket/u", false},
+		{"s3://other/u/copies", "s3://bucket/u", false},
+		{"dir:/u/copies", "s3://bucket/u", false},
+		{"dir:/u", "dir:/u/store", false},
+	} {
+		if got := isInside(coldstore.Description{URL: c.to}, coldstore.Description{URL: c.from}); got != c.want {
+			t.Errorf("%s is inside %s: %v", c.to, c.from, got)
+		}
+	}
+}
+
+func TestAnArchivedBackupIsNotListedAsComplete(t *testing.T) {
+	if got := backupState(restore.StoredBackup{Withheld: errors.New("archived")}); got != "unreadable: archived" {
+		t.Errorf("the state is %q", got)
+	}
 }

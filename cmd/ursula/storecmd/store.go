@@ -181,6 +181,8 @@ func backupState(b restore.StoredBackup) string {
 		return "incomplete: some groups have no part"
 	case len(b.Missing) > 0:
 		return DescribeDamage(len(b.Missing), b.Missing[0])
+	case b.Withheld != nil:
+		return "unreadable: " + printableKey(b.Withheld.Error())
 	}
 	return "complete"
 }
