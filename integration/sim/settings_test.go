@@ -9,9 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/config/configtest"
 	"ursula/core/cold"
 	backups "ursula/core/cold/backup"
 	"ursula/core/node/setup"
@@ -178,12 +177,7 @@ func TestEverySettingIsDrawnOrExcused(t *testing.T) {
 // observeSettings reports for each setting whether its value on the first node depends on the seed.
 func observeSettings(t *testing.T) map[string]bool {
 	const seeds = 100
-	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	config.AddFlags(flags)
-	loaded, err := config.Load(flags)
-	if err != nil {
-		t.Fatal(err)
-	}
+	loaded := configtest.Load(t)
 	first, drawn := map[string]string{}, map[string]bool{}
 	for seed := range uint64(seeds) {
 		p := NewSwarmPlan(seed, time.Minute)
