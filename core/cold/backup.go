@@ -142,13 +142,13 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	if p, cp := r.published, w.checkpoints; p.done != p.begun || cp.isLong(p.root.Tables) && !cp.admitLong(r, maxLongBackups) {
 		return 0, manifest.BackupDamage{}
 	}
-	missing, ok := w.checkedCheckpoint(ctx, r)
+	missing, ok := w.checkedCheckpoint(ctx, r, id)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
 		// A missing object holds the checkpoint's tables or metadata entries. Unlike stream data,
 		// these can be rewritten from the group's state, so write another checkpoint that does so.
 		r.dropTables()
 		r.published.metadata = unknownVersion
-		missing, ok = w.checkedCheckpoint(ctx, r)
+		missing, ok = w.checkedCheckpoint(ctx, r, id)
 	}
 	if !ok {
 		return 0, manifest.BackupDamage{}
@@ -221,10 +221,12 @@ const unknownVersion = ^uint64(0)
 // After a failed check, it writes no checkpoint until the stored root can be checked, apart from
 // one that replaces the tables. An unfinished backup stops all deletions, so a checkpoint for each
 // attempt would fill the store.
-func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missing []string, ok bool) {
+func (w *backupWriter) checkedCheckpoint(
+	ctx context.Context, r *replica, id manifest.BackupID,
+) (missing []string, ok bool) {
 	if r.rootUnreadable && !r.rewriteTables {
 		if _, err := w.checkRoot(ctx, r); err != nil {
-			w.checkFailed(ctx, r, err)
+			w.checkFailed(ctx, r, id, err)
 			return nil, false
 		}
 	}
@@ -233,10 +235,10 @@ func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missi
 	}
 	missing, err := w.checkRoot(ctx, r)
 	if err != nil {
-		w.checkFailed(ctx, r, err)
+		w.checkFailed(ctx, r, id, err)
 		return nil, false
 	}
-	r.rootUnreadable, r.replacedWithheld = false, false
+	r.rootUnreadable, r.replacedFor = false, manifest.BackupID{}
 	return missing, true
 }
 
@@ -255,13 +257,13 @@ func (w *backupWriter) checkRoot(ctx context.Context, r *replica) (missing []str
 
 // checkFailed handles an error of checkRoot by pausing the group's backups. The claim on the root
 // stays: no write has failed, and each new claim would write the root and a checkpoint.
-func (w *backupWriter) checkFailed(ctx context.Context, r *replica, err error) {
+func (w *backupWriter) checkFailed(ctx context.Context, r *replica, id manifest.BackupID, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	if objcheck.IsWithheld(err) && !r.replacedWithheld {
+	if objcheck.IsWithheld(err) && !r.awaitsPart(r.replacedFor) {
 		// The next attempt gets new tables. If the store withholds those too, more would not help.
-		r.replacedWithheld = true
+		r.replacedFor = id
 		r.dropTables()
 	}
 	if !r.rootUnreadable {
@@ -269,4 +271,11 @@ func (w *backupWriter) checkFailed(ctx context.Context, r *replica, err error) {
 	}
 	r.rootUnreadable = true
 	r.notes.Fail(time.Now())
+}
+
+// awaitsPart reports whether the group's part of a backup must still be written.
+func (r *replica) awaitsPart(id manifest.BackupID) bool {
+	return slices.ContainsFunc(r.Backups(), func(n BackupNote) bool {
+		return n.BackupID == id && needsStep(n) && !n.Gone
+	})
 }

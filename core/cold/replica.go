@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/cold/deletion"
+	"ursula/core/cold/manifest"
 )
 
 // replica is what a Flusher remembers about one group for its background jobs: flushes,
@@ -51,10 +52,10 @@ type replica struct {
 	scrubbed    uint64 // request number (see Flusher.Scrub) of the last completed scrub
 
 	failedBackup string // name of the backup whose step failed last
-	// replacedWithheld means that a backup has asked for new tables because one was archived or
-	// denied, and that no backup has read the root's tables since.
-	replacedWithheld bool
-	rootUnreadable   bool // a backup's last check of the root has failed
+	// replacedFor is the backup that has asked for new tables because one was archived or denied.
+	// It is zero if a backup has read the root's tables since.
+	replacedFor    manifest.BackupID
+	rootUnreadable bool // a backup's last check of the root has failed
 }
 
 func newReplica(g Group, set *replicaSet) *replica {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -147,6 +148,40 @@ func TestABackupRewritesWithheldTablesOnlyOnce(t *testing.T) {
 			t.Error("the tables are rewritten again")
 		}
 	})
+}
+
+func TestEachBackupMayRewriteWithheldTables(t *testing.T) {
+	inWorlds(t, []string{"denied"}, func(t *testing.T, w *world, _ string) {
+		w.stored(t, "v1/a")
+		store := withholdingOlder{w.store, new(atomic.Uint64)}
+		store.upTo.Store(math.MaxUint64)
+		w.succeed()
+		w.restartOn(t, store)
+		w.backUp("stalled")
+		pass(testGrace)
+		w.dropBackups()
+		pass(testGrace)
+		tables := w.root(t, 0).Tables
+		store.upTo.Store(tables[len(tables)-1].Blocks[0].Object)
+		w.backUp("next")
+		pass(testGrace)
+		if notes := w.group.Backups(); len(notes) != 1 || notes[0].To == 0 || notes[0].Missing != 0 {
+			t.Errorf("the notes are %+v", notes)
+		}
+	})
+}
+
+// withholdingOlder is a store that denies the reads of the cold objects up to a number.
+type withholdingOlder struct {
+	*dirstore.Store
+	upTo *atomic.Uint64
+}
+
+func (s withholdingOlder) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if id, ok := coldobject.ParseKey(key); ok && id.Object <= s.upTo.Load() {
+		return 0, errDenied
+	}
+	return s.Store.Get(ctx, key, dst, offset)
 }
 
 // A root has at most 8 tables of changes, so later checkpoints must read earlier tables.
