@@ -133,6 +133,63 @@ func TestABackupWithArchivedPartsHoldsUpNoOther(t *testing.T) {
 	})
 }
 
+func TestVerifyGoesOnAfterAnArchivedBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		backUp(t, n, "first")
+		for range 9 { // until the tables are in other objects
+			add(t, n, 5, "more")
+			checkpoint()
+		}
+		backUp(t, n, "second")
+		closeNode(t, n)
+		ids, err := manifest.Backups(t.Context(), s, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Put(t.Context(), manifest.BackupKey(ids[1], 0), []byte("damage")); err != nil {
+			t.Fatal(err)
+		}
+		parts := []string{manifest.BackupKey(ids[0], 0), manifest.BackupKey(ids[0], 1)}
+		for _, want := range [][]string{parts, {tableOnlyOf(t, s, ids[0])}} {
+			from := archive{s, make(map[string]bool)}
+			for _, key := range want {
+				from.keys[key] = true
+			}
+			f, err := restore.Verify(t.Context(), from)
+			if err != nil {
+				t.Errorf("with %v archived: %v", want, err)
+			} else if !slices.Equal(f.Archived, want) || len(f.Damage) != 1 || len(f.Unknown) > 0 {
+				t.Errorf("with %v archived: %+v", want, f)
+			}
+		}
+	})
+}
+
+// tableOnlyOf returns the key of an object with a table of a backup that no root has any longer.
+func tableOnlyOf(t *testing.T, s objstore.Conditional, id manifest.BackupID) string {
+	parts, err := manifest.ReadBackupParts(t.Context(), s, id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, part := range parts {
+		root, err := manifest.ReadRoot(t.Context(), s, part.Root.Group)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tables := manifest.Root{Group: root.Group, Tables: part.Root.Tables}
+		for _, key := range tables.Keys() {
+			if !slices.Contains(root.Keys(), key) {
+				return key
+			}
+		}
+	}
+	t.Fatal("the roots have all tables of the backup")
+	return ""
+}
+
 func TestACopyGoesOnBesideArchivedObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, copies := newShared(t), newShared(t)

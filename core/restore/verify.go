@@ -241,6 +241,9 @@ func (v *verifier) backup(ctx context.Context, s *source, id manifest.BackupID) 
 		return nil
 	}
 	w, err := v.check(ctx, of, err)
+	if errors.Is(err, objstore.ErrArchived) {
+		return v.archivedBackup(ctx, of, err)
+	}
 	if err == nil && (len(w.damage) > 0 || slices.ContainsFunc(w.keys, func(key string) bool { return v.checked[key] != nil })) {
 		err = of.confirmBackup(ctx)
 	}
@@ -253,6 +256,33 @@ func (v *verifier) backup(ctx context.Context, s *source, id manifest.BackupID) 
 	for _, damage := range v.accept(w) {
 		v.Damage = append(v.Damage, fmt.Errorf("backup %s: %w", id.Name, damage))
 	}
+	return nil
+}
+
+// archivedBackup records the archived parts and tables that keep a backup from being checked. If it
+// finds none, it returns cause, so that the backup does not pass for intact.
+func (v *verifier) archivedBackup(ctx context.Context, of *source, cause error) error {
+	var keys []string
+	for g := range uint32(of.found) {
+		switch part, err := manifest.ReadBackup(ctx, of.backend, of.backup, g); {
+		case err == nil:
+			if err := v.readAll(ctx, part.Root.Keys()); err != nil {
+				return err
+			}
+			keys = append(keys, part.Root.Keys()...)
+		case errors.Is(err, objstore.ErrArchived):
+			key := manifest.BackupKey(of.backup, g)
+			keys, v.archived[key] = append(keys, key), true
+		case !manifest.IsLost(err):
+			return err
+		}
+	}
+	keys = slices.DeleteFunc(keys, func(key string) bool { return !v.archived[key] })
+	if len(keys) == 0 {
+		return cause
+	}
+	v.Backups = append(v.Backups, of.backup)
+	v.accept(&view{keys: keys, partial: true}) // an archived object is no damage
 	return nil
 }
 
