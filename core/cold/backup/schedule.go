@@ -347,17 +347,8 @@ func (s *Scheduler) prune(ctx context.Context, r *record, schedules retention) (
 		return len(r.Backups) != before, err
 	}
 	intact, unread := s.intact(ctx, r, all)
-	replaced, held := s.replaced(ctx, schedules.surplus(r.Backups, intact), intact)
-	failure := cmp.Or(held, unread)
-	for _, a := range replaced {
-		if err := s.remove(ctx, all, a.BackupID); err != nil {
-			failure = cmp.Or(failure, err)
-			continue
-		}
-		s.Log.Info("a scheduled backup is replaced by newer ones, and deleted", "backup", a.Name)
-		r.forget(a.BackupID)
-	}
-	return len(r.Backups) != before, failure
+	failure := s.removeSurplus(ctx, r, all, schedules.surplus(r.Backups, intact), intact)
+	return len(r.Backups) != before, cmp.Or(failure, unread)
 }
 
 // intact returns the backups in the record whose parts the store has intact, oldest first. The
@@ -378,25 +369,45 @@ func (s *Scheduler) intact(ctx context.Context, r *record, all []Status) (intact
 	return intact, unread
 }
 
-// replaced returns those of the surplus backups that the newest intact one replaces; see successor.
-// The error is about one that stays, and leaves the result valid.
-func (s *Scheduler) replaced(ctx context.Context, surplus, intact []attempt) (replaced []attempt, held error) {
-	if len(surplus) == 0 || len(intact) == 0 {
-		return surplus, nil // without an intact backup, it has only a damaged one that makes room
+// removeSurplus deletes those of the surplus backups that the newest intact one replaces; see
+// successor. The error is about the first that stays.
+//
+// It deletes each backup before it checks the next, because a step may have too little time to
+// check them all.
+func (s *Scheduler) removeSurplus(ctx context.Context, r *record, all []Status, surplus, intact []attempt) error {
+	var newest *successor // without an intact backup, the surplus is a damaged one that makes room
+	if len(surplus) > 0 && len(intact) > 0 {
+		var err error
+		if newest, err = s.readSuccessor(ctx, intact[len(intact)-1].BackupID); err != nil {
+			return err
+		}
 	}
-	newest := intact[len(intact)-1]
-	successor, err := s.readSuccessor(ctx, newest.BackupID)
-	if err != nil {
-		return nil, err
-	}
+	var failure error
 	for _, a := range surplus {
-		if err := successor.checkReplaces(ctx, a.BackupID); err != nil {
-			held = fmt.Errorf("%s is not deleted, because an object of %s cannot be read: %w", a.Name, newest.Name, err)
+		var err error
+		if newest != nil {
+			err = s.checkReplaced(ctx, a.BackupID, newest)
+		}
+		if err == nil {
+			err = s.remove(ctx, all, a.BackupID)
+		}
+		if err != nil {
+			failure = cmp.Or(failure, err)
 			continue
 		}
-		replaced = append(replaced, a)
+		s.Log.Info("a scheduled backup is replaced by newer ones, and deleted", "backup", a.Name)
+		r.forget(a.BackupID)
 	}
-	return replaced, held
+	return failure
+}
+
+// checkReplaced returns an error unless newest replaces an older backup.
+func (s *Scheduler) checkReplaced(ctx context.Context, older manifest.BackupID, newest *successor) error {
+	if err := newest.checkReplaces(ctx, older); err != nil {
+		return fmt.Errorf("%s is not deleted, because an object of %s cannot be read: %w",
+			older.Name, newest.id.Name, err)
+	}
+	return nil
 }
 
 // remove deletes a backup, unless damage is listed. all has the backups that exist.

@@ -73,7 +73,10 @@ func (c *cluster) Each(ctx context.Context, do func(context.Context, uint32) err
 	return errors.Join(do(ctx, 0), do(ctx, 1))
 }
 
-func (c *cluster) Metadata(_ context.Context, group uint32, prefix string) (found []forward.Entry, _ error) {
+func (c *cluster) Metadata(ctx context.Context, group uint32, prefix string) (found []forward.Entry, _ error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.down && group == 1 {

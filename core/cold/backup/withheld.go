@@ -78,6 +78,7 @@ func (s *Scheduler) checkReported(ctx context.Context, id manifest.BackupID) err
 // A withheld object that both need keeps both from being restored, so it is no reason to keep the
 // older one. Otherwise one such object would fill the record, and so stop new backups.
 type successor struct {
+	id        manifest.BackupID
 	store     objstore.Conditional
 	parts     []partNeeds
 	reported  []string        // see Scheduler.Withheld
@@ -90,7 +91,7 @@ func (s *Scheduler) readSuccessor(ctx context.Context, id manifest.BackupID) (*s
 		return nil, fmt.Errorf("read backup %s: %w", id.Name, err)
 	}
 	return &successor{
-		store: s.Manager.Store, parts: parts, reported: s.reportedWithheld(), delivered: make(map[string]bool),
+		id: id, store: s.Manager.Store, parts: parts, reported: s.reportedWithheld(), delivered: make(map[string]bool),
 	}, nil
 }
 

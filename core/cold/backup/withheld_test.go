@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/cold/backup"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
@@ -17,10 +19,14 @@ import (
 // withholding is a store that fails the reads of some keys.
 type withholding struct {
 	objstore.Conditional
-	errs sync.Map // by key
+	errs  sync.Map     // by key
+	delay atomic.Int64 // of each read of an object
 }
 
 func (w *withholding) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if err := backoff.Sleep(ctx, time.Duration(w.delay.Load())); err != nil {
+		return 0, err
+	}
 	if err, withheld := w.errs.Load(key); withheld {
 		return 0, fmt.Errorf("get %s: %w", key, err.(error))
 	}
@@ -134,4 +140,18 @@ func TestAWithheldObjectThatOnlyAnOldBackupNeedsHoldsUpNothing(t *testing.T) {
 			c.wantOverdue(s, false)
 		})
 	}
+}
+
+// One step of the schedule has too little time to read the tables of all surplus backups.
+func TestRotationCatchesUpOnASlowStore(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		_, store := c.startWithOldBackup()
+		c.listDamage(`{"key":"object"}`)
+		time.Sleep(12 * interval)
+		c.want(13, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)
+		store.delay.Store(int64(40 * time.Second))
+		c.listDamage("")
+		time.Sleep(2 * interval)
+		c.want(15, 14)
+	})
 }
