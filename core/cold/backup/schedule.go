@@ -407,6 +407,14 @@ func (s *Scheduler) checkReplaced(ctx context.Context, older manifest.BackupID, 
 		return fmt.Errorf("%s is not deleted, because an object of %s cannot be read: %w",
 			older.Name, newest.id.Name, err)
 	}
+	// The reads may take minutes, in which an operator may delete the newest backup.
+	all, err := s.Manager.Backups(ctx)
+	if err != nil {
+		return err
+	}
+	if status, exists := find(all, newest.id); !exists || !status.Complete() {
+		return fmt.Errorf("%s is not deleted, because %s is no longer complete", older.Name, newest.id.Name)
+	}
 	return nil
 }
 

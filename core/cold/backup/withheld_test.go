@@ -155,3 +155,19 @@ func TestRotationCatchesUpOnASlowStore(t *testing.T) {
 		c.want(15, 14)
 	})
 }
+
+func TestABackupThatIsDeletedDuringItsCheckReplacesNone(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		_, store := c.startWithOldBackup()
+		store.delay.Store(int64(time.Minute))
+		time.Sleep(interval/2 + 2*time.Minute)
+		c.want(2, 0, 1)
+		var newest string
+		c.change(func() { newest = c.created[1] })
+		if err := c.manager().DeleteUnlessLastCopy(t.Context(), newest); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(interval / 4)
+		c.want(2, 0)
+	})
+}
