@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -232,6 +233,10 @@ func TestANewTermContinuesTheManifest(t *testing.T) {
 		}
 		n := open(t, s.in(small(t, disk, RaftWAL)))
 		writeIdle(t, n)
+		// A term's first table has the streams that were flushed after the cut of the last root,
+		// which may be all of them. One more checkpoint puts the cut behind those flushes.
+		mustAppend(t, n, addition(inGroup(n, 0, ""), octets, []byte("some")))
+		time.Sleep(time.Minute)
 		_, before := rowsOfLastTable()
 		mustAppend(t, n, addition(inGroup(n, 0, ""), octets, []byte("more")))
 		closeNode(t, n) // without a checkpoint
@@ -240,7 +245,7 @@ func TestANewTermContinuesTheManifest(t *testing.T) {
 		defer closeNode(t, n)
 		time.Sleep(time.Minute)
 		rows, after := rowsOfLastTable()
-		if after.Term <= before.Term || len(after.Tables) != len(before.Tables)+1 || rows > before.Streams/2 {
+		if after.Term <= before.Term || !reflect.DeepEqual(after.Tables[0], before.Tables[0]) || len(after.Tables) < 2 || rows != 1 {
 			t.Errorf("term %d has %d tables, the last with %d rows; term %d had %d tables and %d streams",
 				after.Term, len(after.Tables), rows, before.Term, len(before.Tables), before.Streams)
 		}
