@@ -66,7 +66,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			for _, node := range c.Nodes() {
 				node.Kill()
 				node.WithBinary(release).Relaunch()
-				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 10") {
+				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 11") {
 					t.Errorf("release %s on the directory of node %d: exit status %d\n%s", from.Name, node.ID, status, node.LastOutput())
 				}
 			}

@@ -48,14 +48,14 @@ func refuseUpgradedData(t *testing.T, release string) {
 	}
 	upgraded := identity()
 	server.WithBinary(release).Relaunch()
-	if status := server.Wait(t.Context()); status == 0 || !strings.Contains(server.LastOutput(), "node.json has version 10") || !bytes.Equal(identity(), upgraded) {
+	if status := server.Wait(t.Context()); status == 0 || !strings.Contains(server.LastOutput(), "node.json has version 11") || !bytes.Equal(identity(), upgraded) {
 		t.Errorf("on the data directory: exit status %d\n%s\n%s", status, server.LastOutput(), identity())
 	}
 	restore := func(from string, args ...string) []string {
 		return append([]string{"ctl", "restore", "--from", from, "--data", filepath.Join(t.TempDir(), "data"), "--to", "dir:" + t.TempDir()}, args...)
 	}
 	for _, args := range [][]string{{"ctl", "cold", "verify", "--from", store}, restore(store, "--partial"), restore(store, "--backup", "after")} {
-		if out, err := harness.TryCommandOf(t.Context(), release, nil, args...); err == nil || !strings.Contains(out, "feature set has version 8") {
+		if out, err := harness.TryCommandOf(t.Context(), release, nil, args...); err == nil || !strings.Contains(out, "feature set has version 9") {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}

@@ -69,6 +69,10 @@ const (
 	// source's entry. Release 0.8 would take these rows for streams.
 	ReferenceRows = 8
 
+	// FlushPieces (release 0.10) lets several commands record the ranges of one cold object.
+	// Release 0.9 cannot decode them.
+	FlushPieces = 9
+
 	// Newest is the highest feature version that this build supports.
-	Newest = CreateProducer
+	Newest = FlushPieces
 )

@@ -40,7 +40,7 @@ func Releases() []Released {
 }
 
 // FeatureVersion is the feature version of this build.
-const FeatureVersion = 8
+const FeatureVersion = 9
 
 // Commit returns the commit of a revision. A revision is the name of a release, such as "0.3", or
 // already a commit.
