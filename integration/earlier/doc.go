@@ -20,7 +20,12 @@
 // testdata/migrated has the same for release 0.1, without bucket/. Its directory is migrated at the
 // first start.
 //
-// CONTRIBUTING.md says when to make the next one:
+// The tests *RestoredAsBefore restore the archives, and stores with forks across groups of
+// different ages, with release 0.9 and with this build. They decode both data directories, and
+// compare every entry, reference, object and metadata entry. Only the time of the restore, the
+// store's identity, the new incarnations and the feature version may differ.
+//
+// CONTRIBUTING.md says when to make the next archive:
 //
 //	URSULA_TEST_BINARY=PATH go test ./integration/earlier -run TestMake -make NAME
 //
