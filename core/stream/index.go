@@ -41,11 +41,14 @@ type Index struct {
 	Unfetched func(Name)
 }
 
+// UnknownRows tells Tables.Write that the number of rows is not known in advance.
+const UnknownRows = -1
+
 // Tables stores index tables. Both methods give the caller a counted reference to the table, and
 // may be called concurrently.
 type Tables interface {
 	// Write creates a durable table. It calls fill, which must add the key-value pairs in ascending
-	// key order. The rows argument is an upper bound on their number.
+	// key order. The rows argument is an upper bound on their number, or UnknownRows.
 	Write(rows int, fill func(add func(key, value []byte) error) error) (Table, error)
 	// Open opens a table that Write has created. If that fails, the table's Err returns the reason.
 	Open(id uint64, size int64) Table

@@ -28,9 +28,8 @@ const (
 	pagedName = "ursula.PagedFilter@"
 )
 
-// locateKey returns the page of a key, and its bits in that page.
-func locateKey(key []byte, pages int64) (page int64, bits iter.Seq[uint64]) {
-	h := xxhash.Sum64(key)
+// locateKey returns the page of the key with the hash h, and its bits in that page.
+func locateKey(h uint64, pages int64) (page int64, bits iter.Seq[uint64]) {
 	return int64((h >> 32) * uint64(pages) >> 32), func(yield func(uint64) bool) {
 		for i, x := 0, h; i < bitsPerKey; i++ {
 			if x *= 0x9e3779b97f4a7c15; !yield((x >> 32) * (pageBitBytes * 8) >> 32) {
@@ -66,8 +65,10 @@ func (w *pagedFilterWriter) MayContain(sstable.FilterType, []byte, []byte) bool 
 func (w *pagedFilterWriter) NewWriter(sstable.FilterType) sstable.FilterWriter { return w }
 
 // AddKey implements sstable.FilterWriter.
-func (w *pagedFilterWriter) AddKey(key []byte) {
-	page, bits := locateKey(key, int64(len(w.pages)/pageBytes))
+func (w *pagedFilterWriter) AddKey(key []byte) { w.addHash(xxhash.Sum64(key)) }
+
+func (w *pagedFilterWriter) addHash(h uint64) {
+	page, bits := locateKey(h, int64(len(w.pages)/pageBytes))
 	for bit := range bits {
 		w.pages[page*pageBytes+int64(bit/8)] |= 1 << (bit % 8)
 	}
@@ -105,7 +106,7 @@ func newPagedFilter(properties *sstable.Properties, file readable) pagedFilter {
 // excludes reports whether the table certainly lacks a key. A page that is damaged or cannot be
 // read excludes none.
 func (f *pagedFilter) excludes(key []byte) bool {
-	n, bits := locateKey(key, f.pages)
+	n, bits := locateKey(xxhash.Sum64(key), f.pages)
 	page, offset := make([]byte, pageBytes), f.offset+n*pageBytes
 	if f.file.ReadAt(context.Background(), page, offset) != nil || binary.LittleEndian.Uint32(page[pageBitBytes:]) != pageChecksum(page, offset) {
 		return false

@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
+	"ursula/core/stream"
 )
 
 // filterRows is the number of rows up to which a table gets Pebble's Bloom filter. That is read in
@@ -19,6 +21,9 @@ const filterRows = 1 << 18
 
 // rowBytes is about the size of a row.
 const rowBytes = 128
+
+// maxBuffer is the most that is collected for one write to the file.
+const maxBuffer = 256 << 10
 
 // write writes the file of a table, and opens it.
 func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) error) error) error {
@@ -34,9 +39,10 @@ func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) 
 		err = files.Remove(name)
 	}
 	if err == nil {
-		job := s.o.Pacer.Begin(pacer.Index, int64(rows)*rowBytes, s.o.Urgency)
-		defer job.End()
-		t.size, err = writeRows(io.NewOffsetWriter(pacedFile{f, job}, 0), rows, fill, job)
+		paced := &pacedFile{store: s, file: f}
+		paced.begin(rows)
+		defer paced.end()
+		t.size, err = s.writeRows(paced, rows, fill)
 	}
 	if err == nil && !s.o.Scratch {
 		err = errors.Join(f.Sync(), files.SyncDir(s.o.Dir), s.syncParent())
@@ -47,14 +53,56 @@ func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) 
 	return s.attach(t, f)
 }
 
-// pacedFile throttles writes through a pacer job.
+// pacedFile throttles the writing of a table through a pacer job.
+//
+// A table with an unknown number of rows takes a new job after every jobRows. A single one would
+// soon be so old that it runs at full speed.
 type pacedFile struct {
-	file vfs.File
-	job  *pacer.Job
+	store *Store
+	file  vfs.File
+	job   atomic.Pointer[pacer.Job] // Pebble writes on a goroutine of its own
+	left  int                       // rows until the next job; negative if none follows
+}
+
+const jobRows = 1 << 18
+
+func (f *pacedFile) begin(rows int) {
+	f.left = -1
+	if rows == stream.UnknownRows {
+		rows, f.left = jobRows, jobRows
+	}
+	f.job.Swap(f.store.o.Pacer.Begin(pacer.Index, int64(rows)*rowBytes, f.store.o.Urgency)).End()
+}
+
+func (f *pacedFile) end() { f.job.Load().End() }
+
+// yield precedes each row.
+func (f *pacedFile) yield() {
+	if f.left == 0 {
+		f.begin(stream.UnknownRows)
+	}
+	f.left--
+	f.job.Load().Yield()
 }
 
 // WriteAt implements io.WriterAt.
-func (f pacedFile) WriteAt(p []byte, at int64) (int, error) { return f.job.WriteAt(f.file, p, at) }
+func (f *pacedFile) WriteAt(p []byte, at int64) (int, error) {
+	return f.job.Load().WriteAt(f.file, p, at)
+}
+
+// createTemporary returns a file without a name. For a moment it has that of a table, so that Clean
+// deletes it after a crash.
+func (s *Store) createTemporary() (vfs.File, error) {
+	name := s.path(rand.Uint64())
+	f, err := s.o.FS.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := ignoreMissing(s.o.FS.Remove(name)); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
 
 // syncParent makes the store's directory durable, once.
 func (s *Store) syncParent() error {
@@ -66,7 +114,7 @@ func (s *Store) syncParent() error {
 	return err
 }
 
-func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) error) error, job *pacer.Job) (size int64, err error) {
+func (s *Store) writeRows(to *pacedFile, rows int, fill func(add func(key, value []byte) error) error) (size int64, err error) {
 	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which
 	// testing/synctest would refuse.
 	options := sstable.WriterOptions{
@@ -76,24 +124,32 @@ func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) err
 		BlockSize:          4 << 10,
 		IndexBlockSize:     16 << 10,
 	}
-	out := &writable{to: bufio.NewWriterSize(to, min(4<<10+rowBytes*rows, 256<<10))}
-	options.FilterPolicy = filter
-	if rows > filterRows {
+	out, buffer := new(writable), maxBuffer
+	switch {
+	case rows == stream.UnknownRows:
+		unsized := newUnsizedFilterWriter(out, s.createTemporary)
+		defer unsized.close()
+		options.FilterPolicy = unsized
+	case rows > filterRows:
 		options.FilterPolicy = newPagedFilterWriter(rows, out)
+	default:
+		options.FilterPolicy, buffer = filter, min(4<<10+rowBytes*rows, maxBuffer)
 	}
+	out.to = bufio.NewWriterSize(io.NewOffsetWriter(to, 0), buffer)
 	w := sstable.NewWriter(out, options)
 	err = fill(func(key, value []byte) error {
-		if err := out.failure.Load(); err != nil {
-			return *err
+		if err := out.err(); err != nil {
+			return err
 		}
-		job.Yield()
+		to.yield()
 		return w.Set(key, value)
 	})
 	if closed := w.Close(); err == nil {
 		err = closed
 	}
 	if err == nil {
-		err = out.to.Flush() // it has the first error
+		out.fail(out.to.Flush())
+		err = out.err()
 	}
 	return out.size, err
 }
@@ -106,11 +162,24 @@ type writable struct {
 	failure atomic.Pointer[error]
 }
 
+// fail records the first error that is not nil.
+func (w *writable) fail(err error) {
+	if err != nil {
+		w.failure.CompareAndSwap(nil, new(err))
+	}
+}
+
+func (w *writable) err() error {
+	if err := w.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // Write implements objstorage.Writable.
 func (w *writable) Write(p []byte) error {
-	if _, err := w.to.Write(p); err != nil {
-		w.failure.Store(&err)
-	}
+	_, err := w.to.Write(p)
+	w.fail(err)
 	w.size += int64(len(p))
 	return nil
 }
