@@ -33,8 +33,9 @@ const (
 )
 
 // replaceIndex gives the machine a new index with the idle streams that fill puts, in the order of
-// their names. streams estimates their number. The cache stays as it is, and must not keep an
-// unchanged entry of the old index. After an error the machine still has that index.
+// their names. streams estimates their number, or is UnknownRows. The cache stays as it is, and
+// must not keep an unchanged entry of the old index. After an error the machine still has that
+// index.
 func (m *Machine) replaceIndex(streams int, fill func(put func(*state) error) error) error {
 	t, b := &m.streams, &bulkIndex{tableWriter: m.newTableWriter(SpillOptions{})}
 	defer func() { releaseLayers(b.keyTables) }()

@@ -20,13 +20,17 @@ func newIndex(batch int) *Index { return &Index{Tables: new(memoryTables), Batch
 func (s *memoryTables) Write(rows int, fill func(func(key, value []byte) error) error) (Table, error) {
 	t := &memoryTable{id: uint64(len(s.all)), refs: 1}
 	s.all = append(s.all, t)
-	return t, fill(func(key, value []byte) error {
+	err := fill(func(key, value []byte) error {
 		if n := len(t.rows); n > 0 && bytes.Compare(t.rows[n-1].key, key) >= 0 {
 			return fmt.Errorf("key %q after %q", key, t.rows[n-1].key)
 		}
 		t.rows = append(t.rows, row{bytes.Clone(key), bytes.Clone(value)})
 		return nil
 	})
+	if err != nil {
+		t.Release()
+	}
+	return t, err
 }
 
 func (s *memoryTables) Open(id uint64, _ int64) Table {
@@ -153,6 +157,9 @@ func (x *experiment) merge(t *rapid.T) {
 func (x *experiment) restart(t *rapid.T) {
 	var b bytes.Buffer
 	frozen, index := x.machine.Freeze(), x.machine.streams.index
+	if !bytes.Equal(items(frozen.writeStreams), decodeThenWrite(frozen)) {
+		t.Fatal("the copied rows differ from their decoded entries")
+	}
 	if rapid.Bool().Draw(t, "local") {
 		agree(t, frozen.WriteLocal(&b), nil)
 	} else {

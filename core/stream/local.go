@@ -170,7 +170,6 @@ func (l *local) rebuild(m *Machine) { l.rebuildVisiting(m, func(*state) {}) }
 // rebuildVisiting is like rebuild, and saves the caller a pass over the index by calling visit with
 // each stream.
 func (l *local) rebuildVisiting(m *Machine, visit func(*state)) {
-	*l = local{media: l.media}
 	m.recount(visit)
 	l.queue(m)
 }
@@ -193,50 +192,71 @@ func (l *local) queue(m *Machine) {
 	})
 }
 
-// recount recomputes the totals over all streams and metadata entries. The totals in m.local must
-// be zero beforehand. It calls visit with each stream before it counts the bytes of the cold
-// objects.
+// recount resets m.local, and recomputes the totals over all streams and metadata entries. It calls
+// visit with each stream before it counts the bytes of the cold objects.
 func (m *Machine) recount(visit func(*state)) {
-	m.now = m.time
+	t, totals := &m.streams, m.beginRecount()
+	t.sum = 0
+	t.Scan(func(_ Name, s *state) bool {
+		visit(s)
+		totals.add(s)
+		if s.generation == 0 {
+			t.sum += s.checksum()
+		}
+		return true
+	})
+	totals.end()
+}
+
+// recounter recomputes a machine's totals over all streams, except streamSet.sum.
+type recounter struct {
+	m       *Machine
+	streams int
+	live    map[uint64]object // bytes and names in each cold object
+}
+
+// beginRecount resets m.local, and counts the metadata entries. The caller must add each stream
+// once, and then call end.
+func (m *Machine) beginRecount() *recounter {
+	m.now, m.local = m.time, local{media: m.local.media}
 	for _, bucket := range tree(&m.accounts).Keys() {
 		a := m.mutableAccount(Name(bucket))
 		a.streams, a.bytes = 0, 0
 	}
-	live := make(map[uint64]object, tree(&m.objects).Len())
-	t, l := &m.streams, &m.local
-	t.count, t.sum = 0, 0
-	t.dropPreparation()
-	t.Scan(func(name Name, s *state) bool {
-		visit(s)
-		t.count++
-		if s.generation == 0 {
-			t.sum += s.checksum()
-		}
-		a := m.mutableAccount(name)
-		a.bytes += s.stored()
-		if name.isInternal() {
-			l.internal++
-		} else if s.isLive() {
-			a.streams++
-		}
-		if s.expiredAt != 0 {
-			l.expired++
-		}
-		l.overheads.countStream(s, 1)
-		for i, r := range s.cold {
-			o := live[r.object]
-			o.count(name, s.rangeBytes(i), 1)
-			live[r.object] = o
-		}
+	tree(&m.metadata).Scan(func(key string, e metadataEntry) bool {
+		m.local.countEntry(key, e.value, 1)
 		return true
 	})
+	m.streams.dropPreparation()
+	return &recounter{m: m, live: make(map[uint64]object, tree(&m.objects).Len())}
+}
+
+func (c *recounter) add(s *state) {
+	l, a := &c.m.local, c.m.mutableAccount(s.name)
+	c.streams++
+	a.bytes += s.stored()
+	if s.name.isInternal() {
+		l.internal++
+	} else if s.isLive() {
+		a.streams++
+	}
+	if s.expiredAt != 0 {
+		l.expired++
+	}
+	l.overheads.countStream(s, 1)
+	for i, r := range s.cold {
+		o := c.live[r.object]
+		o.count(s.name, s.rangeBytes(i), 1)
+		c.live[r.object] = o
+	}
+}
+
+func (c *recounter) end() {
+	m := c.m
+	m.streams.count = c.streams
 	for _, id := range tree(&m.objects).Keys() {
 		o, _ := tree(&m.objects).Get(id)
-		o.bytes, o.names = live[id].bytes, live[id].names
+		o.bytes, o.names = c.live[id].bytes, c.live[id].names
 		tree(&m.objects).Set(id, o)
 	}
-	tree(&m.metadata).Scan(func(key string, e metadataEntry) bool {
-		l.countEntry(key, e.value, 1)
-		return true
-	})
 }

@@ -144,11 +144,7 @@ func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
 		s.writeTotals(e)
 		s.writeCached(e)
 	} else {
-		s.streams.Scan(func(_ Name, st *state) bool {
-			e.item(itemStream, st.append)
-			st.eachHot(func(encode func([]byte) []byte) bool { return e.item(itemHot, encode) })
-			return e.err == nil
-		})
+		s.writeStreams(e)
 	}
 	if e.err == nil {
 		e.err = s.Err()
@@ -231,7 +227,7 @@ func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnap
 // ReadSnapshot reads a machine from a Raft snapshot. The machine stores its idle streams in x,
 // which may be nil.
 //
-// If the snapshot is portable and large, ReadSnapshot moves idle streams to x while it reads.
+// If the snapshot is portable and large, ReadSnapshot writes the idle streams to x as they arrive.
 //
 // If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index
 // that holds them. Damage to one of these tables is reported by the Err method of the new machine.
@@ -240,7 +236,11 @@ func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	if err != nil || m.child == nil {
 		return m, err
 	}
-	return m, m.child.read(x, r)
+	if err := m.child.read(x, r); err != nil {
+		m.Release()
+		return nil, err
+	}
+	return m, nil
 }
 
 // readSnapshot reads one group's state from r. During a split, a snapshot continues with the
@@ -257,34 +257,20 @@ func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 			m.Release()
 		}
 	}()
-	in, unflushed := restorer{m: m, local: version == localVersion}, int64(0)
-	for kind := byte(itemCounters); kind != itemEnd && kind != itemChild; {
-		var body []byte
-		if kind, body, err = readItem(r); err != nil {
-			return nil, fmt.Errorf("snapshot item: %w", err)
-		}
-		if kind == itemHot {
-			unflushed += int64(len(body))
-		}
-		if x != nil && x.Fits != nil {
-			if err := x.Fits(unflushed+int64(len(body)), m.stateMemory()); err != nil {
-				return nil, err
-			}
-		}
-		if err := in.read(kind, body); err != nil {
-			return nil, fmt.Errorf("snapshot item of kind %d: %w", kind, err)
-		}
-	}
-	m.countShared()
-	if in.local {
-		m.now = m.time
-		m.local.queue(m)
-		return m, nil
-	}
-	m.local.rebuild(m)
-	if err := m.Err(); err != nil {
+	in := snapshotReader{restorer: restorer{m: m, local: version == localVersion}, items: itemReader{r: r}}
+	if err := in.advance(); err != nil {
 		return nil, err
 	}
+	if in.local {
+		err = in.readLocal()
+	} else {
+		err = in.readPortable()
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.countShared()
+	m.local.queue(m)
 	return m, nil
 }
 
@@ -313,16 +299,12 @@ type restorer struct {
 	failed error // error from put
 }
 
-// read decodes one item of the snapshot into the machine. Before it adds a stream, it may move the
-// streams read so far to the index, so that a large snapshot does not fill the memory.
+// read decodes one item of a checkpoint into the machine. Before it adds a stream, it may move the
+// streams read so far to the index, so that a large checkpoint does not fill the memory.
 func (in *restorer) read(kind byte, body []byte) error {
-	if t := &in.m.streams; kind == itemStream {
-		before := t.disk
+	if kind == itemStream {
 		if err := in.m.spillBatch(); err != nil {
 			return err
-		}
-		if t.disk != before && t.index.Progress != nil {
-			t.index.Progress(in.m.Group(), t.count)
 		}
 	}
 	d := Decoder{buf: body}
@@ -473,26 +455,4 @@ func items(write func(*itemWriter)) []byte {
 	var b bytes.Buffer
 	write(&itemWriter{w: &b})
 	return b.Bytes()
-}
-
-func readItem(r io.Reader) (kind byte, body []byte, err error) {
-	var head [5]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return 0, nil, err
-	}
-	n := binary.LittleEndian.Uint32(head[1:])
-	if n > maxSnapshotItem {
-		return 0, nil, ErrCodec
-	}
-	if n <= hotItemBytes {
-		body = make([]byte, n)
-		_, err = io.ReadFull(r, body)
-		return head[0], body, err
-	}
-	// Grow the buffer while reading, so that a damaged length does not cause a huge allocation.
-	body, err = io.ReadAll(io.LimitReader(r, int64(n)))
-	if err == nil && len(body) < int(n) {
-		err = io.ErrUnexpectedEOF
-	}
-	return head[0], body, err
 }

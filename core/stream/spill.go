@@ -381,7 +381,7 @@ func (m *Machine) DropTombstones(published uint64) {
 // error from then on.
 func (m *Machine) spillBatch() error {
 	t := &m.streams
-	if t.index == nil || tree(&t.cache).Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {
+	if !m.hasFullBatch() {
 		return t.broken
 	}
 	p := m.BeginSpill(SpillOptions{Published: math.MaxUint64})
@@ -394,6 +394,12 @@ func (m *Machine) spillBatch() error {
 	}
 	m.local.unspilled = tree(&t.cache).Len()
 	return nil
+}
+
+// hasFullBatch reports whether bulk work must move its idle streams to the index (see spillBatch).
+func (m *Machine) hasFullBatch() bool {
+	t := &m.streams
+	return t.index != nil && (tree(&t.cache).Len() > m.local.unspilled+t.index.Batch || t.excess.Idle > ExcessLimit(t.index.Batch))
 }
 
 // mayOutdateSecondaryKeys reports whether a cached entry may replace one that has secondary keys in

@@ -319,6 +319,7 @@ func (child *Child) read(x *Index, r io.Reader) error {
 		return err
 	}
 	if m.child != nil {
+		m.Release()
 		return fmt.Errorf("snapshot of the child of a split: %w", ErrCodec)
 	}
 	m.At(child.Index)
