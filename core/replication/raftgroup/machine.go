@@ -279,6 +279,9 @@ func (m *machine) NewDecoder() raftnode.Decoder {
 		if r.err == nil {
 			r.err = expectEOF(buffered)
 		}
+		if r.err != nil {
+			r.Discard()
+		}
 		_ = from.CloseWithError(r.err)
 	}()
 	return r
@@ -303,6 +306,13 @@ func (r *decoder) Write(b []byte) (int, error) { return r.to.Write(b) }
 // Freeze implements raftnode.Decoder.
 func (r *decoder) Freeze() raftnode.Snapshot {
 	return localSnapshot{stateSnapshot{r.applied, r.state.Freeze()}, r.tables}
+}
+
+// Discard implements raftnode.Decoder.
+func (r *decoder) Discard() {
+	if r.state != nil {
+		r.state.Release()
+	}
 }
 
 // Finish implements raftnode.Decoder.

@@ -122,7 +122,11 @@ func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.
 	if err = binary.Read(buffered, binary.LittleEndian, &sent); err == nil && sent != sum.Sum32() {
 		err = errors.New("the state's checksum does not match")
 	}
-	return applied, state, err
+	if err != nil {
+		state.Release()
+		return 0, nil, err
+	}
+	return applied, state, nil
 }
 
 var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
@@ -303,14 +307,16 @@ func (m *machine) copyState(peer string) error {
 	}
 	defer content.Close()
 	applied, state, err := readState(e.options.index(), content)
-	if err == nil && (applied < from || state.Group() != e.options.Group) {
-		err = fmt.Errorf("it sent group %d at index %d", state.Group(), applied)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		buggify.Delay("raftgroup: between reading a peer's state and adopting it")
-		m.ahead = applied
-		m.see(m.seen)
-		m.replace(applied, state)
+	if applied < from || state.Group() != e.options.Group {
+		defer state.Release()
+		return fmt.Errorf("it sent group %d at index %d", state.Group(), applied)
 	}
-	return err
+	buggify.Delay("raftgroup: between reading a peer's state and adopting it")
+	m.ahead = applied
+	m.see(m.seen)
+	m.replace(applied, state)
+	return nil
 }

@@ -44,6 +44,7 @@ type Decoder interface {
 	io.Writer
 	Finish(cause error) error // ends the input; cause is io.EOF if that is complete
 	Freeze() Snapshot         // returns the state, once Finish has succeeded
+	Discard()                 // releases that state, if it will not be restored
 }
 
 type decodedSnapshot struct {

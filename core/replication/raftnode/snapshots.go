@@ -227,6 +227,7 @@ func (s *snapshotSink) Close() error {
 	defer frozen.Release()
 	err := s.store.node.snapshotOrder.storeReceived(s.meta.Index, func() error { return storeSnapshot(frozen, s.SnapshotSink) })
 	if !IsStored(err) { // a stored snapshot replaces the log, so Raft must go on to restore it
+		s.received.Discard()
 		return err
 	}
 	invariants.Mark("raftgroup: a follower installs a leader's snapshot")
