@@ -116,7 +116,7 @@ func (x *indexer) finishMerge(ctx context.Context, g *replica.Group, p *stream.M
 	x.spilling.Lock()
 	defer x.spilling.Unlock()
 	x.beingMerged = nil
-	g.Maintain(func(m *stream.Machine) { finished = m.EndMerge(p) })
+	g.Engine.Replica().BetweenEntries(func(m *stream.Machine) { finished = m.EndMerge(p) })
 	if finished {
 		x.cache.Wake() // a snapshot frees the old tables
 	}

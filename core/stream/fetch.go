@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"math"
+	"slices"
 )
 
 // Fetch loads stream entries from the index into the cache before they are needed. The machine is
@@ -21,9 +22,7 @@ type Fetch struct {
 	bare  []Name // read without them
 	found []*state
 	due   *dueScan
-	// all makes the fetch check the whole index for damage first; an unprepared split reads it, and
-	// cannot roll back.
-	all bool
+	split *Command // see UnpreparedSplit
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the
@@ -37,13 +36,10 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 		return nil
 	}
 	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
-		f = m.fetch(m.fetch(f, c.Name), m.neededRefRow(c))
-		for i := range c.Appends {
-			f = m.fetch(f, c.Appends[i].Name)
-		}
+		f = m.fetchCommand(f, c)
 		if c.Op == OpSplit && !m.Prepared(c.Group, c.AllSlots) {
 			f = m.orNewFetch(f)
-			f.all = true
+			f.split = &Command{Group: c.Group, AllSlots: c.AllSlots}
 		}
 		if c.Op == OpBucket && c.Fence == FenceClosed {
 			// Applying this command searches the index for the bucket's streams. Do that search
@@ -51,10 +47,45 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			// checkpoint can still repair the index.
 			m.bucketHasStreams(c.Bucket, c.Now)
 		}
-		if c.Flush != nil {
-			f = m.fetchRanges(f, c.Flush)
-		}
 	})
+	return f
+}
+
+// UnpreparedSplit returns the arguments for Machine.BeginPreparation if f is for a log entry with a
+// split that the machine has not prepared. Prepare it before applying the entry. Otherwise the
+// split reads the whole index itself, and cannot roll back if that is damaged.
+func (f *Fetch) UnpreparedSplit() (child uint32, all, ok bool) {
+	if f == nil || f.split == nil {
+		return 0, false, false
+	}
+	return f.split.Group, f.split.AllSlots, true
+}
+
+// namesAhead is the number of names at which FetchAhead takes no further log entry. Many more might
+// be evicted before they are needed.
+const namesAhead = 256
+
+// FetchAhead is like Machine.Fetch, but for the streams of the first of several log entries that
+// will be applied soon. It does not replace FetchEntry.
+func (m *Machine) FetchAhead(entries [][]byte) (f *Fetch) {
+	for _, entry := range entries {
+		// The error is reported when the entry is applied.
+		_ = EachInBatch(entry, func(c *Command) { f = m.fetchCommand(f, c) })
+		if f != nil && len(f.names)+len(f.bare) >= namesAhead {
+			break
+		}
+	}
+	return f
+}
+
+func (m *Machine) fetchCommand(f *Fetch, c *Command) *Fetch {
+	f = m.fetch(m.fetch(f, c.Name), m.neededRefRow(c))
+	for i := range c.Appends {
+		f = m.fetch(f, c.Appends[i].Name)
+	}
+	if c.Flush != nil {
+		f = m.fetchRanges(f, c.Flush)
+	}
 	return f
 }
 
@@ -130,38 +161,67 @@ func (s *state) internalStreams() (names []Name) {
 	return names
 }
 
+// Lookups calls lookUp with each number from 0 to n-1, in any order or concurrently, and returns
+// when all calls have ended. It may stop at an error, which it returns.
+type Lookups func(n int, lookUp func(i int) error) error
+
+// oneByOne is the simplest Lookups.
+func oneByOne(n int, lookUp func(i int) error) error {
+	for i := range n {
+		if err := lookUp(i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Read reads the stream entries from disk, and releases the index tables. It may run concurrently
 // with any method of the machine. The error wraps ErrIndex.
-func (f *Fetch) Read() error {
+func (f *Fetch) Read() error { return f.ReadWith(oneByOne) }
+
+// ReadWith is Read with the caller's way to run the lookups.
+func (f *Fetch) ReadWith(run Lookups) error {
 	if f == nil {
 		return nil
 	}
 	defer f.Release()
-	if f.all {
-		if err := f.disk.merge(f.disk.stack, nil, nil, func(_, _ []byte, _ *layer) bool { return true }); err != nil {
-			return err
-		}
-	}
 	if f.due != nil {
 		if err := f.due.read(f); err != nil {
 			return err
 		}
 	}
-	for i := 0; i < len(f.names); i++ {
-		s, err := f.disk.get(f.names[i])
+	for names := f.names; len(names) > 0; {
+		found, err := f.lookUp(names, run)
 		if err != nil {
 			return err
 		}
-		f.found, f.names = append(f.found, s), append(f.names, s.internalStreams()...)
-	}
-	for _, name := range f.bare {
-		s, err := f.disk.get(name)
-		if err != nil {
-			return err
+		names = nil
+		for _, s := range found {
+			names = append(names, s.internalStreams()...)
 		}
-		f.found = append(f.found, s)
 	}
-	return nil
+	_, err := f.lookUp(f.bare, run)
+	return err
+}
+
+// lookUp adds the entries of the named streams to f.found, and returns them. It reads each once,
+// although many commands of a log entry may name it, as those for the forks of one source do.
+func (f *Fetch) lookUp(names []Name, run Lookups) ([]*state, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	slices.Sort(names)
+	distinct := slices.Compact(names)
+	found := make([]*state, len(distinct))
+	err := run(len(distinct), func(i int) (err error) {
+		found[i], err = f.disk.get(distinct[i])
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	f.found = append(f.found, found...)
+	return found, nil
 }
 
 // Admit puts the entries that f has read into the cache. It returns false, and does nothing, if the

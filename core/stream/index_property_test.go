@@ -454,7 +454,13 @@ func TestDeletingABucketFindsDamageBeforeItBegins(t *testing.T) {
 func TestASplitFindsDamageBeforeItBegins(t *testing.T) {
 	m, _ := idleGroup(t, 3)
 	oldestTable(m).damaged = true
-	if err := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpSplit, Group: 1})).Read(); !errors.Is(err, ErrIndex) {
-		t.Errorf("Read: %v", err)
+	child, all, unprepared := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpSplit, Group: 1})).UnpreparedSplit()
+	if !unprepared {
+		t.Fatal("the split counts as prepared")
+	}
+	p := m.BeginPreparation(child, all)
+	p.Scan(t.Context(), func() {})
+	if err := m.EndPreparation(p); !errors.Is(err, ErrIndex) {
+		t.Errorf("EndPreparation: %v", err)
 	}
 }

@@ -225,7 +225,7 @@ func (r *Replica) BeginFlushFetch(flush *stream.Flush) *stream.Fetch {
 
 // FinishFetch is the rest of Fetch.
 func (r *Replica) FinishFetch(f *stream.Fetch) error {
-	err := f.Read()
+	err := f.ReadWith(new(lookups).run)
 	if f != nil && err == nil {
 		r.Maintain(func(m *stream.Machine) { m.Admit(f) })
 	}
@@ -240,7 +240,7 @@ func (r *Replica) FinishFetch(f *stream.Fetch) error {
 // loads the entries of the due streams from the stream index.
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
-	if f.Read() != nil {
+	if f.ReadWith(new(lookups).run) != nil {
 		f = nil // skip the streams in the index; Due is called again once the index is repaired
 	}
 	r.Maintain(func(m *stream.Machine) {
@@ -260,7 +260,7 @@ func (r *Replica) Spill(o stream.SpillOptions) error {
 		var spill *stream.Spill
 		r.Maintain(func(m *stream.Machine) { spill = m.BeginSpill(o) })
 		err, done := spill.Write(), false
-		r.Maintain(func(m *stream.Machine) { done = m.EndSpill(spill) })
+		r.BetweenEntries(func(m *stream.Machine) { done = m.EndSpill(spill) })
 		if done || err != nil {
 			return err
 		}
@@ -270,9 +270,15 @@ func (r *Replica) Spill(o stream.SpillOptions) error {
 // PrepareSplit counts the idle streams that a split will move (see stream.SplitPreparation), and
 // calls yield between them. The replica keeps serving meanwhile. If its state is replaced or split,
 // it may be unprepared despite a nil error. Calls must not overlap.
-func (r *Replica) PrepareSplit(ctx context.Context, child uint32, all bool, yield func()) (err error) {
+func (r *Replica) PrepareSplit(ctx context.Context, child uint32, all bool, yield func()) error {
 	var p *stream.SplitPreparation
-	r.Maintain(func(m *stream.Machine) { p = m.BeginPreparation(child, all) })
+	// Between entries, so that it does not cancel the preparation of the split's own entry.
+	r.BetweenEntries(func(m *stream.Machine) { p = m.BeginPreparation(child, all) })
+	return r.finishPreparation(ctx, p, yield)
+}
+
+// finishPreparation scans the index for p, which may be nil.
+func (r *Replica) finishPreparation(ctx context.Context, p *stream.SplitPreparation, yield func()) (err error) {
 	if p != nil {
 		p.Scan(ctx, yield)
 		r.Maintain(func(m *stream.Machine) { err = m.EndPreparation(p) })

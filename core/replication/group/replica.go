@@ -35,6 +35,12 @@ type Replica struct {
 	// state.
 	initialSlots slot.Share
 
+	// loaded is held from the first lookup for a log entry until the entry is applied (see
+	// BetweenEntries). It is taken before mu, and never by readers.
+	loaded iolock.Mutex
+	// waited is the result of WaitedForIndex. Only the goroutine that applies entries uses it.
+	waited bool
+
 	mu         iolock.RWMutex // the machine may read its index under it
 	machine    *stream.Machine
 	leads      bool
@@ -175,6 +181,15 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 	}
 }
 
+// BetweenEntries is Maintain for a change that evicts stream entries or replaces index tables. It
+// first waits for the log entry in progress, whose commands would otherwise look up their streams
+// again, under the write lock. Readers do not wait meanwhile.
+func (r *Replica) BetweenEntries(change func(*stream.Machine)) {
+	r.loaded.Lock()
+	defer r.loaded.Unlock()
+	r.Maintain(change)
+}
+
 // ApplyEntry applies the commands of a committed log entry and returns their results. index and
 // term identify the entry, and are 0 for an engine without a log. t is nil unless the entry is
 // traced.
@@ -186,8 +201,10 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 //     entry, because this replica's state no longer matches the group's.
 func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
 	results := make([]stream.Result, 0, stream.CommandsIn(entry))
-	missing := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchEntry(entry) })
-	if err := missing.Read(); err != nil {
+	r.loaded.Lock()
+	defer r.loaded.Unlock()
+	missing, err := r.readFor(entry)
+	if err != nil {
 		return nil, err
 	}
 	r.hashing.Wait()
@@ -199,7 +216,7 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	r.machine.Admit(missing)
 	before, metadata := r.machine.Memory(), r.machine.MetadataVersion()
 	changed, failed := false, error(nil)
-	err := stream.EachInBatch(entry, func(c *stream.Command) {
+	err = stream.EachInBatch(entry, func(c *stream.Command) {
 		var result stream.Result
 		c.Index, c.Term, c.Deferred = index, term, &r.deferred
 		outdating := r.machine.Outdating(c)
