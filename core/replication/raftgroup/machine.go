@@ -121,6 +121,7 @@ func (m *machine) apply(log *raft.Log, timings *group.Timings) (results []stream
 	if invariants.Enabled {
 		invariants.Check(log.Index > e.Applied(), "no entry is applied twice")
 	}
+	m.loadAhead(log)
 	e.begun.Store(log.Index)
 	e.stateLock.change(log.Index, func() bool {
 		if results, err = e.replica.ApplyEntry(log.Index, log.Term, log.Data, timings); err == nil {
@@ -129,6 +130,28 @@ func (m *machine) apply(log *raft.Log, timings *group.Timings) (results []stream
 		return err == nil
 	}, e.freeze)
 	return results, err
+}
+
+// These limit the log entries that loadAhead reads.
+const (
+	entriesAhead = 64
+	bytesAhead   = 512 << 10
+)
+
+// loadAhead lets a replica that is behind catch up although its index is on a slow disk. If the
+// previous entry has waited for the disk, it loads the streams of the next entries together.
+//
+// For example, entries 1 to 130 each append to another idle stream. Entry 1 waits for its lookup,
+// so the streams of entries 2 to 66 are loaded at once. Those entries do not wait. Entry 67 does,
+// and so on.
+func (m *machine) loadAhead(next *raft.Log) {
+	e := m.engine
+	if !e.replica.WaitedForIndex() {
+		return
+	}
+	if later := e.owner.Upcoming(next.Index+1, entriesAhead, bytesAhead); len(later) > 0 {
+		e.replica.LoadAhead(append([][]byte{next.Data}, later...))
+	}
 }
 
 // Freeze implements raftnode.StateMachine.

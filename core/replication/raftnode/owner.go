@@ -48,8 +48,33 @@ func (n Owner) Size(entry *raft.Log) int { return n.log.size(entry) }
 // Load returns the entry for an outline.
 func (n Owner) Load(outline *raft.Log) (*raft.Log, error) { return n.log.load(outline) }
 
+// Upcoming returns the data of the commands in the log from an index on, whether or not they are
+// committed. It stops after maxEntries log entries, before one that would exceed maxBytes, and at
+// one that it cannot read.
+func (n Owner) Upcoming(from uint64, maxEntries, maxBytes int) (data [][]byte) {
+	for index := from; index < from+uint64(maxEntries); index++ {
+		var outline raft.Log
+		if n.log.GetLog(index, &outline) != nil {
+			break
+		}
+		if outline.Type != raft.LogCommand {
+			continue
+		}
+		maxBytes -= n.log.size(&outline)
+		if maxBytes < 0 {
+			break
+		}
+		entry, err := n.log.load(&outline)
+		if err != nil {
+			break
+		}
+		data = append(data, entry.Data)
+	}
+	return data
+}
+
 // AwaitStart waits until Raft runs. Before that, the state machine may use only Applied,
-// SetApplied, Size, Load and Fail.
+// SetApplied, Size, Load, Upcoming and Fail.
 func (n Owner) AwaitStart() { <-n.started }
 
 // Elected reports whether this node is Raft's leader, even if it does not serve.
