@@ -112,9 +112,12 @@ func (p *responder) PreparedToSplit(id uint32) (err error) {
 	}
 	plan := p.slots.Planned(id)
 	g.View(func(m *stream.Machine) {
-		if m.HasTables() && (plan.Into == 0 || !m.Prepared(plan.Into, plan.All)) {
-			// The plan may still be on its way.
+		planned := plan.Into != 0 // the plan may still be on its way
+		switch {
+		case m.HasTables() && (!planned || !m.Prepared(plan.Into, plan.All)):
 			err = fmt.Errorf("the node has not counted the streams of group %d yet", id)
+		case hasManyIdleEntries(m) && (!planned || g.SpilledFor.Load() != plan.Into):
+			err = fmt.Errorf("the node has not spilled the idle streams of group %d yet", id)
 		}
 	})
 	return err

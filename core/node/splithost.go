@@ -43,6 +43,65 @@ func (h splitHost) PrepareSplit(ctx context.Context, parent, child uint32, all b
 	if g == nil {
 		return replica.ErrNotHere
 	}
+	if g.SpilledFor.Load() == child {
+		return h.countForSplit(ctx, g, child, all) // again only if the state has been replaced
+	}
+	// The first spill leaves little for the second, which must add each changed entry to the count
+	// under the replica's lock.
+	h.spillForSplit(ctx, g)
+	if err := h.countForSplit(ctx, g, child, all); err != nil {
+		return err
+	}
+	h.spillForSplit(ctx, g)
+	g.SpilledFor.Store(child)
+	return nil
+}
+
+const (
+	// fewIdleEntries is how many cached entries of idle streams are not worth a spill before a
+	// split.
+	fewIdleEntries = 128
+	// childPoll is how often spillForSplit checks whether the split has been applied.
+	childPoll = 5 * time.Millisecond
+)
+
+// hasManyIdleEntries reports whether a spill would shorten a split, which visits each cached entry
+// while the group waits.
+func hasManyIdleEntries(m *stream.Machine) bool {
+	entries, pinned := m.Cached()
+	return entries-pinned > fewIdleEntries
+}
+
+// spillForSplit spills a replica that has many idle entries. It stops waiting for that if the
+// leader goes ahead with the split, because the caller must then open the child.
+func (h splitHost) spillForSplit(ctx context.Context, g *replica.Group) {
+	r, needed := g.Engine.Replica(), false
+	r.View(func(m *stream.Machine) { needed = hasManyIdleEntries(m) && m.Err() == nil && m.Child() == nil })
+	if !needed || h.indexer.cache == nil {
+		return
+	}
+	done := make(chan struct{})
+	h.workers.Go(func() {
+		defer close(done)
+		if err := h.indexer.spill(g); err != nil {
+			h.o.Logger.Warn("cannot move idle streams to the index before a split", "group", g.ID, "error", err)
+		}
+	})
+	poll := time.NewTicker(childPoll)
+	defer poll.Stop()
+	for r.Child() == nil {
+		select {
+		case <-done:
+			return
+		case <-ctx.Done():
+			return
+		case <-poll.C:
+		}
+	}
+}
+
+// countForSplit counts the idle streams that a split will move, unless that has been done.
+func (h splitHost) countForSplit(ctx context.Context, g *replica.Group, child uint32, all bool) error {
 	job := h.o.Pacer.Begin(pacer.Index, g.Engine.Replica().IndexBytes(), nil)
 	defer job.End()
 	err := g.Engine.Replica().PrepareSplit(ctx, child, all, job.Yield)

@@ -108,6 +108,41 @@ func TestIdleStreamsAreCountedBeforeASplit(t *testing.T) {
 	})
 }
 
+// A split visits each cached entry while its group waits, on every replica.
+func TestTheEntriesThatASplitVisitsDoNotGrowWithTheGroup(t *testing.T) {
+	for _, streams := range []int{2 * fewIdleEntries, 4 * fewIdleEntries} {
+		largeCache := func(o *Options) { o.CacheStreams = 100 * streams }
+		onTrio(t, func(c *trio) { c.tune = largeCache }, func(t *testing.T, c *trio) {
+			n := c.peers[0].Node
+			for i, created := 0, 0; created < streams; i++ {
+				if n.group(numbered(i)).ID == 1 {
+					mustCreate(t, n, creation(numbered(i), octets))
+					created++
+				}
+			}
+			cached := func(p *peer, id uint32) (entries int) {
+				p.groups.Get(id).View(func(m *stream.Machine) { entries, _ = m.Cached() })
+				return entries
+			}
+			if entries := cached(c.peers[0], 1); entries < streams-1 {
+				t.Fatalf("only %d of %d streams are cached before the split", entries, streams)
+			}
+			child := c.split(1, false)
+			for began := time.Now(); !n.host.slots.HasSplit(1, child); time.Sleep(100 * time.Millisecond) {
+				if time.Since(began) >= 30*time.Second {
+					t.Fatal("the leader waits although the other voters have had time to spill")
+				}
+			}
+			for _, p := range c.peers {
+				if visited := cached(p, 1) + cached(p, child); visited > 0 {
+					t.Errorf("node %s: the split has divided %d entries of %d idle streams", p.id, visited, streams)
+				}
+			}
+			wantEqualReplicas(t, c)
+		})
+	}
+}
+
 // A replay of the split's entry would read the whole index, because a preparation is not stored.
 func TestEveryReplicaTakesASnapshotAfterASplit(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {

@@ -34,8 +34,8 @@ type Parent struct {
 type Host interface {
 	// SplitState describes the replica of a group; ok is false if there is none.
 	SplitState(group uint32) (p Parent, ok bool)
-	// PrepareSplit counts the idle streams that a split will move, so that the replica does not
-	// pause for that. It returns at once if that has been done.
+	// PrepareSplit moves idle streams out of memory, and counts those that a split will move, so
+	// that the replica does not pause for them. It returns at once if that has been done.
 	PrepareSplit(ctx context.Context, parent, child uint32, all bool) error
 	// OthersPreparing reports whether another voter of a group says that it has not finished
 	// PrepareSplit.

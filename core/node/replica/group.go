@@ -44,6 +44,8 @@ type Group struct {
 	// Stuck means that the replica has stopped following its leader under disk pressure, and has
 	// not caught up since.
 	Stuck atomic.Bool
+	// SpilledFor is the child of the last split for which the replica's idle entries were spilled.
+	SpilledFor atomic.Uint32
 
 	set   *Set
 	leads atomic.Bool
@@ -62,10 +64,11 @@ func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read)
 
 // ViewStream is View for a read of one stream. If the stream's entry is not in memory, it first
 // reads that from the index without keeping others waiting. It gives up as awaitDisk does, and then
-// does not call read.
+// does not call read. If a spill or a merge discards the entry meanwhile, it reads it again.
 func (g *Group) ViewStream(name stream.Name, read func(*stream.Machine)) error {
 	r := g.Engine.Replica()
-	for range maxLoads {
+	var firstLoad time.Time
+	for {
 		var missing *stream.Fetch
 		r.View(func(m *stream.Machine) {
 			if missing = m.Fetch(name); missing == nil {
@@ -76,17 +79,16 @@ func (g *Group) ViewStream(name stream.Name, read func(*stream.Machine)) error {
 			return nil
 		}
 		missing.Release()
+		if firstLoad.IsZero() {
+			firstLoad = time.Now()
+		} else if time.Since(firstLoad) >= fetchTimeout {
+			return Unavailable(ErrDiskStalled)
+		}
 		if err := g.load(r, name); err != nil {
 			return err
 		}
 	}
-	r.View(read)
-	return nil
 }
-
-// maxLoads is how often ViewStream tries to load an entry before it blocks the replica to read it.
-// A spill or a merge during an attempt discards the result.
-const maxLoads = 4
 
 // Fetch reads a stream's entry from the index if it is not in memory, so that a command for it does
 // not keep others waiting. It gives up as awaitDisk does.
