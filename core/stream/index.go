@@ -310,6 +310,25 @@ type head struct {
 
 func (h *head) next() { h.key, h.value, h.ok = h.Next() }
 
+// seekAll moves each head forward to its first row in [from, to).
+func seekAll(heads []head, from, to []byte) error {
+	for i := range heads {
+		switch h := &heads[i]; {
+		case !h.ok || bytes.Compare(h.key, from) >= 0:
+		case to != nil && bytes.Compare(from, to) >= 0:
+			h.ok = false
+		default:
+			failed := h.Close()
+			h.Cursor = h.in.Scan(from, to)
+			if failed != nil {
+				return indexError(failed)
+			}
+			h.next()
+		}
+	}
+	return nil
+}
+
 // merge iterates over the keys in [from, to) of the given layers, in order. It calls visit with the
 // newest row of each key, even if that is a tombstone, until visit returns false.
 func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []byte, in *layer) bool) (err error) {
@@ -325,6 +344,7 @@ func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []b
 			}
 		}
 	}()
+	hiddenRefRows := 0
 	for {
 		var first *head
 		for i := range heads {
@@ -339,8 +359,23 @@ func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []b
 		if first == nil {
 			return nil
 		}
-		if !(first.in.shared && l.hides(first.in, nameOf(first.key))) && !visit(first.key, first.value, first.in) {
+		hidden := first.in.shared && l.hides(first.in, nameOf(first.key))
+		if !hidden && !visit(first.key, first.value, first.in) {
 			return nil
+		}
+		// A source that a split has moved away may have millions of reference rows. The caller does
+		// not see them, and so could not limit its work.
+		if hidden && first.key[0] == keyEntry && nameOf(first.key).isRefRow() {
+			hiddenRefRows++
+		} else {
+			hiddenRefRows = 0
+		}
+		if hiddenRefRows == scannedRefRows {
+			hiddenRefRows = 0
+			if err := seekAll(heads, entryKey(nameOf(first.key).pastRefRows()), to); err != nil {
+				return err
+			}
+			continue
 		}
 		for i := range heads {
 			if h := &heads[i]; h != first && h.ok && bytes.Equal(h.key, first.key) {

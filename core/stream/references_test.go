@@ -247,3 +247,35 @@ func TestRestoreDropsReferenceRowsWithoutASource(t *testing.T) {
 		t.Errorf("%d entries are left", m.streams.Len())
 	}
 }
+
+// After a split both groups have the tables with a source's rows. A listing holds its replica's
+// lock, also in the group that must ignore them.
+func TestAListingSkipsTheReferencesOfASourceInAnotherGroup(t *testing.T) {
+	const forks, others = 2000, 20
+	m := NewMachine(0)
+	created, _ := m.Apply(&Command{Op: OpCreate, Name: template, Expiry: Forever()}, nil)
+	for i := range forks {
+		m.Apply(&Command{Op: OpRetain, Name: template, ID: created.Info.ID, Ref: nthRef(i)}, nil)
+	}
+	for i := range others {
+		m.Apply(&Command{Op: OpCreate, Name: template + Name(fmt.Sprint(i)), Expiry: Forever()}, nil)
+	}
+	m, tables := metered(t, m)
+	m.Apply(&Command{Op: OpSplit, Group: 1}, nil)
+	child, err := m.Child().Machine()
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed := 0
+	for _, group := range []*Machine{m, child} {
+		before := tables.rowsRead()
+		found, _ := group.List("", "", 0, 256)
+		listed += len(found)
+		if rows := tables.rowsRead() - before; rows > others+2*scannedRefRows {
+			t.Errorf("group %d reads %d rows to list %d streams", group.Group(), rows, len(found))
+		}
+	}
+	if listed != 1+others {
+		t.Errorf("the groups list %d streams, want %d", listed, 1+others)
+	}
+}
