@@ -17,6 +17,10 @@ func (m *Machine) Stat(name Name, now int64) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
+	return s.stat(now)
+}
+
+func (s *state) stat(now int64) (Info, error) {
 	if err := s.readable(now); err != nil {
 		return Info{}, err
 	}

@@ -2,10 +2,11 @@ package heartbeat
 
 import (
 	"errors"
+	"maps"
 	"math"
 	"slices"
+	"sync"
 
-	"ursula/core/base/iolock"
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
@@ -19,7 +20,7 @@ import (
 // snapshot for a closed stream, the entry looks final but lacks that snapshot. The zero value is
 // ready to use.
 type Endings struct {
-	mu iolock.Mutex // status may read the index under it
+	mu sync.Mutex
 	// root describes the stored checkpoint. Its term is 0 if unknown, and newest is its e.known.
 	root struct{ term, applied, newest uint64 }
 
@@ -146,28 +147,50 @@ func (e *Endings) overflowed() bool {
 	return e.root.term != 0 && e.incomplete
 }
 
-// status returns the group's status for the heartbeat. It looks up the streams of e.list in m, the
-// group's current state. It returns a zero status, which means "unknown", in these cases:
+// draft is a group's status before the streams of Endings.list have been looked up. There may be
+// ten thousand of them in the index, and the group's log must not wait for that.
+type draft struct {
+	status          manifest.GroupStatus
+	newest, changed map[stream.Name]uint64 // incarnations of the ended and of the changed streams
+	stats           *stream.StatBatch
+}
+
+// draft begins the group's status for the heartbeat from m, the group's current state. It does not
+// read the index. The caller must call finish, unless the result is nil, as in these cases:
 //   - The leader of the given term has not written a checkpoint yet.
 //   - e.list is incomplete.
-//   - A lookup in m has failed.
-func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
+func (e *Endings) draft(m *stream.Machine, term uint64, now int64) *draft {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.root.term != term || e.incomplete {
-		return s
+		return nil
 	}
-	s.Term, s.Applied, s.New, s.Share = term, e.root.applied, m.Newest() > e.root.newest, m.Claim()
-	newest, changed := make(map[stream.Name]uint64, len(e.list)), make(map[stream.Name]uint64)
+	d := &draft{
+		status:  manifest.GroupStatus{Term: term, Applied: e.root.applied, New: m.Newest() > e.root.newest, Share: m.Claim()},
+		newest:  make(map[stream.Name]uint64, len(e.list)),
+		changed: make(map[stream.Name]uint64),
+	}
 	for _, s := range e.list {
 		if s.changed {
-			changed[s.name] = s.id
+			d.changed[s.name] = s.id
 		} else {
-			newest[s.name] = max(newest[s.name], s.id)
+			d.newest[s.name] = max(d.newest[s.name], s.id)
 		}
 	}
-	for name, id := range newest {
-		info, err := m.Stat(name, now)
+	d.stats = m.BeginStats(slices.AppendSeq(slices.Collect(maps.Keys(d.newest)), maps.Keys(d.changed)), now)
+	return d
+}
+
+// finish returns the status as it was when the draft began. It returns a zero status, which means
+// "unknown", if a lookup fails.
+func (d *draft) finish() manifest.GroupStatus {
+	stats, err := d.stats.Finish()
+	if err != nil { // a failed lookup must not make a live stream appear deleted
+		return manifest.GroupStatus{}
+	}
+	s := d.status
+	for name, id := range d.newest {
+		info, err := stats[name].Info, stats[name].Err
 		if err == nil && info.CurrentIncarnation() <= id || errors.Is(err, stream.ErrMoved) {
 			// The stream is live again (its expiry was undone), or a split has moved it and its new
 			// group reports it.
@@ -177,13 +200,10 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 			Name: string(name), ID: id, Kept: errors.Is(err, stream.ErrGone), Again: err == nil, Replaced: err == nil,
 		})
 	}
-	for name, id := range changed { // listed after any ended incarnation of the same name
-		if info, err := m.Stat(name, now); err == nil && info.ID == id {
-			s.Ended = append(s.Ended, manifest.Ended{Name: string(name), ID: info.CurrentIncarnation(), Again: true})
+	for name, id := range d.changed { // listed after any ended incarnation of the same name
+		if stat := stats[name]; stat.Err == nil && stat.Info.ID == id {
+			s.Ended = append(s.Ended, manifest.Ended{Name: string(name), ID: stat.Info.CurrentIncarnation(), Again: true})
 		}
-	}
-	if m.Err() != nil { // a failed lookup must not make a live stream appear deleted
-		return manifest.GroupStatus{}
 	}
 	return s
 }

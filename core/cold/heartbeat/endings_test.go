@@ -32,16 +32,16 @@ func TestAForkThatACutMissed(t *testing.T) {
 		e.Published(1, 5)
 	}
 	publish()
-	if s := e.status(m, 1, 1); s.Term != 1 || s.Applied != 5 || s.New {
+	if s := e.draft(m, 1, 1).finish(); s.Term != 1 || s.Applied != 5 || s.New {
 		t.Errorf("without streams: %+v", s)
 	}
 	fork := &stream.Fork{Source: "v1/source", SourceID: 1, Ref: "r"}
 	apply(stream.Command{Op: stream.OpCreate, Name: "v1/fork", Fork: fork})
 	publish()
-	if s := e.status(m, 1, 1); !s.New {
+	if s := e.draft(m, 1, 1).finish(); !s.New {
 		t.Errorf("with a fork that may appear: %+v", s)
 	}
-	if s := e.status(m, 2, 1); s.Term != 0 {
+	if s := e.draft(m, 2, 1); s != nil {
 		t.Errorf("in another term: %+v", s)
 	}
 }
@@ -63,11 +63,11 @@ func TestEndingsCannotOverflowTheHeartbeat(t *testing.T) {
 				name := stream.Name(fmt.Sprintf("v1/%s%d", strings.Repeat("<", length), i))
 				e.Applied([]stream.Event{{Name: name, ID: math.MaxInt64, Gone: true}}, groups)
 			}
-			if s := e.status(m, 1, 1); s.Term != 0 || len(e.list) > 0 {
-				t.Errorf("after an overflow: term %d, %d names", s.Term, len(e.list))
+			if s := e.draft(m, 1, 1); s != nil || len(e.list) > 0 {
+				t.Errorf("after an overflow: the draft %v, and %d names", s, len(e.list))
 			}
 			e.list, e.incomplete = fullest, false
-			s := e.status(m, 1, 1)
+			s := e.draft(m, 1, 1).finish()
 			s.Confirmed, s.Age, s.Saved = math.MaxInt64, math.MaxInt32, true
 			encoded, err := json.Marshal(manifest.Heartbeat{Groups: slices.Repeat([]manifest.GroupStatus{s}, groups), Buckets: buckets})
 			if err != nil || len(s.Ended) != len(fullest) || len(encoded) > manifest.MaxHeartbeat*7/8 {

@@ -214,21 +214,24 @@ func (r *Reporter) Statuses(ctx context.Context) Statuses {
 
 // confirm checks that this node still leads a group, and then returns the group's status for the
 // heartbeat. It returns a zero status if that check fails, or if the status is unknown (see
-// Endings.status).
+// Endings.draft).
 func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	term := g.Term()
 	if err := g.Confirm(ctx); err != nil {
 		return s
 	}
-	g.View(func(m *stream.Machine, now int64) { s = g.Endings().status(m, term, now) })
-	if s.Term != 0 {
-		// If the terms differ, head.Last belongs to another leader's term.
-		if head := g.Lineage().Head(); head.Term == term {
-			s.Confirmed = head.Last
+	var d *draft
+	g.View(func(m *stream.Machine, now int64) { d = g.Endings().draft(m, term, now) })
+	if d == nil {
+		if g.Endings().overflowed() {
+			g.RequestCheckpoint()
 		}
-		s.Saved = g.Saved()
-	} else if g.Endings().overflowed() {
-		g.RequestCheckpoint()
+		return s
 	}
-	return s
+	// If the terms differ, head.Last belongs to another leader's term.
+	if head := g.Lineage().Head(); head.Term == term {
+		d.status.Confirmed = head.Last
+	}
+	d.status.Saved = g.Saved()
+	return d.finish()
 }
