@@ -4,9 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"ursula/core/base/pacer"
+	"ursula/core/base/pacer/pacertest"
 	"ursula/core/storage/index"
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
@@ -67,4 +72,30 @@ func TestATableOfUnknownSizeLeavesNothingAfterAFailure(t *testing.T) {
 			t.Errorf("%s: the directory has %v, and %d bytes are free", name, names, free)
 		}
 	}
+}
+
+func TestATableOfUnknownSizeIsPacedHoweverLongItTakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobRows = 1 << 18
+		p := pacer.New(0)
+		pacertest.Load(t, p, 1)
+		var paused []bool
+		_, err := open(t, index.Options{FS: newDisk(t), Pacer: p}).Write(stream.UnknownRows, func(add func(key, value []byte) error) (err error) {
+			time.Sleep(pacer.MaxDelay)
+			for i := 0; i < jobRows+2 && err == nil; i++ {
+				if i%jobRows != 1 {
+					err = add(key(i), nil)
+					continue
+				}
+				time.Sleep(time.Millisecond) // uses up the job's time slice
+				began := time.Now()
+				err = add(key(i), nil)
+				paused = append(paused, time.Since(began) > 0)
+			}
+			return err
+		})
+		if want := []bool{false, true}; err != nil || !slices.Equal(paused, want) {
+			t.Errorf("the overdue job and the next one paused: %v, want %v: %v", paused, want, err)
+		}
+	})
 }
