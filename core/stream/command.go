@@ -131,6 +131,8 @@ type Command struct {
 func (c *Command) MinFeatureVersion() uint64 {
 	var fields uint64
 	switch {
+	case c.Flush != nil && c.Flush.More:
+		fields = feature.FlushPieces
 	case c.CreatesWithProducer():
 		fields = feature.CreateProducer
 	case c.Flush != nil && len(c.Flush.Divisions) > 0:
@@ -295,6 +297,9 @@ type Flush struct {
 	// Divisions are applied first, so that Ranges can replace parts of flushed ranges. They need
 	// feature.LargeGroups.
 	Divisions []Division
+	// More means that a further command has more ranges of the object (see pieces.go). It needs
+	// feature.FlushPieces.
+	More bool
 }
 
 // Division divides the flushed range of a stream that has a position into two, which stay in its

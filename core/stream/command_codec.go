@@ -66,6 +66,8 @@ const (
 	tagFold = 70
 
 	tagDivisions = 80 // follows tagFlush
+
+	tagMore = 90 // follows tagFlush
 )
 
 // AppendCommand appends the encoding of c to dst.
@@ -119,6 +121,9 @@ func appendOptional(dst []byte, c *Command) []byte {
 		dst = appendFlush(append(dst, tagFlush), c.Flush)
 		if len(c.Flush.Divisions) > 0 {
 			dst = appendDivisions(append(dst, tagDivisions), c.Flush.Divisions)
+		}
+		if c.Flush.More {
+			dst = append(dst, tagMore)
 		}
 	}
 	if len(c.Objects) > 0 {
@@ -263,6 +268,8 @@ func (c *Command) decodeOptional(tag uint64, d *Decoder) {
 		c.Flush = d.flush()
 	case tagDivisions:
 		d.divisions(c.Flush)
+	case tagMore:
+		d.moreRanges(c.Flush)
 	case tagObjects:
 		c.Objects = d.uints()
 	case tagMetadata:

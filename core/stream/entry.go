@@ -107,7 +107,9 @@ func (s *Snapshot) EachFork(visit func(fork, source Name)) {
 // object counts once for each such group.
 func (s *Snapshot) SharedObjects() (n int) {
 	for _, l := range s.shared {
-		n += len(l.objects)
+		if l.group != s.group() {
+			n += len(l.objects)
+		}
 	}
 	return n
 }

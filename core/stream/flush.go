@@ -22,27 +22,54 @@ import (
 //   - The Raft term in the object's number is earlier than the term of the command's log entry. A
 //     leader treats an object of an earlier term as an orphan if the state does not know it, and so
 //     may have deleted this one.
+//
+// The further pieces of an unfinished object are not repeats (see pieces.go).
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
-	if m.KnowsObject(f.Object) {
+	inTerm := c.Term == 0 || f.Object>>ObjectTermShift == c.Term
+	if !inTerm || !m.awaitsRanges(f.Object) {
+		if !m.KnowsObject(f.Object) {
+			m.garbage = append(m.garbage, f.Object)
+		}
 		return Result{}
 	}
-	o := object{size: f.Size, since: m.logIndex}
-	if f.Object > m.lastObject && (c.Term == 0 || f.Object>>ObjectTermShift == c.Term) {
-		m.lastObject = f.Object
-		for _, d := range f.Divisions {
-			m.divideRange(d)
-		}
-		var replaced replacement
-		for i := range f.Ranges {
-			if r := &f.Ranges[i]; m.flushRange(f.Object, r, &replaced) {
-				o.count(r.Name, r.To-r.From, 1)
-			}
-		}
-		replaced.finish(m)
+	if f.Object > m.lastObject {
+		m.beginObject(f)
 	}
-	m.updateObject(f.Object, o)
+	m.recordRanges(f)
+	if f.More && m.featureVersion >= feature.FlushPieces {
+		invariants.Mark("stream: an object is recorded in pieces")
+	} else {
+		m.finishObject()
+	}
 	return Result{}
+}
+
+// awaitsRanges reports whether an object is new or unfinished.
+func (m *Machine) awaitsRanges(object uint64) bool {
+	if object > m.lastObject {
+		return !m.KnowsObject(object)
+	}
+	return object != 0 && object == m.unfinished()
+}
+
+// recordRanges records the divisions and ranges of the unfinished object. A range that is repeated
+// replaces itself.
+func (m *Machine) recordRanges(f *Flush) {
+	for _, d := range f.Divisions {
+		m.divideRange(d)
+	}
+	var added object
+	var replaced replacement
+	for i := range f.Ranges {
+		if r := &f.Ranges[i]; m.flushRange(f.Object, r, &replaced) {
+			added.count(r.Name, r.To-r.From, 1)
+		}
+	}
+	replaced.finish(m)
+	o, _ := tree(&m.objects).Get(f.Object)
+	o.ranges, o.bytes, o.names = o.ranges+added.ranges, o.bytes+added.bytes, o.names+added.names
+	tree(&m.objects).Set(f.Object, o)
 }
 
 // flushRange records the location of one range, and reports whether it accepted the range.

@@ -64,7 +64,7 @@ type Machine struct {
 // object is a cold object that the group's state references. Its size determines objectBytes.
 type object struct {
 	ranges  int32 // number of flushed ranges in it that streams still reference
-	sharers int32 // number of child groups that also reference it
+	sharers int32 // number of child groups that also reference it, plus 1 while it is unfinished
 	size    int64
 
 	// The following fields can be recomputed from the streams. Compaction of cold objects uses

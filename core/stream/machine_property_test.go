@@ -58,6 +58,10 @@ func (x *experiment) steps() map[string]func(*rapid.T) {
 		"describe": x.describe,
 		"flush":    x.flush,
 		"late":     x.flushLate,
+		"pieces":   x.beginPieces,
+		"piece":    x.nextPiece,
+		"piece2":   x.nextPiece,
+		"anyPiece": x.anyPiece,
 		"sweep":    x.sweep,
 		"cut":      x.cut,
 		"compact":  x.compact,
@@ -96,6 +100,8 @@ type replicas struct {
 	machine  *Machine
 	twin     *Machine
 	flushes  []*Command      // flush commands so far
+	pieces   []*Command      // of the last object that was divided
+	proposed int             // pieces that nextPiece has applied
 	objects  uint64          // numbered so far
 	entries  map[Name][]byte // stream entries in the manifest
 	base     Base            // checkpoint that the manifest holds

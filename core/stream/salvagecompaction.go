@@ -26,7 +26,7 @@ type compacted struct {
 // noteCompactions remembers the ranges that c is about to replace, if the original may have
 // rejected it.
 func (v *Salvage) noteCompactions(c *Command) {
-	if c.Flush == nil || c.Flush.Object <= v.m.lastObject {
+	if c.Flush == nil || !v.m.awaitsRanges(c.Flush.Object) {
 		return
 	}
 	object := c.Flush.Object

@@ -65,7 +65,7 @@ func (v *Salvage) absorbRefChange(c *Command) bool {
 // A compaction that starts before a trim point proves nothing. See salvagecompaction.go.
 func (v *Salvage) followDiscards(f *Flush) {
 	m := v.m
-	if f == nil || f.Object <= m.lastObject {
+	if f == nil || !m.awaitsRanges(f.Object) {
 		return
 	}
 	for _, r := range f.Ranges {

@@ -99,7 +99,7 @@ func salvageLosing(t *testing.T, lost Name, early, late []Command, complete bool
 				c.Name = cmp.Or(c.Name, template)
 			} else {
 				r := c.Flush.Ranges[0]
-				c.Flush.Object = uint64(len(h.objects) + 1)
+				c.Flush.Object = cmp.Or(h.m.unfinished(), uint64(len(h.objects)+1))
 				if c.Data == nil {
 					c.Data = h.content[template][r.ID][r.From:r.To]
 				}

@@ -18,6 +18,12 @@ var coldVerbs = map[string]func(*world, *args){
 		}
 		w.applyAndReport(w.pack(object, int64(a.number("limit", 1<<20))))
 	},
+	// piece OBJECT STREAM:ID:FROM:TO:OFFSET...: a flush that further ones continue
+	"piece": func(w *world, a *args) {
+		c := flushCommand(a, a.parse(a.word()))
+		c.Flush.More = true
+		w.applyAndReport(c)
+	},
 	// sweep OBJECT...
 	"sweep": func(w *world, a *args) {
 		c := Command{Op: OpSweep}

@@ -11,7 +11,8 @@ import (
 //   - If the child splits too, it shares the object with its own child in the same way.
 //   - Only the group that created an object deletes it, once no group needs it.
 
-// sharedObjects lists the cold objects that a child group still references. It is immutable.
+// sharedObjects lists the cold objects that a child group still references. The group's own number
+// lists its unfinished object (see pieces.go). It is immutable.
 type sharedObjects struct {
 	group   uint32
 	objects []uint64 // sorted
@@ -46,9 +47,15 @@ func (m *Machine) releaseShared(c *Command) Result {
 	for _, id := range c.Objects {
 		released[translate(c.Group, m.Group(), id)] = true
 	}
+	m.unshare(c.Group, released)
+	return Result{}
+}
+
+// unshare drops a group's references to the released objects.
+func (m *Machine) unshare(group uint32, released map[uint64]bool) {
 	shared := slices.Clone(m.shared)
 	for i, l := range shared {
-		if l.group != c.Group {
+		if l.group != group {
 			continue
 		}
 		var left []uint64
@@ -64,7 +71,6 @@ func (m *Machine) releaseShared(c *Command) Result {
 		shared[i].objects = left
 	}
 	m.shared = slices.DeleteFunc(shared, func(l sharedObjects) bool { return len(l.objects) == 0 })
-	return Result{}
 }
 
 // countShared sets each object's count of child groups that share it. Raft snapshots store each

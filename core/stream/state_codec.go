@@ -419,6 +419,14 @@ func (d *Decoder) divisions(f *Flush) {
 	}
 }
 
+func (d *Decoder) moreRanges(f *Flush) {
+	if f == nil {
+		d.Fail()
+		return
+	}
+	f.More = true
+}
+
 func appendUints(dst []byte, vs []uint64) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(vs)))
 	for _, v := range vs {

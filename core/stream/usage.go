@@ -50,7 +50,7 @@ func (m *Machine) Memory() int64 { return m.local.memory }
 func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 
 // LastObject returns the highest number of a cold object that this group has created and recorded
-// in its state. An OpFlush is accepted only if its object has a higher number.
+// in its state. An OpFlush is accepted only if its object has a higher number, or is unfinished.
 func (m *Machine) LastObject() uint64 { return m.lastObject }
 
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
