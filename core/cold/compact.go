@@ -150,6 +150,13 @@ func (c *compactor) compact(ctx context.Context, r *replica) {
 		return
 	}
 	l := frozenGroup{time.Now(), r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
+	if object := l.state.Unfinished(); object != 0 && object>>stream.ObjectTermShift < r.Term() {
+		// The other pieces of a former leader's object will never come.
+		l.state.Release()
+		l.pin.Release()
+		c.fence(ctx, r)
+		return
+	}
 	r.beginErasureScan(c.schedule, c.now(), l.state)
 	if len(r.compaction.erasureScan.left) > 0 {
 		c.scanBatch(ctx, r, l)
@@ -175,7 +182,7 @@ func (c *compactor) compact(ctx context.Context, r *replica) {
 	}
 }
 
-// fence commits the fence that precedes a day's search, and reports whether that succeeded.
+// fence commits a fence, and reports whether that succeeded.
 func (c *compactor) fence(ctx context.Context, r *replica) bool {
 	if r.beginStoring(ctx) != nil {
 		return false

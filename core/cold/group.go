@@ -101,13 +101,14 @@ type Flushable interface {
 	// is the leader.
 	NextObject() uint64
 
-	// Commit proposes a command which records that f.Ranges are now stored in f.Object, and returns
-	// nil once it is applied. After an error the outcome is unknown: the proposal may still be
-	// applied. Commit times out by itself when the group has no quorum.
+	// Commit records that f.Ranges are now stored in f.Object. It may take several commands, and
+	// returns nil once all are applied. After an error the outcome is unknown: some ranges may be
+	// recorded, and a proposal may still be applied. Commit times out by itself when the group has
+	// no quorum.
 	//
-	// Commit returns nil only if this replica has applied the command, as the leader in the term of
-	// f.Object. No proposal of an earlier call of Commit, Sweep or NoteBackup changes a stream or a
-	// note after that.
+	// Commit returns nil only if this replica has applied the commands, as the leader in the term
+	// of f.Object. No proposal of an earlier call of Commit, Sweep or NoteBackup changes a stream
+	// or a note after that.
 	Commit(ctx context.Context, f stream.Flush) error
 }
 

@@ -33,6 +33,8 @@ type machineGroup struct {
 	// late has an unknown outcome, and is applied just before the next proposal.
 	late   *stream.Command
 	listed manifest.GroupStatus // status for the heartbeat
+	// flushRanges is the most ranges of a piece.
+	flushRanges int
 	// made is the term of the split that created the group, or 0.
 	made uint64
 	// proposeToParent proposes to the group that this one was split from.
@@ -42,7 +44,7 @@ type machineGroup struct {
 var _ cold.Group = (*machineGroup)(nil)
 
 func newMachineGroup(budget *cold.Budget) *machineGroup {
-	return &machineGroup{id: 0, budget: budget, machine: stream.NewMachine(0), term: 1, newest: 1}
+	return &machineGroup{id: 0, budget: budget, machine: stream.NewMachine(0), term: 1, newest: 1, flushRanges: stream.PieceRanges}
 }
 
 var errPerhaps = errors.New("perhaps")
@@ -197,7 +199,13 @@ func (g *machineGroup) NextObject() uint64 {
 }
 
 func (g *machineGroup) Commit(_ context.Context, f stream.Flush) error {
-	return g.propose(stream.Command{Op: stream.OpFlush, Flush: &f})
+	for {
+		var piece stream.Flush
+		g.view(func(m *stream.Machine) { piece, f = m.NextPiece(f, g.flushRanges) })
+		if err := g.propose(stream.Command{Op: stream.OpFlush, Flush: &piece}); err != nil || !piece.More {
+			return err
+		}
+	}
 }
 
 func (g *machineGroup) Garbage() (garbage []uint64) {

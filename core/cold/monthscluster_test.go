@@ -66,6 +66,7 @@ func newMonthsCluster(t *testing.T) *monthsCluster {
 	}
 	for id := range uint32(monthsGroups) {
 		g := newMachineGroup(c.newBudget())
+		g.flushRanges = 2
 		g.id, g.machine = id, stream.NewMachine(id)
 		g.machine.Own(slot.First(monthsGroups, id))
 		c.groups[id] = g

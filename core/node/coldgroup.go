@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/trace"
 	"ursula/core/cold"
 	"ursula/core/cold/heartbeat"
@@ -38,7 +39,7 @@ type coldGroup struct {
 	saved      atomic.Uint64             // the log index of the indexer's last snapshot
 	announced  atomic.Uint64             // last object number for which Cluster.Flushed was called
 	flushed    atomic.Pointer[time.Time] // when this node last committed an object
-	commits    atomic.Int32              // calls of Commit in progress; see indexer.shrinkCache
+	commits    atomic.Int32              // pieces being committed; see indexer.shrinkCache
 
 	cutMetadata atomic.Uint64 // the version of the metadata in the last cut
 	listing     atomic.Int64  // see Listed
@@ -168,15 +169,36 @@ func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
 	return chunks
 }
 
-// Commit implements cold.Flushable. If the term is the same afterwards, the command went through
+// Commit implements cold.Flushable. It proposes one piece after the other, so that the commands of
+// clients get in between.
+func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
+	for {
+		piece, rest := c.nextPiece(f)
+		if err := c.commitPiece(ctx, piece); err != nil || !piece.More {
+			return err
+		}
+		f = rest
+	}
+}
+
+// nextPiece is stream.Machine.NextPiece once all members support pieces.
+func (c *coldGroup) nextPiece(f stream.Flush) (piece, rest stream.Flush) {
+	if max(c.g.FeatureVersion(), c.store.groups.FeatureVersion()) < feature.FlushPieces {
+		return f, stream.Flush{}
+	}
+	piece = f
+	c.g.View(func(m *stream.Machine) { piece, rest = m.NextPiece(f, c.store.flushRanges) })
+	return piece, rest
+}
+
+// commitPiece proposes one command. If the term is the same afterwards, the command went through
 // this node's batcher, after all of its earlier proposals. Those that it forwarded in an earlier
 // term can still arrive, but the state rejects such a flush by its term, and such a backup note by
 // its version.
-func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
+func (c *coldGroup) commitPiece(ctx context.Context, f stream.Flush) error {
 	c.commits.Add(1)
 	defer c.commits.Add(-1)
-	// A compaction moves thousands of idle streams. Appends would wait while the command loaded
-	// them.
+	// A compaction moves idle streams. Appends would wait while the command loaded them.
 	_ = c.g.FetchFlush(&f) // applying the command reads what is missing, and reports any damage
 	term := f.Object >> stream.ObjectTermShift
 	if c.g.Engine.Term() != term {

@@ -67,6 +67,7 @@ type objectStore struct {
 	checkpointed func()                 // called after each checkpoint; does not block
 	movable      func(group uint32) int // see cold.Options
 	objectBytes  func(group uint32) int // see cold.Options.CompactedBytes
+	flushRanges  int                    // see Options.FlushRanges
 
 	replicas [stream.MaxGroups]atomic.Pointer[coldGroup] // by group
 }
@@ -74,6 +75,7 @@ type objectStore struct {
 // open opens the object store, and builds everything that reads or writes it. fenced has the node's
 // part of the guard's options: Refuse and Stop.
 func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Options) (err error) {
+	s.flushRanges = o.FlushRanges
 	s.budget, err = cold.NewBudget(o.Watermarks)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/base/feature"
+	"ursula/core/stream"
 	"ursula/core/stream/slot"
 	"ursula/integration/lib/harness"
 )
@@ -26,6 +27,8 @@ type Plan struct {
 	Shards     int     // shards per journal
 	PerNode    int     // see server.Environment.GroupsPerNode
 	BatchBytes int     // see server.Environment.BatchBytes
+	// FlushRanges is server.Environment.FlushRanges.
+	FlushRanges int
 
 	// Dense gives more episodes with fewer requests each, holds goroutines, restarts nodes on full
 	// disks, and adds forks.
@@ -119,6 +122,7 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 		memory = config.AmpleMemory
 	}
 	p.Config = p.Config.FitMemory(memory)
+	p.FlushRanges = pick(p.Rand("pieces"), 0, 1, 2, 5)
 	p.Steady = p.Nodes > 1 && r.IntN(2) == 0
 	if p.Steady {
 		p.NetworkLatency = pick(r, 4*time.Millisecond, 10*time.Millisecond)
@@ -140,10 +144,10 @@ func (p Plan) String() string {
 	c := p.Config
 	return fmt.Sprintf("seed %d: %v, %d nodes, %d edges, %d groups, %d for each node, %d shards, objects in %v, segments of %d KiB, %d KiB hot, "+
 		"%d MiB of memory, checkpoints every %v, skew %v, latency of network %v, disk %v, store %v, feature version %d, "+
-		"pages of %d bytes, entries of %d",
+		"pages of %d bytes, entries of %d, pieces of %d ranges",
 		p.Seed, p.Length, p.Nodes, p.Edges, c.Groups, p.PerNode, p.Shards, c.Cold.Store, c.SegmentBytes>>10, c.Hot.Bytes>>10,
 		c.Memory>>20, c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency, cmp.Or(p.FeatureVersion, feature.Newest),
-		c.Limits.PageBytes, cmp.Or(int64(p.BatchBytes), c.SegmentBytes/4))
+		c.Limits.PageBytes, cmp.Or(int64(p.BatchBytes), c.SegmentBytes/4), cmp.Or(p.FlushRanges, stream.PieceRanges))
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }

@@ -39,6 +39,8 @@ type Environment struct {
 	Shards int
 	// BatchBytes is node.Options.BatchBytes.
 	BatchBytes int
+	// FlushRanges is node.Options.FlushRanges.
+	FlushRanges int
 	// GroupsPerNode returns how many groups a growing cluster splits into, for each node. 0 is the
 	// default. It is called before each decision to split, and may be nil.
 	GroupsPerNode func() int
