@@ -119,6 +119,32 @@ func TestWaitingCommandsShareAnEntry(t *testing.T) {
 	})
 }
 
+func TestAnEntryHasLimitedBackgroundWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate()
+		b := group.NewBatcher(g.submit)
+		go b.Propose(t.Context(), numbered("first", 0))
+		synctest.Wait()
+		for i := range 200 {
+			expiry := numbered("expired", i)
+			expiry.Op = stream.OpExpire
+			go b.Propose(t.Context(), expiry)
+			synctest.Wait()
+			go b.Propose(t.Context(), numbered("client", i))
+			synctest.Wait()
+		}
+		close(g.open)
+		b.Close()
+		var sizes []int
+		for _, entry := range g.entries {
+			sizes = append(sizes, len(entry))
+		}
+		if got := fmt.Sprint(sizes); got != "[1 256 144]" { // at most 128 expiries
+			t.Errorf("commands in the entries: %s", got)
+		}
+	})
+}
+
 // A proposer that stops waiting does not know; its command goes on, and the next
 // proposer gets its own answer.
 func TestCancelledProposer(t *testing.T) {
