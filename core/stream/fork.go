@@ -136,9 +136,7 @@ func (f *Fork) clone() *Fork {
 // Call it between SeverForks and Reconcile, with the same groups.
 func DetachForks(groups []*Machine, groupOf func(Name) int) []Name {
 	d := &detachment{reconciliation: newReconciliation(groups, groupOf)}
-	for _, m := range groups {
-		m.adoptCopies()
-	}
+	InParallel(groups, func(_ int, m *Machine) { m.adoptCopies() })
 	for _, m := range groups {
 		m.updateRetained((*state).isFork, func(s *state) { d.rescue(s.name) })
 	}

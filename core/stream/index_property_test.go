@@ -7,19 +7,25 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
 // memoryTables implements Tables. The id of a table is its index.
-type memoryTables struct{ all []*memoryTable }
+type memoryTables struct {
+	mu  sync.Mutex // guards all
+	all []*memoryTable
+}
 
 func newIndex(batch int) *Index { return &Index{Tables: new(memoryTables), Batch: batch} }
 
 func (s *memoryTables) Write(rows int, fill func(func(key, value []byte) error) error) (Table, error) {
+	s.mu.Lock()
 	t := &memoryTable{id: uint64(len(s.all)), refs: 1}
 	s.all = append(s.all, t)
+	s.mu.Unlock()
 	err := fill(func(key, value []byte) error {
 		if n := len(t.rows); n > 0 && bytes.Compare(t.rows[n-1].key, key) >= 0 {
 			return fmt.Errorf("key %q after %q", key, t.rows[n-1].key)
@@ -39,6 +45,8 @@ func (s *memoryTables) Open(id uint64, _ int64) Table {
 }
 
 type memoryTable struct {
+	// mu guards the counters against the groups of a restore, which read each other's tables.
+	mu      sync.Mutex
 	id      uint64
 	rows    []row
 	damaged bool // the next read notices
@@ -65,6 +73,8 @@ func (t *memoryTable) Retain()  { t.use(1) }
 func (t *memoryTable) Release() { t.use(-1) }
 
 func (t *memoryTable) use(refs int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if t.refs == 0 {
 		panic("the table was released")
 	}
@@ -86,8 +96,10 @@ func (t *memoryTable) from(key []byte) []row {
 }
 
 func (t *memoryTable) Get(key []byte) ([]byte, bool, error) {
+	t.mu.Lock()
 	t.reads++
 	t.gets++
+	t.mu.Unlock()
 	if rows := t.from(key); len(rows) > 0 && bytes.Equal(rows[0].key, key) {
 		return rows[0].value, true, nil
 	}
@@ -108,6 +120,8 @@ func (c *memoryCursor) Next() (key, value []byte, ok bool) {
 	}
 	r := c.rows[0]
 	c.rows = c.rows[1:]
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
 	c.table.reads++
 	return r.key, r.value, true
 }

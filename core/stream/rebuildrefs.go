@@ -24,122 +24,170 @@ func (m *Machine) dropRefRows() {
 	}
 }
 
-// referenceSet has the references of all forks, as the rows of a temporary machine. Its index sorts
-// them by source in bounded memory, so that a source's entry is not written once for each batch.
+// references has the references of all forks to the sources in one group. They are the rows of a
+// temporary machine, whose index sorts them by source in bounded memory. So a source's entry is not
+// written once for each batch.
+type references struct {
+	group *Machine
+	rows  *Machine
+	// adding is a lock for rows while the forks of all groups are collected. It is a channel because
+	// it is held across I/O.
+	adding chan struct{}
+	// hidden has an entry for each soft-deleted stream of the group, which counts its references in
+	// refRows. The stream's own entry may be too large to rewrite for each fork that is removed.
+	hidden *Machine
+}
+
+// referenceSet has the references of all groups.
 type referenceSet struct {
 	*reconciliation
-	rows *Machine
-	// hidden has an entry for each soft-deleted source with references, which counts them in
-	// refRows. The source's own entry may be too large to rewrite for each fork that is removed.
-	hidden *Machine
+	byGroup []*references
 }
 
 // rebuildReferences gives each source the references of its forks, and removes the soft-deleted
 // streams that have none. The groups must have forgotten their references.
-func (r *reconciliation) rebuildReferences() {
-	x := referenceSet{reconciliation: r, rows: NewMachine(0), hidden: NewMachine(0)}
-	defer x.rows.Release()
-	defer x.hidden.Release()
-	for _, m := range r.groups {
-		x.rows.UseIndex(cmp.Or(x.rows.streams.index, m.streams.index))
-	}
-	x.hidden.UseIndex(x.rows.streams.index)
-	for _, m := range r.groups {
+func rebuildReferences(groups []*Machine, groupOf func(Name) int) {
+	x := newReferenceSet(groups, groupOf)
+	InParallel(groups, func(g int, m *Machine) {
 		m.dropRefRows()
-		x.collect(m)
+		x.collect(x.byGroup[g])
+	})
+	InParallel(groups, func(g int, _ *Machine) { x.byGroup[g].countForHidden() })
+	for _, refs := range x.byGroup { // one at a time, because a chain of forks crosses groups
+		x.dropHidden(refs)
 	}
-	x.countForHidden()
-	x.dropHidden()
-	x.store()
-	if err := cmp.Or(x.rows.Err(), x.hidden.Err()); err != nil {
-		for _, m := range r.groups {
-			m.streams.broken = err // any of them may lack references
+	InParallel(groups, func(g int, _ *Machine) { x.byGroup[g].store() })
+	x.close()
+}
+
+func newReferenceSet(groups []*Machine, groupOf func(Name) int) referenceSet {
+	var index *Index // for the groups that have none
+	for _, m := range groups {
+		index = cmp.Or(index, m.streams.index)
+	}
+	x := referenceSet{reconciliation: newReconciliation(groups, groupOf)}
+	for _, m := range groups {
+		refs := &references{group: m, rows: NewMachine(0), adding: make(chan struct{}, 1), hidden: NewMachine(0)}
+		refs.rows.UseIndex(cmp.Or(m.streams.index, index))
+		refs.hidden.UseIndex(refs.rows.streams.index)
+		x.byGroup = append(x.byGroup, refs)
+	}
+	return x
+}
+
+// close releases the temporary machines. If one has failed, so have all groups, because any of them
+// may lack references.
+func (x referenceSet) close() {
+	var err error
+	for _, refs := range x.byGroup {
+		err = cmp.Or(err, refs.rows.Err(), refs.hidden.Err())
+		refs.rows.Release()
+		refs.hidden.Release()
+	}
+	if err != nil {
+		for _, m := range x.groups {
+			m.streams.broken = err
 		}
 	}
 }
 
-// collect adds the references of a group's forks.
-func (x referenceSet) collect(m *Machine) {
+// to returns the references to the sources in the group of a stream.
+func (x referenceSet) to(source Name) *references { return x.byGroup[x.groupOf(source)] }
+
+// collect hands the references of a group's forks to the groups of their sources, and notes the
+// group's soft-deleted streams.
+func (x referenceSet) collect(own *references) {
+	m := own.group
 	m.streams.eachRetained(func(s *state) bool {
-		if s.isFork() {
-			x.rows.streams.insert(x.rows.newRefRow(s.fork.Source, s.fork.Ref))
+		if s.deleted {
+			own.setCount(s.name, 0)
 		}
-		return x.rows.spillBatch() == nil
+		return !s.isFork() || x.to(s.fork.Source).add(s.fork) == nil
 	})
 	// Keep a read error, which a later spill may hide by replacing the damaged table.
 	m.streams.broken = m.Err()
 }
 
-// each calls visit for each reference, and done after the last one of each source. Both get the
-// source's group.
-func (x referenceSet) each(visit func(m *Machine, source Name, ref string), done func(m *Machine, source Name)) {
-	var m *Machine
-	var current Name
-	finish := func() {
-		if m != nil {
-			done(m, current)
-			_ = m.spillBatch() // the caller checks Err
-		}
-	}
-	x.rows.streams.Scan(func(name Name, _ *state) bool {
-		source, ref, _ := name.cutRefRow()
-		if source != current {
-			finish()
-			m = x.groups[x.groupOf(source)]
-			current = source
-		}
-		visit(m, source, ref)
-		return true
-	})
-	finish()
-	x.rows.streams.broken = x.rows.Err() // as in collect
+// add may be called concurrently.
+func (r *references) add(f *Fork) error {
+	r.adding <- struct{}{}
+	defer func() { <-r.adding }()
+	r.rows.streams.insert(r.rows.newRefRow(f.Source, f.Ref))
+	return r.rows.spillBatch()
 }
 
-// countForHidden fills x.hidden.
-func (x referenceSet) countForHidden() {
+// each calls visit for each reference, and done after the last one of each source.
+func (r *references) each(visit func(source Name, ref string), done func(source Name)) {
+	var current Name
+	begun := false
+	r.rows.streams.Scan(func(name Name, _ *state) bool {
+		source, ref, _ := name.cutRefRow()
+		if begun && source != current {
+			done(current)
+		}
+		current, begun = source, true
+		visit(source, ref)
+		return true
+	})
+	if begun {
+		done(current)
+	}
+	r.rows.streams.broken = r.rows.Err() // as in collect
+}
+
+// countForHidden sets the counts in r.hidden.
+func (r *references) countForHidden() {
 	n := 0
-	countRef := func(*Machine, Name, string) { n++ }
-	saveCount := func(m *Machine, source Name) {
-		if s, ok := m.streams.Get(source); ok && s.deleted {
-			x.setCount(s.name, n)
+	countRef := func(Name, string) { n++ }
+	saveCount := func(source Name) {
+		if _, hidden := r.count(source); hidden {
+			r.setCount(source, n)
 		}
 		n = 0
 	}
-	x.each(countRef, saveCount)
+	r.each(countRef, saveCount)
 }
 
-// count returns the number of references of a soft-deleted stream.
-func (x referenceSet) count(source Name) int {
-	s, ok := x.hidden.streams.Get(source)
+// count returns the number of references of a stream, if it is soft-deleted.
+func (r *references) count(source Name) (n int, hidden bool) {
+	s, ok := r.hidden.streams.Get(source)
 	// Keep a read error, as in collect.
-	x.hidden.streams.broken = x.hidden.Err()
+	r.hidden.streams.broken = r.hidden.Err()
 	if !ok {
-		return 0
+		return 0, false
 	}
-	return s.readExtra().refRows
+	return s.readExtra().refRows, true
 }
 
-func (x referenceSet) setCount(source Name, n int) {
-	m := x.hidden
+func (r *references) setCount(source Name, n int) {
+	m := r.hidden
 	s, ok := m.streams.Get(source)
 	if !ok {
 		s = m.newEmpty(source)
 		m.streams.insert(s)
 	}
 	m.mutable(s).editExtra().refRows = n
-	_ = m.spillBatch() // rebuildReferences checks Err
+	_ = m.spillBatch() // referenceSet.close checks Err
 }
 
-// dropHidden removes the soft-deleted streams that no fork reads any more. A removed stream may
-// itself be a fork, and may have been the last reader of a soft-deleted source. dropHidden then
+// dropHidden removes a group's soft-deleted streams that no fork reads any more. A removed stream
+// may itself be a fork, and may have been the last reader of a soft-deleted source. dropHidden then
 // removes that source too, and so on along the chain.
-func (x referenceSet) dropHidden() {
-	unread := func(s *state) bool { return s.deleted && x.count(s.name) == 0 }
-	for _, m := range x.groups {
-		m.updateRetained(unread, func(s *state) {
-			x.dropChain(m, s)
-		})
-	}
+func (x referenceSet) dropHidden(own *references) {
+	m := own.group
+	own.hidden.generation++
+	counts := own.hidden.streams.frozen() // dropChain changes the original
+	defer counts.refs.release()
+	counts.Scan(func(name Name, count *state) bool {
+		if count.refCount() > 0 {
+			return true
+		}
+		if s, ok := m.streams.Get(name); ok {
+			x.dropChain(m, m.mutable(s))
+		}
+		return m.Err() == nil
+	})
+	own.hidden.streams.broken = cmp.Or(counts.err(), own.hidden.Err()) // as in collect
 }
 
 // dropChain removes the stream s from its group m, and then each soft-deleted source that has
@@ -163,19 +211,20 @@ func (x referenceSet) release(f *Fork) (*Machine, *state) {
 	if f == nil {
 		return nil, nil
 	}
-	if row, ok := x.rows.streams.Get(f.Source.refRow(f.Ref)); ok {
-		x.rows.streams.remove(row, x.rows.generation, 0)
-		_ = x.rows.spillBatch() // rebuildReferences checks Err
+	refs := x.to(f.Source)
+	if row, ok := refs.rows.streams.Get(f.Source.refRow(f.Ref)); ok {
+		refs.rows.streams.remove(row, refs.rows.generation, 0)
+		_ = refs.rows.spillBatch() // referenceSet.close checks Err
 	}
 	if o := x.outlineOf(f); o == nil || !o.deleted {
 		return nil, nil
 	}
-	n := x.count(f.Source)
-	x.setCount(f.Source, max(n-1, 0))
+	n, _ := refs.count(f.Source)
+	refs.setCount(f.Source, max(n-1, 0))
 	if n != 1 {
 		return nil, nil
 	}
-	m := x.groups[x.groupOf(f.Source)]
+	m := refs.group
 	s, ok := m.streams.Get(f.Source)
 	if !ok {
 		return nil, nil
@@ -183,12 +232,12 @@ func (x referenceSet) release(f *Fork) (*Machine, *state) {
 	return m, m.mutable(s)
 }
 
-// store gives the references to their sources, in the form that each group's feature version
-// allows.
-func (x referenceSet) store() {
+// store gives the references to their sources, in the form that the group's feature version allows.
+func (r *references) store() {
+	m := r.group
 	var inline []string
 	rows := 0
-	addRef := func(m *Machine, source Name, ref string) {
+	addRef := func(source Name, ref string) {
 		if len(inline) < maxInlineRefs || !m.usesRefRows() {
 			inline = append(inline, strings.Clone(ref))
 			return
@@ -197,12 +246,13 @@ func (x referenceSet) store() {
 		rows++
 		_ = m.spillBatch() // the caller checks Err
 	}
-	saveSource := func(m *Machine, source Name) {
+	saveSource := func(source Name) {
 		if s, ok := m.streams.Get(source); ok {
 			extra := m.mutable(s).editExtra()
 			extra.refs, extra.refRows = inline, rows
 		}
 		inline, rows = nil, 0
+		_ = m.spillBatch() // the caller checks Err
 	}
-	x.each(addRef, saveSource)
+	r.each(addRef, saveSource)
 }

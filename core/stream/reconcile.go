@@ -25,16 +25,13 @@ type Lost struct {
 //
 // Afterwards, call Renew and check Err on each group, before the group accepts appends.
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
-	r := newReconciliation(groups, groupOf)
-	for _, m := range groups {
-		// No client has seen a pending fork.
-		m.updateRetained(func(s *state) bool { return s.pending }, m.drop)
+	InParallel(groups, func(_ int, m *Machine) {
+		m.dropPending()
 		m.adoptCopies()
 		m.forgetReferences()
-	}
-	for r.dropForks(&lost) && !slices.ContainsFunc(groups, func(m *Machine) bool { return m.Err() != nil }) {
-	}
-	r.rebuildReferences()
+	})
+	lost.Forks = dropForks(groups, groupOf)
+	rebuildReferences(groups, groupOf)
 	InParallel(groups, func(_ int, m *Machine) { m.resumeAll(now) })
 	rebuildShared(groups)
 	InParallel(groups, func(_ int, m *Machine) {
@@ -45,8 +42,8 @@ func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost)
 	return lost
 }
 
-// InParallel calls do for each of the groups of a restore, on all cores. A call may use only its
-// own machine.
+// InParallel calls do for each of the groups of a restore, on all cores. A call may change only its
+// own machine, and may read the others only if no call changes anything.
 func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 	var all sync.WaitGroup
 	cores := make(chan struct{}, runtime.GOMAXPROCS(0))
@@ -70,30 +67,52 @@ func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 //
 // It also removes the references of all sources, which only Reconcile rebuilds.
 func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]uint64) {
-	for _, m := range groups {
-		m.forgetReferences()
-	}
+	InParallel(groups, func(_ int, m *Machine) { m.forgetReferences() })
+
+	// Severing a fork never makes it necessary to sever another. So a group in which this search
+	// finds nothing needs no turn below, and that is nearly every group.
+	affected := make([]bool, len(groups))
+	InParallel(groups, func(g int, m *Machine) {
+		r := newReconciliation(groups, groupOf)
+		m.streams.eachRetained(func(s *state) bool {
+			affected[g] = r.mustSever(m, s, unsureFrom)
+			return !affected[g]
+		})
+	})
+
 	r := newReconciliation(groups, groupOf)
-	for _, m := range groups {
-		m.updateRetained(func(s *state) bool {
-			f := s.fork
-			if f == nil || groups[groupOf(f.Source)] == m || s.readExtra().first.Position >= f.At {
-				return false
-			}
-			if from, unsure := unsureFrom[f.Source]; unsure && from < f.At {
-				return true
-			}
-			// Offsets alone prove nothing: a recovery may have given the source new ones for the
-			// same bytes.
-			source := r.source(s)
-			return source != nil && source.history.incarnation(source.id, f.At) != s.at(f.At).Incarnation &&
-				onlyOneRestored(m, groups[groupOf(f.Source)])
-		}, func(s *state) {
+	for g, m := range groups {
+		if !affected[g] {
+			continue
+		}
+		m.updateRetained(func(s *state) bool { return r.mustSever(m, s, unsureFrom) }, func(s *state) {
 			s.fork = s.fork.clone()
 			s.fork.SourceID = 0
 			r.forget(s.name)
 		})
 	}
+}
+
+// mustSever reports whether s, a stream of m, is a fork that SeverForks must cut off.
+func (r *reconciliation) mustSever(m *Machine, s *state, unsureFrom map[Name]uint64) bool {
+	f := s.fork
+	if f == nil || s.readExtra().first.Position >= f.At {
+		return false
+	}
+	other := r.groups[r.groupOf(f.Source)]
+	if other == m {
+		return false
+	}
+	if from, unsure := unsureFrom[f.Source]; unsure && from < f.At {
+		return true
+	}
+	// Offsets alone prove nothing: a recovery may have given the source new ones for the same
+	// bytes.
+	if !onlyOneRestored(m, other) {
+		return false
+	}
+	source := r.source(s)
+	return source != nil && source.history.incarnation(source.id, f.At) != s.at(f.At).Incarnation
 }
 
 // onlyOneRestored reports whether one group has skipped the incarnations that a restore skips, and
@@ -102,18 +121,48 @@ func onlyOneRestored(a, b *Machine) bool {
 	return max(a.lastStream, b.lastStream)-min(a.lastStream, b.lastStream) > incarnationGap/2*MaxGroups
 }
 
+// dropPending removes the forks that were still being created. No client has seen them.
+func (m *Machine) dropPending() {
+	m.updateAmong((*streamSet).scanCached, func(s *state) bool { return s.pending }, m.drop)
+}
+
 // dropForks removes each fork whose source is missing or lacks the inherited bytes, and the forks
-// of those. It reports whether it removed any.
-func (r *reconciliation) dropForks(lost *Lost) bool {
-	before := len(lost.Forks)
-	for _, m := range r.groups {
-		m.updateRetained(func(s *state) bool { return s.fork != nil && !r.survives(r.source(s)) }, func(s *state) {
-			lost.Forks = append(lost.Forks, s.name)
-			m.drop(s)
-			r.forget(s.name)
-		})
+// of those. It returns their names.
+func dropForks(groups []*Machine, groupOf func(Name) int) (dropped []Name) {
+	for {
+		// The search reads all groups, so no group removes anything until it has ended.
+		orphans := make([][]Name, len(groups))
+		InParallel(groups, func(g int, m *Machine) { orphans[g] = newReconciliation(groups, groupOf).orphans(m) })
+		InParallel(groups, func(g int, m *Machine) { m.dropNamed(orphans[g]) })
+
+		found := slices.Concat(orphans...)
+		dropped = append(dropped, found...)
+		if len(found) == 0 || slices.ContainsFunc(groups, func(m *Machine) bool { return m.Err() != nil }) {
+			return dropped
+		}
 	}
-	return len(lost.Forks) > before
+}
+
+// orphans returns the forks of m that dropForks must remove, in the order of their names.
+func (r *reconciliation) orphans(m *Machine) (names []Name) {
+	m.streams.scanRetained(func(name Name, s *state) bool {
+		if s.fork != nil && !r.survives(r.source(s)) {
+			names = append(names, name)
+		}
+		return true
+	})
+	return names
+}
+
+func (m *Machine) dropNamed(names []Name) {
+	for _, name := range names {
+		if s, ok := m.streams.Get(name); ok {
+			m.drop(m.mutable(s))
+		}
+		if m.spillBatch() != nil {
+			return
+		}
+	}
 }
 
 // survives reports whether a source exists, and dropForks keeps it.

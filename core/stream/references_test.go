@@ -24,14 +24,20 @@ type meteredTable struct {
 
 func (s *meteredTables) Write(rows int, fill func(func(key, value []byte) error) error) (Table, error) {
 	t, err := s.memoryTables.Write(rows, fill)
-	s.bytes += int(t.ValueBytes())
+	s.count(int(t.ValueBytes()))
 	return meteredTable{t, s}, err
 }
 
 func (t meteredTable) Get(key []byte) ([]byte, bool, error) {
 	value, found, err := t.Table.Get(key)
-	t.of.bytes += len(value)
+	t.of.count(len(value))
 	return value, found, err
+}
+
+func (s *meteredTables) count(bytes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.bytes += bytes
 }
 
 // rowsRead returns the number of lookups and scanned rows so far.

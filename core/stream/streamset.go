@@ -192,6 +192,11 @@ func (t *streamSet) eachCached(visit func(*state)) {
 	})
 }
 
+// scanCached is like Scan, but visits only the cached streams.
+func (t *streamSet) scanCached(visit func(Name, *state) bool) {
+	tree(&t.cache).Scan(func(name Name, s *state) bool { return s.absent || visit(name, s) })
+}
+
 // Scan calls visit with all streams in the order of their names, until it returns false.
 func (t *streamSet) Scan(visit func(Name, *state) bool) { t.Ascend("", visit) }
 
