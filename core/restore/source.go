@@ -220,7 +220,7 @@ func (s *source) rebuild(ctx context.Context, root *manifest.Root, share slot.Sh
 		size += table.Size()
 	}
 	err = r.AddAll(min(root.Streams, int(size)), func(add func(entry []byte) error) error {
-		return manifest.Each(ctx, s.backend, root, func(name string, entry []byte) error {
+		return manifest.EachAhead(ctx, s.backend, root, func(name string, entry []byte) error {
 			if !share.HasKey(stream.Name(name).Affinity()) {
 				return nil
 			}

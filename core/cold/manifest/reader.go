@@ -153,15 +153,29 @@ func unavailable(err error) error {
 	return err
 }
 
-// readAhead is how many bytes of a table the function Each fetches with one request, unless a
+// requestBytes is how many bytes of a table the function Each fetches with one request, unless a
 // single block is larger.
-const readAhead = 1 << 20
+const requestBytes = 1 << 20
+
+// requestsAhead is how many requests EachAhead shares among the tables of a root, by their sizes.
+// A restore takes about 20 ms for the entries of one request, and S3 may take 80 ms to answer it.
+const requestsAhead = 4
 
 // Each calls fn with the newest entry of each stream in a root, in name order. fn may retain the
 // entry, but doing so keeps a buffer of up to 1 MiB alive. The iteration itself buffers about 1 MiB
 // per table. It stops at the first error from the object store or from fn.
 func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
-	for row, err := range Rows(ctx, objects, root.Group, root.Tables) {
+	return eachEntry(Rows(ctx, objects, root.Group, root.Tables), fn)
+}
+
+// EachAhead is like Each, but fetches the next blocks while fn works. It buffers at most another
+// 1 MiB per table, plus 4 MiB.
+func EachAhead(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
+	return eachEntry(mergeRows(ctx, objects, root.Group, root.Tables, requestsAhead), fn)
+}
+
+func eachEntry(rows iter.Seq2[Row, error], fn func(name string, entry []byte) error) error {
+	for row, err := range rows {
 		if err == nil && row.Entry != nil {
 			err = fn(row.Name, row.Entry)
 		}
@@ -181,11 +195,29 @@ type Row struct {
 // Rows merges the given tables of a group, which must be ordered oldest first. It yields the newest
 // Row of each stream, in name order. An error ends the sequence.
 func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Table) iter.Seq2[Row, error] {
+	return mergeRows(ctx, objects, group, tables, 0)
+}
+
+// mergeRows is Rows with some requests ahead, of which each table gets its share, rounded up.
+func mergeRows(ctx context.Context, objects objstore.Store, group uint32, tables []Table, ahead uint64) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+
 		var err error
-		cursors, reader := make([]*cursor, len(tables)), coldobject.NewReader()
+		cursors, reader, total := make([]*cursor, len(tables)), coldobject.NewReader(), max(sizeOfAll(tables), 1)
 		for i := 0; i < len(tables) && err == nil; i++ {
-			cursors[i] = &cursor{objects: objects, reader: reader, group: group, blocks: tables[i].Blocks}
+			share := (ahead*tables[i].Size() + total - 1) / total
+			cursors[i] = &cursor{
+				objects: objects,
+				reader:  reader,
+				group:   group,
+				blocks:  tables[i].Blocks,
+				ahead:   int(share),
+				running: &running,
+			}
 			err = cursors[i].next(ctx)
 		}
 		for err == nil {
@@ -197,6 +229,13 @@ func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Ta
 		}
 		yield(Row{}, err)
 	}
+}
+
+func sizeOfAll(tables []Table) (size uint64) {
+	for _, t := range tables {
+		size += t.Size()
+	}
+	return size
 }
 
 // first returns the cursor (table iterator) that is at the smallest stream name. If several are at
@@ -230,30 +269,56 @@ type cursor struct {
 	objects objstore.Store
 	reader  *coldobject.Reader
 	group   uint32
-	blocks  []Block // blocks not read yet
+	blocks  []Block // blocks not requested yet
 	done    bool
+
+	ahead     int             // how many requests may run before their blocks are needed
+	requested []chan response // those requests, in the order of their blocks
+	running   *sync.WaitGroup
+}
+
+type response struct {
+	data []byte
+	err  error
 }
 
 func (c *cursor) next(ctx context.Context) (err error) {
 	for !c.entries.next() {
-		if c.err != nil || len(c.blocks) == 0 {
+		if c.err != nil || len(c.blocks)+len(c.requested) == 0 {
 			c.done = true
 			return c.err
 		}
-		c.rest, err = readBlock(ctx, c.objects, c.reader, c.group, c.take())
-		if err != nil {
+		if c.rest, err = c.read(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// take consumes the next contiguous blocks, up to readAhead bytes, and returns them as one block.
+// read returns the next blocks, and requests those after them.
+func (c *cursor) read(ctx context.Context) ([]byte, error) {
+	if c.ahead == 0 {
+		return readBlock(ctx, c.objects, c.reader, c.group, c.take())
+	}
+	for len(c.requested) <= c.ahead && len(c.blocks) > 0 {
+		block, answer := c.take(), make(chan response, 1)
+		c.requested = append(c.requested, answer)
+		c.running.Go(func() {
+			data, err := readBlock(ctx, c.objects, c.reader, c.group, block)
+			answer <- response{data, err}
+		})
+	}
+	oldest := <-c.requested[0]
+	c.requested = c.requested[1:]
+	return oldest.data, oldest.err
+}
+
+// take consumes the next contiguous blocks, up to requestBytes bytes, and returns them as one block.
 func (c *cursor) take() Block {
 	taken := c.blocks[0]
 	for c.blocks = c.blocks[1:]; len(c.blocks) > 0; c.blocks = c.blocks[1:] {
 		b := c.blocks[0]
-		if !taken.precedes(b) || uint64(taken.Length)+uint64(b.Length) > readAhead {
+		if !taken.precedes(b) || uint64(taken.Length)+uint64(b.Length) > requestBytes {
 			break
 		}
 		taken.Length += b.Length
