@@ -202,6 +202,7 @@ func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 		intact, checked := p.objects.checked[key]
 		return len(places) == 0 || p.objects.copied[key] || places[0] == to && (intact || !checked)
 	})
+	progressOf(ctx).begin(Copying, 0)
 	err := eachObject(ctx, keys, func(ctx context.Context, t *transfer) error {
 		places := p.objects.places(t.key)
 		n, err := copyFirstIntact(ctx, t, to, places...)

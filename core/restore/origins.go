@@ -58,6 +58,16 @@ func (c *choice) at(group uint32) *origin {
 	return &c.origins[group]
 }
 
+// storedStreams returns about how many streams come from the store's roots.
+func (c *choice) storedStreams() (n int) {
+	for g, o := range c.origins {
+		if o.root != nil && o.root.Group == uint32(g) {
+			n += o.root.Streams
+		}
+	}
+	return n
+}
+
 // choose finds the newest state of each group, and divides the slots among the groups.
 func (p *Plan) choose(ctx context.Context) (*choice, error) {
 	c, s, roots := new(choice), p.store, p.present.roots

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"runtime"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
@@ -95,25 +94,4 @@ func (t *transfer) release() {
 // readObject is transfer.read for a single object.
 func readObject(ctx context.Context, b objstore.Store, key string) ([]byte, error) {
 	return (&transfer{key: key, memory: semaphore.NewWeighted(bytesAtOnce)}).read(ctx, b)
-}
-
-// Progress counts the objects that a call verifies or copies. It may be read during the call.
-type Progress struct {
-	Done  atomic.Int64
-	Total atomic.Int64 // grows as the call learns of further objects
-	Bytes atomic.Int64 // bytes read
-}
-
-type progressKey struct{}
-
-// WithProgress returns a context with which the functions of this package update p.
-func WithProgress(ctx context.Context, p *Progress) context.Context {
-	return context.WithValue(ctx, progressKey{}, p)
-}
-
-func progressOf(ctx context.Context) *Progress {
-	if p, ok := ctx.Value(progressKey{}).(*Progress); ok {
-		return p
-	}
-	return new(Progress)
 }

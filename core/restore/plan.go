@@ -64,6 +64,7 @@ func prepareLive(ctx context.Context, live *liveStore, o Options) (p *Plan, err 
 			s.close()
 		}
 		p, s = nil, newScratch(o.Node.FS, o.Node.Dir, cmp.Or(min(o.Node.CacheStreams, scratchBatch), scratchBatch))
+		s.index.Progress = progressOf(ctx).pass
 		if p, err = prepare(ctx, from, o, s); err != nil {
 			return nil, err
 		}
@@ -190,6 +191,9 @@ func (p *Plan) openStore(ctx context.Context) (err error) {
 // load rebuilds the chosen states, and makes them fit together.
 func (p *Plan) load(ctx context.Context, c *choice) error {
 	p.unsure = make(map[stream.Name]uint64)
+	progress := progressOf(ctx)
+	progress.begin(Reading, c.storedStreams())
+	defer progress.begin(Idle, 0)
 	intact, err := p.loadIntact(ctx, c.origins)
 	if err != nil {
 		return err
@@ -220,6 +224,7 @@ func (p *Plan) load(ctx context.Context, c *choice) error {
 			p.damage = append(p.damage, errDamagedHeartbeat)
 		}
 	}
+	progress.begin(Reconciling, 0)
 	stream.SeverForks(p.groups, p.groupOf, p.unsure)
 	if len(p.options.Survivors) > 0 || p.options.Partial {
 		// A plain restore returns only whole streams.

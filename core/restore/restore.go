@@ -237,7 +237,13 @@ func (p *Plan) fill(ctx context.Context) error {
 	if err := datadir.DiscardSeed(o.FS, o.Dir); err != nil {
 		return err
 	}
-	stream.InParallel(p.groups, func(_ int, m *stream.Machine) { m.Renew(p.Store.Incarnation, p.unsure) })
+	progress := progressOf(ctx)
+	progress.begin(Writing, p.streams())
+	defer progress.begin(Idle, 0)
+	stream.InParallel(p.groups, func(g int, m *stream.Machine) {
+		m.Renew(p.Store.Incarnation, p.unsure)
+		progress.pass(uint32(g), m.Streams())
+	})
 	if err := restoreBuckets(p.groups, now); err != nil {
 		return err
 	}
@@ -256,6 +262,13 @@ func (p *Plan) fill(ctx context.Context) error {
 	return unsupplied
 }
 
+func (p *Plan) streams() (n int) {
+	for _, m := range p.groups {
+		n += m.Streams()
+	}
+	return n
+}
+
 // supplyLocally is supply for a new cluster that keeps its objects in the data directory.
 func (p *Plan) supplyLocally(ctx context.Context) error {
 	if p.TakesOver || p.options.To != nil {
@@ -266,5 +279,6 @@ func (p *Plan) supplyLocally(ctx context.Context) error {
 		return err
 	}
 	defer local.Close()
+	defer progressOf(ctx).begin(Writing, 0) // the tables are still to be installed
 	return p.copyObjects(ctx, local)
 }

@@ -35,7 +35,7 @@ func newScratch(files vfs.FS, dir string, batch int) *scratch {
 func (s *scratch) over(files vfs.FS, dir string) *stream.Index {
 	theirs := index.New(index.Options{FS: files, Dir: datadir.IndexPath(dir)})
 	s.stores = append(s.stores, theirs)
-	return &stream.Index{Tables: overlay{s.index.Tables, theirs}, Batch: s.index.Batch}
+	return &stream.Index{Tables: overlay{s.index.Tables, theirs}, Batch: s.index.Batch, Progress: s.index.Progress}
 }
 
 func (s *scratch) close() {

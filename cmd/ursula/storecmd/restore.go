@@ -204,8 +204,11 @@ func (r *restoration) target(cmd *cobra.Command, source coldstore.Description) (
 }
 
 func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, source, target coldstore.Description) error {
-	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	var progress restore.Progress
+	ctx, out := restore.WithProgress(cmd.Context(), &progress), cmd.OutOrStdout()
+	stop := showRestore(cmd.ErrOrStderr(), &progress)
 	plan, err := restore.Prepare(ctx, from, r.options)
+	stop()
 	if err != nil {
 		return err
 	}
@@ -232,10 +235,7 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 		}
 	}
 	listed := len(plan.Losses)
-	stop := func() {}
-	if !plan.TakesOver { // it copies the objects
-		ctx, stop = showProgress(ctx, cmd.ErrOrStderr())
-	}
+	stop = showRestore(cmd.ErrOrStderr(), &progress)
 	report, err := plan.Execute(ctx)
 	stop()
 	if err != nil {
