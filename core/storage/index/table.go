@@ -18,15 +18,17 @@ import (
 
 // table implements stream.Table.
 type table struct {
-	store   *Store
-	id      uint64
-	size    int64
-	values  int64 // bytes before compression
-	file    *file
-	opened  sync.WaitGroup
-	reader  *sstable.Reader // nil after a failure to open it
-	paged   pagedFilter
-	failure atomic.Pointer[error]
+	store    *Store
+	id       uint64
+	size     int64
+	values   int64 // bytes before compression
+	file     *file
+	opened   sync.WaitGroup
+	reader   *sstable.Reader // nil after a failure to open it
+	paged    pagedFilter
+	content  readable
+	checksum *uint32 // CRC32C of the file; nil unless Store.Write has written it
+	failure  atomic.Pointer[error]
 }
 
 // filter is the Bloom filter of a table, with ten bits for each row.
@@ -65,7 +67,7 @@ func (s *Store) attach(t *table, f vfs.File) error {
 		return err
 	}
 	t.values = int64(properties.RawValueSize)
-	t.paged = newPagedFilter(&properties, content)
+	t.content, t.paged = content, newPagedFilter(&properties, content)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry.reader, entry.size = t.reader, size

@@ -3,6 +3,7 @@ package index
 import (
 	"bufio"
 	"errors"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"sync/atomic"
@@ -42,7 +43,7 @@ func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) 
 		paced := &pacedFile{store: s, file: f}
 		paced.begin(rows)
 		defer paced.end()
-		t.size, err = s.writeRows(paced, rows, fill)
+		err = s.writeRows(t, paced, rows, fill)
 	}
 	if err == nil && !s.o.Scratch {
 		err = errors.Join(f.Sync(), files.SyncDir(s.o.Dir), s.syncParent())
@@ -114,7 +115,8 @@ func (s *Store) syncParent() error {
 	return err
 }
 
-func (s *Store) writeRows(to *pacedFile, rows int, fill func(add func(key, value []byte) error) error) (size int64, err error) {
+// writeRows writes the content of t's file, and sets its size and checksum.
+func (s *Store) writeRows(t *table, to *pacedFile, rows int, fill func(add func(key, value []byte) error) error) (err error) {
 	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which
 	// testing/synctest would refuse.
 	options := sstable.WriterOptions{
@@ -151,15 +153,17 @@ func (s *Store) writeRows(to *pacedFile, rows int, fill func(add func(key, value
 		out.fail(out.to.Flush())
 		err = out.err()
 	}
-	return out.size, err
+	t.size, t.checksum = out.size, new(out.checksum)
+	return err
 }
 
 // writable implements objstorage.Writable. It records errors instead of returning them: Pebble's
 // writer cannot continue after one, and its goroutine exits only in Close.
 type writable struct {
-	to      *bufio.Writer
-	size    int64
-	failure atomic.Pointer[error]
+	to       *bufio.Writer
+	size     int64
+	checksum uint32 // CRC32C of the file
+	failure  atomic.Pointer[error]
 }
 
 // fail records the first error that is not nil.
@@ -181,6 +185,7 @@ func (w *writable) Write(p []byte) error {
 	_, err := w.to.Write(p)
 	w.fail(err)
 	w.size += int64(len(p))
+	w.checksum = crc32.Update(w.checksum, crc32.MakeTable(crc32.Castagnoli), p)
 	return nil
 }
 
