@@ -313,7 +313,8 @@ func (c *cursor) read(ctx context.Context) ([]byte, error) {
 	return oldest.data, oldest.err
 }
 
-// take consumes the next contiguous blocks, up to requestBytes bytes, and returns them as one block.
+// take consumes the next contiguous blocks, up to requestBytes bytes, and returns them as one
+// block.
 func (c *cursor) take() Block {
 	taken := c.blocks[0]
 	for c.blocks = c.blocks[1:]; len(c.blocks) > 0; c.blocks = c.blocks[1:] {

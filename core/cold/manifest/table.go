@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"ursula/core/cold/coldobject"
@@ -246,6 +247,7 @@ func readBlock(ctx context.Context, b objstore.Store, r *coldobject.Reader, grou
 		if err != nil {
 			return nil, fmt.Errorf("read a table: %w", err)
 		}
+		data = slices.Grow(data, int(n))
 		for _, part := range parts {
 			data = append(data, part...)
 		}

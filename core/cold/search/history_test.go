@@ -80,7 +80,7 @@ func (h *history) restore(floor uint64, recorded bool) *history {
 	if recorded {
 		h.origin = *search.NewOrigin(h.id, 0, h.lineage, h.origin.Ancestors())
 	}
-	h.m.Renew(floor*stream.MaxGroups, nil)
+	h.m.Renew(floor*stream.MaxGroups, nil, 0)
 	h.id.Epoch, h.lineage = h.id.Epoch+1, manifest.Lineage{{}}
 	return h.lead(5000, fmt.Sprint("after restore ", floor))
 }
