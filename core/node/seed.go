@@ -63,7 +63,7 @@ func (n *Node) install(ctx context.Context, groups []*stream.Machine) error {
 	all.SetLimit(runtime.GOMAXPROCS(0))
 	for g, m := range groups {
 		all.Go(func() error {
-			if err := n.groups.Get(uint32(g)).Raft.Install(ctx, m); err != nil {
+			if err := n.groups.Get(uint32(g)).Raft.Install(ctx, m, n.indexer.tables.Copy); err != nil {
 				return fmt.Errorf("group %d: %w", g, err)
 			}
 			return nil

@@ -78,6 +78,9 @@ func TestARestoreEndsAtEveryStep(t *testing.T) {
 				if elsewhere {
 					o.Node, o.To = to.options(t, d.node), to
 				}
+				if !elsewhere {
+					o.Node.CacheStreams = 2 // the groups then have tables, which the restore copies
+				}
 				_, err := restore.Restore(t.Context(), from, o)
 				return o.Node, err
 			}

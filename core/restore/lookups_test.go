@@ -30,7 +30,7 @@ func TestPassesOverAllStreamsNeedFewLookups(t *testing.T) {
 	m.EndSpill(spill)
 
 	stream.Reconcile([]*stream.Machine{m}, func(stream.Name) int { return 0 }, now)
-	m.Renew(1<<40, nil)
+	m.Renew(1<<40, nil, 0)
 	resumed := 0
 	m.Each("", now, func(info stream.Info) bool {
 		if info.Touched == now {

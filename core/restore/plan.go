@@ -191,6 +191,7 @@ func (p *Plan) openStore(ctx context.Context) (err error) {
 // load rebuilds the chosen states, and makes them fit together.
 func (p *Plan) load(ctx context.Context, c *choice) error {
 	p.unsure = make(map[stream.Name]uint64)
+	p.store.resumed = time.Now().UnixMilli()
 	progress := progressOf(ctx)
 	progress.begin(Reading, c.storedStreams())
 	defer progress.begin(Idle, 0)
@@ -230,7 +231,7 @@ func (p *Plan) load(ctx context.Context, c *choice) error {
 		// A plain restore returns only whole streams.
 		p.Detached = stream.DetachForks(p.groups, p.groupOf)
 	}
-	p.Lost = stream.Reconcile(p.groups, p.groupOf, time.Now().UnixMilli()).Forks
+	p.Lost = stream.Reconcile(p.groups, p.groupOf, p.store.resumed).Forks
 	p.Webhooks = subscription.CountWebhooks(p.groups)
 	p.Groups = describeAll(p.groups)
 	for g, m := range p.groups {
@@ -339,10 +340,9 @@ func describeAll(groups []*stream.Machine) []Group {
 }
 
 func describe(m *stream.Machine) Group {
-	g := Group{Streams: m.Streams()}
+	g := Group{Streams: m.Streams(), Bytes: m.ListedBytes()}
 	if m.Time() != 0 {
 		g.LastChange = time.UnixMilli(m.Time())
 	}
-	m.Each("", m.Time(), func(info stream.Info) bool { g.Bytes += info.Tail - max(info.Base, info.First); return true })
 	return g
 }

@@ -241,7 +241,7 @@ func (p *Plan) fill(ctx context.Context) error {
 	progress.begin(Writing, p.streams())
 	defer progress.begin(Idle, 0)
 	stream.InParallel(p.groups, func(g int, m *stream.Machine) {
-		m.Renew(p.Store.Incarnation, p.unsure)
+		m.Renew(p.Store.Incarnation, p.unsure, now)
 		progress.pass(uint32(g), m.Streams())
 	})
 	if err := restoreBuckets(p.groups, now); err != nil {

@@ -21,6 +21,7 @@ import (
 // source is the object store that a cluster is restored from.
 type source struct {
 	index   *stream.Index // index for the states; nil keeps them in memory
+	resumed int64         // see stream.Rebuild.Resume
 	backend objstore.Conditional
 	id      manifest.StoreIdentity
 	sizes   map[coldobject.ID]int64 // sizes of cold objects
@@ -215,6 +216,7 @@ func (s *source) rebuild(ctx context.Context, root *manifest.Root, share slot.Sh
 	if err != nil {
 		return nil, err
 	}
+	r.Resume(s.resumed)
 	var size uint64 // bounds root.Streams, which nothing checks
 	for _, table := range root.Tables {
 		size += table.Size()

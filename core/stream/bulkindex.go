@@ -16,8 +16,9 @@ type bulkIndex struct {
 	tableWriter
 	add     func(key, value []byte) error // adds a row to the table of entries
 	entries layer
-	sum     uint64 // see streamSet.sum
-	key     []byte // key of the last entry
+	sum     uint64         // see streamSet.sum
+	totals  *restoreTotals // see streamSet.idle
+	key     []byte         // key of the last entry
 	value   []byte
 
 	keyTables []layer // newest first
@@ -38,6 +39,9 @@ const (
 // index.
 func (m *Machine) replaceIndex(streams int, fill func(put func(*state) error) error) error {
 	t, b := &m.streams, &bulkIndex{tableWriter: m.newTableWriter(SpillOptions{})}
+	if t.idle != nil {
+		b.totals = newRestoreTotals(m.time)
+	}
 	defer func() { releaseLayers(b.keyTables) }()
 	var failed error // error from fill, which is not the table's fault
 	table, err := t.index.Tables.Write(streams, func(add func(key, value []byte) error) error {
@@ -58,7 +62,7 @@ func (m *Machine) replaceIndex(streams int, fill func(put func(*state) error) er
 	}
 	t.dropPreparation()
 	t.setDisk(disk)
-	t.sum, m.local.scanned = b.sum, scanned{}
+	t.sum, t.idle, m.local.scanned = b.sum, b.totals, scanned{}
 	return nil
 }
 
@@ -70,6 +74,12 @@ func (b *bulkIndex) put(s *state) error {
 	d := Decoder{buf: b.value}
 	b.entries.rows, b.entries.newest = b.entries.rows+1, max(b.entries.newest, d.Uvarint(), d.Uvarint())
 	b.sum += xxhash.Sum64(d.buf) // state.checksum, without encoding the entry again
+	if b.totals != nil {
+		b.totals.count(s, 1)
+	}
+	if b.index.Progress != nil && b.entries.rows%max(b.index.Batch, 1) == 0 {
+		b.index.Progress(b.group, b.entries.rows)
+	}
 	for _, key := range s.secondaryKeys() {
 		b.keys, b.keyBytes = append(b.keys, row{key, []byte{1}}), b.keyBytes+len(key)+rowOverhead
 	}
@@ -104,7 +114,8 @@ func releaseLayers(stack []layer) {
 }
 
 // updateAll is like update, for a change of most streams: it writes a new index in one pass. change
-// may modify only the stream that it is given, and must leave an idle stream idle.
+// may modify only the stream that it is given, must not keep it, and must leave an idle stream
+// idle.
 func (m *Machine) updateAll(selects func(*state) bool, change func(*state)) {
 	t, l := &m.streams, &m.local
 	if t.disk == nil {
@@ -114,6 +125,7 @@ func (m *Machine) updateAll(selects func(*state) bool, change func(*state)) {
 	m.generation++
 	before := t.frozen()
 	defer before.refs.release()
+	before.recycles = true
 	err := m.replaceIndex(t.count, func(put func(*state) error) (err error) {
 		before.ascend("", 0, func(s *state) bool {
 			switch {

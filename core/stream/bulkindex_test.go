@@ -42,11 +42,15 @@ func checkpointOf(t *testing.T, n int) (counters []byte, entries [][]byte) {
 	return cut.State(), entries
 }
 
+// resumed is the time of a restore.
+const resumed = 7
+
 func rebuildAll(x *Index, counters []byte, entries [][]byte) (*Machine, error) {
 	r, err := NewRebuild(x, counters, nil)
 	if err != nil {
 		return nil, err
 	}
+	r.Resume(resumed)
 	err = r.AddAll(len(entries), func(add func([]byte) error) error {
 		for _, entry := range entries {
 			if err := add(entry); err != nil {
@@ -74,8 +78,8 @@ func restoreAll(t *testing.T, x *Index, counters []byte, entries [][]byte) *Mach
 	}
 	groups, groupOf := []*Machine{m}, func(Name) int { return 0 }
 	SeverForks(groups, groupOf, nil)
-	lost := Reconcile(groups, groupOf, 7)
-	m.Renew(1<<40, nil)
+	lost := Reconcile(groups, groupOf, resumed)
+	m.Renew(1<<40, nil, 0)
 	if m.Err() != nil || len(lost.Forks) > 0 {
 		t.Fatalf("lost %v: %v", lost.Forks, m.Err())
 	}
@@ -95,9 +99,8 @@ func TestRestoreWorkIsLinear(t *testing.T) {
 			}
 		}
 		t.Logf("%d streams: %d rows written, %d read", streams, written, read)
-		// Each entry is written three times and read four times. The rest is for secondary keys and
-		// forks.
-		if written > 4*streams || read > 6*streams {
+		// Each entry is written twice and read once. The rest is for secondary keys and forks.
+		if written > 3*streams || read > 2*streams {
 			t.Errorf("%d streams: %d rows written, %d read", streams, written, read)
 		}
 	}
@@ -148,7 +151,7 @@ func TestRebuildRefusesEntriesOutOfOrder(t *testing.T) {
 func TestUpdateAllDoesNotHideDamage(t *testing.T) {
 	m, _ := idleGroup(t, 20)
 	oldestTable(m).damaged = true
-	m.Renew(1<<40, nil)
+	m.Renew(1<<40, nil, 0)
 	if err := m.Err(); !errors.Is(err, ErrIndex) {
 		t.Errorf("got %v, want ErrIndex", err)
 	}

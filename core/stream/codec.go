@@ -23,6 +23,9 @@ func appendBytes[T ~string | ~[]byte](dst []byte, v T) []byte {
 type Decoder struct {
 	buf []byte
 	err error
+	// spare, if not nil, is a decoded stream to which nothing refers any more. The method state
+	// reuses its memory, which saves a pass over all streams most of its allocations.
+	spare *state
 }
 
 // NewDecoder returns a Decoder of buf, for formats outside this package that use the same

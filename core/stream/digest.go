@@ -145,8 +145,15 @@ func (d *Digest) append(dst []byte) []byte {
 	return append(dst, d.resolved()[sha256.Size:][:d.length()%sha256.BlockSize]...)
 }
 
-func (d *Decoder) digest() *Digest {
-	s := newDigest(d.Uvarint())
+func (d *Decoder) digest() *Digest { return d.digestIn(nil) }
+
+// digestIn reuses the memory of s, unless that is nil.
+func (d *Decoder) digestIn(s *Digest) *Digest {
+	if s == nil {
+		s = new(Digest)
+	}
+	*s = Digest{From: d.Uvarint()}
+	copy(s.state[:], initialState)
 	length := d.Uvarint()
 	if length >= sha256.BlockSize {
 		d.fill(s.state[:sha256.Size])

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"ursula/core/base/invariants"
 )
 
 // An expired stream is invisible to clients, and its name can be reused. Its state is still kept
@@ -136,9 +138,16 @@ const AllOffsets = math.MaxUint64
 // never committed. unsureFrom lists the streams that such an entry appended to, with the position
 // at which its bytes start. Those bytes get new offsets too, because clients of the original
 // cluster may have seen other bytes at the same positions.
-func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
+//
+// Like Reconcile, Renew also renews every sliding TTL at the time now. So the time that the restore
+// has taken until then does not count against the TTL.
+func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64, now int64) {
+	if invariants.Enabled && m.streams.idle != nil {
+		defer m.checkTotals(m.totals())
+	}
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.updateAll(func(s *state) bool { return !s.name.isRefRow() }, func(s *state) {
+		s.touched = max(s.touched, now)
 		m.lastStream += MaxGroups
 		position, ok := unsureFrom[s.name]
 		if position == AllOffsets {

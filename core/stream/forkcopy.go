@@ -185,13 +185,18 @@ func (m *Machine) adoptCopy(s, dst *state) {
 // times, so such a fork's source may be missing: the fork's group may have written its checkpoint
 // before the fork switched to its copy, and the source's group after the source was removed.
 func (m *Machine) adoptCopies() {
-	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
+	if m.totals().foreignForks == 0 {
+		return
+	}
+	m.updateRetained((*state).isForeignFork, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
 		if ok && dst.tail == s.fork.At && slices.Contains(dst.refs(), s.fork.detachedRef()) {
 			m.adoptCopy(s, dst)
 		}
 	})
 }
+
+func (s *state) isForeignFork() bool { return s.fork != nil && s.fork.Foreign(s.name) }
 
 // trimCopy applies a fork's trim to its private copy of the inherited bytes, so that the trimmed
 // bytes are freed there too. It does nothing unless the fork reads from such a copy.

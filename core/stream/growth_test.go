@@ -55,10 +55,10 @@ func TestRepeatedOperationsLeaveNothingInAnEntry(t *testing.T) {
 
 func TestRestoresGrowAnEntryOnlyAfterAppends(t *testing.T) {
 	x := newSharedStream(t, feature.Newest, 0)
-	x.m.Renew(1<<40, nil)
+	x.m.Renew(1<<40, nil, 0)
 	size := len(x.state().append(nil))
 	for range 100 {
-		x.m.Renew(1<<40, nil)
+		x.m.Renew(1<<40, nil, 0)
 	}
 	if got := len(x.state().append(nil)); got != size {
 		t.Errorf("%d bytes after 101 restores, and %d after one", got, size)

@@ -65,7 +65,7 @@ func TestIdentitiesSurviveEveryFormOfAState(t *testing.T) {
 				t.Fatal(err)
 			}
 			m = r.Machine(func(uint64) int64 { return 1 })
-			m.Renew(1<<40, nil)
+			m.Renew(1<<40, nil, 0)
 			return m
 		},
 		"split": func(m *Machine) *Machine {

@@ -283,7 +283,10 @@ func (l *layers) get(name Name) (*state, error) {
 // state's copy-on-write generation at 0, which marks the state as an unmodified copy of its row
 // (see state).
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
-	d := Decoder{buf: value}
+	return l.decodeWith(Decoder{buf: value}, in, name, types)
+}
+
+func (l *layers) decodeWith(d Decoder, in *layer, name Name, types *mediaTypes) (*state, error) {
 	s := d.row(name, types)
 	if d.err != nil || len(d.buf) > 0 || s.mustStayCached() {
 		return nil, indexError(in.Fail(fmt.Errorf("entry of %q: %w", name, ErrCodec)))

@@ -102,7 +102,7 @@ func TestARestoreRefusesLegacyTokensOfLostBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.m.Renew(floor, nil)
+	g.m.Renew(floor, nil, 0)
 	g.apply(&Command{Op: OpAppend, Name: "v1/old", ContentType: DefaultContentType, Data: make([]byte, 10)})
 	for kept, info := range map[uint64]*Info{42: g.info("v1/old"), 7: g.fork("v1/fork", "v1/old", 7)} {
 		previous := ""

@@ -165,12 +165,8 @@ func (s *state) cachedRanges() (n int) {
 
 // rebuild discards the totals and queues in l, and recomputes them from the machine's replicated
 // state.
-func (l *local) rebuild(m *Machine) { l.rebuildVisiting(m, func(*state) {}) }
-
-// rebuildVisiting is like rebuild, and saves the caller a pass over the index by calling visit with
-// each stream.
-func (l *local) rebuildVisiting(m *Machine, visit func(*state)) {
-	m.recount(visit)
+func (l *local) rebuild(m *Machine) {
+	m.recount()
 	l.queue(m)
 }
 
@@ -192,13 +188,11 @@ func (l *local) queue(m *Machine) {
 	})
 }
 
-// recount resets m.local, and recomputes the totals over all streams and metadata entries. It calls
-// visit with each stream before it counts the bytes of the cold objects.
-func (m *Machine) recount(visit func(*state)) {
+// recount resets m.local, and recomputes the totals over all streams and metadata entries.
+func (m *Machine) recount() {
 	t, totals := &m.streams, m.beginRecount()
 	t.sum = 0
 	t.Scan(func(_ Name, s *state) bool {
-		visit(s)
 		totals.add(s)
 		if s.generation == 0 {
 			t.sum += s.checksum()
@@ -210,9 +204,8 @@ func (m *Machine) recount(visit func(*state)) {
 
 // recounter recomputes a machine's totals over all streams, except streamSet.sum.
 type recounter struct {
-	m       *Machine
-	streams int
-	live    map[uint64]object // bytes and names in each cold object
+	m *Machine
+	streamTotals
 }
 
 // beginRecount resets m.local, and counts the metadata entries. The caller must add each stream
@@ -228,35 +221,22 @@ func (m *Machine) beginRecount() *recounter {
 		return true
 	})
 	m.streams.dropPreparation()
-	return &recounter{m: m, live: make(map[uint64]object, tree(&m.objects).Len())}
+	return &recounter{m: m, streamTotals: newStreamTotals()}
 }
 
-func (c *recounter) add(s *state) {
-	l, a := &c.m.local, c.m.mutableAccount(s.name)
-	c.streams++
-	a.bytes += s.stored()
-	if s.name.isInternal() {
-		l.internal++
-	} else if s.isLive() {
-		a.streams++
-	}
-	if s.expiredAt != 0 {
-		l.expired++
-	}
-	l.overheads.countStream(s, 1)
-	for i, r := range s.cold {
-		o := c.live[r.object]
-		o.count(s.name, s.rangeBytes(i), 1)
-		c.live[r.object] = o
-	}
-}
+func (c *recounter) add(s *state) { c.count(s, 1) }
 
 func (c *recounter) end() {
 	m := c.m
-	m.streams.count = c.streams
+	m.streams.count, m.local.internal, m.local.expired = c.streams, c.internal, c.expired
+	for bucket, b := range c.buckets {
+		a := m.mutableAccount(Name(bucket))
+		a.streams, a.bytes = b.streams, b.bytes
+		m.local.overheads.count(bucket, b.overhead, 1)
+	}
 	for _, id := range tree(&m.objects).Keys() {
 		o, _ := tree(&m.objects).Get(id)
-		o.bytes, o.names = c.live[id].bytes, c.live[id].names
+		o.bytes, o.names = c.objects[id].bytes, c.objects[id].names
 		tree(&m.objects).Set(id, o)
 	}
 }

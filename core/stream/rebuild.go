@@ -3,6 +3,8 @@ package stream
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"slices"
 
 	"ursula/core/base/formats"
 	"ursula/core/stream/slot"
@@ -33,8 +35,13 @@ func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 			}
 		}
 	}
+	r.in.m.streams.idle = newRestoreTotals(r.in.m.time)
 	return r, nil
 }
+
+// Resume renews the sliding TTL of each stream that is added afterwards, as Reconcile would with
+// the same time. That saves Reconcile a pass over all streams.
+func (r *Rebuild) Resume(now int64) { r.in.resumed = now }
 
 // Add adds a stream to the state, given the stream's encoded entry from the checkpoint. It fails
 // with an error that wraps ErrCodec or formats.ErrNewer if it cannot decode the entry. It also
@@ -79,20 +86,22 @@ func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 // then recomputes the totals and work queues that the machine derives from its replicated state
 // (see the type local).
 func (m *Machine) countObjects(size func(object uint64) int64) {
+	totals := m.totals()
 	tree(&m.objects).Clear()
-	m.local.rebuildVisiting(m, func(s *state) {
-		for _, c := range s.cold {
-			o, ok := tree(&m.objects).Get(c.object)
-			if !ok {
-				o.size = size(c.object)
-			}
-			o.ranges++
-			tree(&m.objects).Set(c.object, o)
-			if c.object&foreign == 0 {
-				m.lastObject = max(m.lastObject, c.object)
-			}
+	for _, id := range slices.Sorted(maps.Keys(totals.objects)) {
+		tree(&m.objects).Set(id, object{ranges: totals.objects[id].ranges, size: size(id)})
+		if id&foreign == 0 {
+			m.lastObject = max(m.lastObject, id)
 		}
-	})
+	}
+	m.settleTotals()
+}
+
+// recountObjects is countObjects with a pass over all streams, whatever the machine has counted
+// before.
+func (m *Machine) recountObjects(size func(object uint64) int64) {
+	m.streams.countAllIdle(m.time)
+	m.countObjects(size)
 }
 
 // EmptyGroup returns an empty state, which a restore uses for a group that has no checkpoint.
@@ -118,7 +127,7 @@ func (m *Machine) Settle(share slot.Share, moved []MovedSlots) {
 	})
 	m.settleSlots(share, moved)
 	known := copyTree(&m.objects)
-	m.countObjects(func(id uint64) int64 {
+	m.recountObjects(func(id uint64) int64 {
 		o, _ := tree(&known).Get(id)
 		return o.size
 	})

@@ -1,27 +1,56 @@
 package stream
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 )
 
 // forgetReferences removes all references, for rebuildReferences. Until then, a source that is
 // looked up for each of its forks would decode all its inline references each time.
-//
-// A fork's private copy keeps its reference, by which adoptCopies recognizes it.
 func (m *Machine) forgetReferences() {
-	hasRefs := func(s *state) bool { return s.refCount() > 0 && !s.name.isForkCopy() }
-	m.updateRetained(hasRefs, func(s *state) {
+	if m.totals().sources == 0 {
+		return
+	}
+	m.updateRetained((*state).hasForkRefs, func(s *state) {
 		s.extra.refs, s.extra.refRows = nil, 0
 	})
 }
 
+// hasForkRefs reports whether a stream has references that a restore rebuilds. A fork's private
+// copy keeps its reference, by which adoptCopies recognizes it.
+func (s *state) hasForkRefs() bool { return s.refCount() > 0 && !s.name.isForkCopy() }
+
 // dropRefRows removes all reference rows. It does not go by the counts of their sources, because a
 // damaged state may have rows without a source.
 func (m *Machine) dropRefRows() {
-	if m.usesRefRows() && m.local.internal > 0 {
-		m.update(func(s *state) bool { return s.name.isRefRow() }, m.remove)
+	if m.usesRefRows() && m.totals().refRows > 0 {
+		m.updateAmong((*streamSet).scanRefRows, func(*state) bool { return true }, m.remove)
 	}
+}
+
+// scanRefRows visits the reference rows, the cached ones first. It decodes no other entries.
+func (t *streamSet) scanRefRows(visit func(Name, *state) bool) {
+	more := true
+	t.scanCached(func(name Name, s *state) bool {
+		more = !name.isRefRow() || visit(name, s)
+		return more
+	})
+	if !more {
+		return
+	}
+	infix := []byte(refRowInfix)
+	t.check(t.disk.merge(t.disk.all(), []byte{keyEntry}, []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
+		if !bytes.Contains(key, infix) {
+			return true
+		}
+		name := nameOf(key)
+		if _, cached := tree(&t.cache).Get(name); cached {
+			return true
+		}
+		s, err := t.disk.decode(in, name, value, nil)
+		return t.check(err) && (s.absent || visit(name, s))
+	}))
 }
 
 // references has the references of all forks to the sources in one group. They are the rows of a
@@ -30,8 +59,8 @@ func (m *Machine) dropRefRows() {
 type references struct {
 	group *Machine
 	rows  *Machine
-	// adding is a lock for rows while the forks of all groups are collected. It is a channel because
-	// it is held across I/O.
+	// adding is a lock for rows while the forks of all groups are collected. It is a channel
+	// because it is held across I/O.
 	adding chan struct{}
 	// hidden has an entry for each soft-deleted stream of the group, which counts its references in
 	// refRows. The stream's own entry may be too large to rewrite for each fork that is removed.
@@ -45,8 +74,8 @@ type referenceSet struct {
 }
 
 // rebuildReferences gives each source the references of its forks, and removes the soft-deleted
-// streams that have none. The groups must have forgotten their references.
-func rebuildReferences(groups []*Machine, groupOf func(Name) int) {
+// streams that have none. The groups must have forgotten their references. now is as for Reconcile.
+func rebuildReferences(groups []*Machine, groupOf func(Name) int, now int64) {
 	x := newReferenceSet(groups, groupOf)
 	InParallel(groups, func(g int, m *Machine) {
 		m.dropRefRows()
@@ -56,7 +85,7 @@ func rebuildReferences(groups []*Machine, groupOf func(Name) int) {
 	for _, refs := range x.byGroup { // one at a time, because a chain of forks crosses groups
 		x.dropHidden(refs)
 	}
-	InParallel(groups, func(g int, _ *Machine) { x.byGroup[g].store() })
+	InParallel(groups, func(g int, _ *Machine) { x.byGroup[g].store(now) })
 	x.close()
 }
 
@@ -233,7 +262,7 @@ func (x referenceSet) release(f *Fork) (*Machine, *state) {
 }
 
 // store gives the references to their sources, in the form that the group's feature version allows.
-func (r *references) store() {
+func (r *references) store(now int64) {
 	m := r.group
 	var inline []string
 	rows := 0
@@ -242,7 +271,9 @@ func (r *references) store() {
 			inline = append(inline, strings.Clone(ref))
 			return
 		}
-		m.add(m.newRefRow(source, ref))
+		row := m.newRefRow(source, ref)
+		row.touched = now // or else resumeAll would rewrite the whole index for it
+		m.add(row)
 		rows++
 		_ = m.spillBatch() // the caller checks Err
 	}

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 	"sync"
@@ -31,13 +32,13 @@ func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost)
 		m.forgetReferences()
 	})
 	lost.Forks = dropForks(groups, groupOf)
-	rebuildReferences(groups, groupOf)
+	rebuildReferences(groups, groupOf, now)
 	InParallel(groups, func(_ int, m *Machine) { m.resumeAll(now) })
 	rebuildShared(groups)
 	InParallel(groups, func(_ int, m *Machine) {
 		// Nothing is left to release: the references were rebuilt from the existing forks.
 		tree(&m.outbox).Clear()
-		m.local.rebuild(m)
+		m.settleTotals()
 	})
 	return lost
 }
@@ -68,6 +69,9 @@ func InParallel(groups []*Machine, do func(group int, m *Machine)) {
 // It also removes the references of all sources, which only Reconcile rebuilds.
 func SeverForks(groups []*Machine, groupOf func(Name) int, unsureFrom map[Name]uint64) {
 	InParallel(groups, func(_ int, m *Machine) { m.forgetReferences() })
+	if len(unsureFrom) == 0 && !onlySomeRestored(groups) {
+		return
+	}
 
 	// Severing a fork never makes it necessary to sever another. So a group in which this search
 	// finds nothing needs no turn below, and that is nearly every group.
@@ -113,6 +117,12 @@ func (r *reconciliation) mustSever(m *Machine, s *state, unsureFrom map[Name]uin
 	}
 	source := r.source(s)
 	return source != nil && source.history.incarnation(source.id, f.At) != s.at(f.At).Incarnation
+}
+
+// onlySomeRestored reports whether onlyOneRestored holds for any two groups.
+func onlySomeRestored(groups []*Machine) bool {
+	byIncarnation := func(a, b *Machine) int { return cmp.Compare(a.lastStream, b.lastStream) }
+	return len(groups) > 0 && onlyOneRestored(slices.MinFunc(groups, byIncarnation), slices.MaxFunc(groups, byIncarnation))
 }
 
 // onlyOneRestored reports whether one group has skipped the incarnations that a restore skips, and
@@ -193,15 +203,11 @@ func (m *Machine) updateRetained(selects func(*state) bool, change func(*state))
 // resumeAll renews every sliding TTL. It also frees the trimmed bytes that were kept for forks
 // which the restored state lacks, because no OpRelease will do that.
 func (m *Machine) resumeAll(now int64) {
-	discardable := true
-	if now > 0 { // otherwise there is nothing to renew, and so no reason to write a new index
-		discardable = false
-		m.updateAll(func(s *state) bool {
-			discardable = discardable || s.discardable()
-			return s.touched < now
-		}, func(s *state) { s.touched = now })
+	totals := m.totals()
+	if now > 0 && totals.oldestUse < now { // see Rebuild.Resume
+		m.updateAll(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 	}
-	if discardable {
+	if totals.discardable > 0 {
 		m.update((*state).discardable, m.discard)
 	}
 }

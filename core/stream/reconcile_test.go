@@ -124,7 +124,7 @@ func TestReconciledGroupsFitTogether(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range cuts {
-			m.Renew(floor, nil)
+			m.Renew(floor, nil, 0)
 		}
 		lost += len(gone.Forks)
 		for g, m := range cuts {

@@ -24,7 +24,7 @@ func Relocate(groups []*Machine, moves [][]Relocation, size func(group int, obje
 		}
 		known := copyTree(&m.objects)
 		m.shared = nil
-		m.countObjects(func(id uint64) int64 {
+		m.recountObjects(func(id uint64) int64 {
 			if o, ok := tree(&known).Get(id); ok {
 				return o.size
 			}
@@ -32,7 +32,7 @@ func Relocate(groups []*Machine, moves [][]Relocation, size func(group int, obje
 		})
 	})
 	rebuildShared(groups)
-	InParallel(groups, func(_ int, m *Machine) { m.local.rebuild(m) })
+	InParallel(groups, func(_ int, m *Machine) { m.settleTotals() })
 }
 
 func (s *state) relocate(r Relocation) {

@@ -282,7 +282,7 @@ func (h *history) checkOffsets(t *testing.T, seed uint64, m *Machine, out *Salva
 	for _, name := range out.Unconfirmed {
 		unsure[name] = AllOffsets
 	}
-	m.Renew(1<<40, unsure)
+	m.Renew(1<<40, unsure, 0)
 	for name, incarnations := range h.content {
 		got, found := h.read(m, name)
 		before, known := incarnations[got.At(got.Tail).Incarnation]

@@ -294,9 +294,11 @@ type restorer struct {
 	m     *Machine
 	local bool   // whether it is a local snapshot
 	last  *state // the last stream read, whose unflushed bytes may follow as itemHot
-	// put, if not nil, takes the idle streams instead of the cache.
-	put    func(*state) error
-	failed error // error from put
+	// put, if not nil, takes the idle streams instead of the cache. It must not keep them.
+	put     func(*state) error
+	failed  error  // error from put
+	spare   *state // see Decoder.spare
+	resumed int64  // see Rebuild.Resume; 0: none
 }
 
 // read decodes one item of a checkpoint into the machine. Before it adds a stream, it may move the
@@ -340,6 +342,7 @@ func (in *restorer) item(kind byte, d *Decoder) {
 }
 
 func (in *restorer) stream(d *Decoder) {
+	d.spare, in.spare = in.spare, nil
 	s := d.state(&in.m.local.media)
 	if in.local {
 		d.Fail()
@@ -348,9 +351,12 @@ func (in *restorer) stream(d *Decoder) {
 		return
 	}
 	s.generation = in.m.generation
+	if in.resumed != 0 {
+		s.touched = max(s.touched, in.resumed)
+	}
 	if in.put != nil && !s.mustStayCached() {
 		in.m.streams.count++
-		in.failed = in.put(s)
+		in.failed, in.spare = in.put(s), s
 	} else {
 		in.m.streams.insert(s)
 	}

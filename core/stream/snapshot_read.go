@@ -113,15 +113,11 @@ func mayFollowStream(kind byte) bool {
 
 // count checks the place of the stream that was just decoded, and adds it to the totals.
 func (in *snapshotReader) count(s *state) error {
-	t := &in.m.streams
 	if in.totals.streams > 0 && s.name <= in.previous {
 		return fmt.Errorf("%w: the entry of %q follows that of %q", ErrCodec, s.name, in.previous)
 	}
 	in.previous = s.name
 	in.totals.add(s)
-	if in.put != nil && t.index.Progress != nil && t.count%max(t.index.Batch, 1) == 0 {
-		t.index.Progress(in.m.Group(), t.count)
-	}
 	return nil
 }
 

@@ -273,7 +273,7 @@ func TestInstallingWritesEachEntryOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	entries := oldestTable(m)
-	if len(entries.rows) != streams || entries.reads != 0 || reports != streams/batch-1 {
+	if len(entries.rows) != streams || entries.reads != 0 || reports != streams/batch {
 		t.Errorf("%d entries written, %d read, and %d reports", len(entries.rows), entries.reads, reports)
 	}
 	keys := 0

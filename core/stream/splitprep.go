@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"ursula/core/stream/slot"
@@ -102,9 +101,12 @@ func (t *streamSet) dropPreparation() {
 	}
 }
 
-// countIdle keeps a preparation current. sign is 1 if s has just been spilled, and -1 if it is
-// about to change.
+// countIdle keeps a preparation and the totals of a restore current. sign is 1 if s has just been
+// spilled, and -1 if it is about to change.
 func (t *streamSet) countIdle(s *state, sign int64) {
+	if t.idle != nil && !s.absent {
+		t.idle.count(s, sign)
+	}
 	if p := t.prepared; p != nil && !s.absent && p.share.HasKey(s.name.Affinity()) {
 		p.countIdle(s, sign)
 	}
@@ -114,6 +116,7 @@ func (t *streamSet) countIdle(s *state, sign int64) {
 // any preparation.
 func (t *streamSet) takeIdleTotals(parent, child uint32, moved slot.Share) movingTotals {
 	defer t.dropPreparation()
+	t.idle = nil // the split divides the streams that it counts
 	if t.preparedFor(child, moved) {
 		return t.prepared.movingTotals
 	}
@@ -127,29 +130,15 @@ type movingTotals struct {
 	parent, child uint32
 	share         slot.Share // the child's slots
 
-	streams, internal, expired int
-	buckets                    map[string]bucketTotals
-	// objects holds the counters of the moving ranges, by the parent's object numbers.
-	objects map[uint64]object
+	streamTotals // with the parent's object numbers
 
 	// These are the parts of streamSet.sum. They differ because the child has other numbers for the
 	// cold objects.
 	parentSum, childSum uint64
 }
 
-// bucketTotals is the moving part of a bucket's usage.
-type bucketTotals struct {
-	// entries counts the moving entries. The child gets an account for the bucket even if they
-	// count toward nothing else.
-	entries        int64
-	streams, bytes int64
-	overhead       Overhead
-}
-
 func newMovingTotals(parent, child uint32, moved slot.Share) movingTotals {
-	return movingTotals{
-		parent: parent, child: child, share: moved, buckets: make(map[string]bucketTotals), objects: make(map[uint64]object),
-	}
+	return movingTotals{parent: parent, child: child, share: moved, streamTotals: newStreamTotals()}
 }
 
 // scan counts the idle streams in the child's slots: those whose newest index row is current. It
@@ -199,58 +188,7 @@ func (t *movingTotals) translated(ranges []coldRange) []coldRange {
 	return ranges
 }
 
-// count adds a stream to the totals, or subtracts it if sign is -1.
-func (t *movingTotals) count(s *state, sign int64) {
-	b := bucketTotals{entries: 1, bytes: s.stored(), overhead: s.overhead()}
-	t.streams += int(sign)
-	if s.name.isInternal() {
-		t.internal += int(sign)
-	} else if s.isLive() {
-		b.streams = 1
-	}
-	if s.expiredAt != 0 {
-		t.expired += int(sign)
-	}
-	t.addBucket(s.name.Bucket(), b, sign)
-	for i, r := range s.cold {
-		var o object
-		o.count(s.name, s.rangeBytes(i), sign)
-		t.addObject(r.object, o)
-	}
-}
-
 func (t *movingTotals) add(u *movingTotals) {
-	t.streams, t.internal, t.expired = t.streams+u.streams, t.internal+u.internal, t.expired+u.expired
+	t.streamTotals.add(&u.streamTotals)
 	t.parentSum, t.childSum = t.parentSum+u.parentSum, t.childSum+u.childSum
-	for bucket, b := range u.buckets {
-		t.addBucket(bucket, b, 1)
-	}
-	for id, o := range u.objects {
-		t.addObject(id, o)
-	}
-}
-
-// addBucket keeps no bucket whose totals are all zero, so that only those with moving streams
-// remain in the end.
-func (t *movingTotals) addBucket(bucket string, b bucketTotals, sign int64) {
-	sum := t.buckets[bucket]
-	sum.entries, sum.streams, sum.bytes = sum.entries+sign*b.entries, sum.streams+sign*b.streams, sum.bytes+sign*b.bytes
-	sum.overhead.add(b.overhead, sign)
-	if sum == (bucketTotals{}) {
-		delete(t.buckets, bucket)
-		return
-	}
-	t.buckets[strings.Clone(bucket)] = sum // the name may point into a log entry
-}
-
-// addObject keeps no object whose counters are all zero, so that only those with moving ranges
-// remain in the end.
-func (t *movingTotals) addObject(id uint64, o object) {
-	sum := t.objects[id]
-	sum.ranges, sum.bytes, sum.names = sum.ranges+o.ranges, sum.bytes+o.bytes, sum.names+o.names
-	if sum == (object{}) {
-		delete(t.objects, id)
-		return
-	}
-	t.objects[id] = sum
 }

@@ -185,7 +185,12 @@ func (s *state) appendHot(dst []byte, from uint64, ends []uint64) []byte {
 // state decodes the output of state.append. types interns the stream's content type, and may be
 // nil.
 func (d *Decoder) state(types *mediaTypes) *state {
-	s := &state{name: Name(string(d.Bytes())), id: d.Uvarint()}
+	s := d.spare
+	if s == nil {
+		s = new(state)
+	}
+	spareWriters, spareDigest := s.writers, s.digest
+	d.spare, *s = nil, state{name: Name(string(d.Bytes())), id: d.Uvarint(), cold: s.cold[:0]}
 	s.media = types.of(d.string())
 	flags := d.Uvarint()
 	s.closed = flags&flagClosed != 0
@@ -202,7 +207,7 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	if flags&flagFork != 0 {
 		s.fork = d.fork().clone()
 	}
-	s.writers = d.writers(seq)
+	s.writers = d.writers(seq, spareWriters)
 	s.decodeRefs(d, flags)
 	s.decodeCold(d)
 	s.counted = flags&flagCounted != 0
@@ -210,7 +215,7 @@ func (d *Decoder) state(types *mediaTypes) *state {
 		s.decodeRecords(d)
 	}
 	if flags&flagDigest != 0 {
-		s.digest = d.digest()
+		s.digest = d.digestIn(spareDigest)
 	}
 	s.decodeRetained(d, flags)
 	if flags&flagAttributes != 0 {
@@ -229,8 +234,12 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	return s
 }
 
-func (d *Decoder) writers(seq string) *writers {
+// writers reuses the memory of spare, which may be nil.
+func (d *Decoder) writers(seq string, spare *writers) *writers {
 	var t producers
+	if spare != nil {
+		t.ordinary.few = spare.producers.ordinary.few[:0]
+	}
 	for range d.Count(5) {
 		p := d.producer()
 		if t.find(p.ID) != nil {
@@ -241,7 +250,11 @@ func (d *Decoder) writers(seq string) *writers {
 	if seq == "" && t.len() == 0 {
 		return nil
 	}
-	return &writers{seq, t}
+	if spare == nil {
+		spare = new(writers)
+	}
+	*spare = writers{seq, t}
+	return spare
 }
 
 // valid reports whether the stream's positions are in the order that the state machine assumes. It

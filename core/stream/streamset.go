@@ -29,6 +29,8 @@ type streamSet struct {
 
 	// prepared is nil unless a split is being prepared; it covers the same streams as sum.
 	prepared *preparedSplit
+	// idle is nil unless the group is being restored; it covers the same streams as sum.
+	idle *restoreTotals
 
 	// The following three fields are log indexes. In this package, a "stamp" is the log index of
 	// the command that made a change. Stamps let a checkpoint find the streams that have changed
@@ -45,6 +47,9 @@ type streamSet struct {
 	inCommand bool
 	large     largeEntries
 	isFrozen  bool // it is read without the lock of its machine
+	// recycles means that a stream which ascend has read from the index is valid only during its
+	// visit.
+	recycles bool
 
 	// applying points to Machine.local during Apply, if there are index tables; otherwise nil.
 	applying *local
@@ -65,7 +70,7 @@ type indexFailure struct{ err error }
 func (t *streamSet) frozen() *streamSet {
 	c := *t
 	c.cache, c.refs, c.applying, c.prepared = copyTree(&t.cache), t.disk.retain(), nil, nil
-	c.large, c.isFrozen = largeEntries{}, true
+	c.large, c.isFrozen, c.idle = largeEntries{}, true, nil
 	return &c
 }
 
@@ -217,6 +222,7 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	cache, types := tree(&t.cache).Iter(), new(mediaTypes)
 	cached, more := cache.Seek(startName), true
 	var invalid error
+	var spare *state
 	// To save time, skip the tables whose rows all date from before log index minIndex.
 	//
 	// If a stream's newest row is in a skipped table, the merge may return an outdated row of that
@@ -231,8 +237,11 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 		}
 		if stamp, _ := stampOf(value); more && !hidden && stamp >= minIndex {
 			var s *state
-			s, invalid = t.disk.decode(in, nameOf(key), value, types)
+			s, invalid = t.disk.decodeWith(Decoder{buf: value, spare: spare}, in, nameOf(key), types)
 			more = invalid == nil && visit(s)
+			if t.recycles {
+				spare = s
+			}
 		}
 		return more
 	})

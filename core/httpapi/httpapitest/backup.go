@@ -29,7 +29,7 @@ func (s *Store) Restore(backup []byte) error {
 	if err != nil {
 		return err
 	}
-	m.Renew(floor, nil)
+	m.Renew(floor, nil, 0)
 	s.machine = m
 	return nil
 }

@@ -39,11 +39,14 @@ type Engine struct {
 	repairPause    repairPause
 	// mustSave is set if the stream index was repaired, or a split has begun or ended, since the
 	// last Save.
-	mustSave   atomic.Bool
-	dropping   atomic.Bool     // committed entries are skipped until the index is repaired
-	aheadOfLog atomic.Bool     // see machine.ahead
-	closing    context.Context // canceled when Close begins
-	cancel     context.CancelFunc
+	mustSave atomic.Bool
+	// installsLocal is set while Install passes a local snapshot to Raft. No other node can send
+	// one then, because the group has no other member.
+	installsLocal atomic.Bool
+	dropping      atomic.Bool     // committed entries are skipped until the index is repaired
+	aheadOfLog    atomic.Bool     // see machine.ahead
+	closing       context.Context // canceled when Close begins
+	cancel        context.CancelFunc
 }
 
 // Propose implements group.Engine.
@@ -247,17 +250,39 @@ func (e *Engine) leadershipChanged(leads bool) {
 }
 
 // Install replaces the group's state with m. The group must be new, and this node must be its only
-// member.
-func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
+// member. copyTable copies a table of m to this node's index (see stream.Machine.HandOver).
+func (e *Engine) Install(ctx context.Context, m *stream.Machine, copyTable func(stream.Table) (stream.Table, error)) error {
 	if err := e.Confirm(ctx); err != nil {
 		return err
 	}
-	frozen := stateSnapshot{e.Applied(), m.Freeze()}
-	defer frozen.Release()
-	if err := frozen.portable(ctx, nil, e.owner.Install); err != nil {
+	var err error
+	if m.CanHandOver() {
+		err = e.installLocal(ctx, m, copyTable)
+	} else {
+		err = e.installPortable(ctx, m)
+	}
+	if err != nil {
 		return fmt.Errorf("install state: %w", err)
 	}
 	return nil
+}
+
+func (e *Engine) installPortable(ctx context.Context, m *stream.Machine) error {
+	frozen := stateSnapshot{e.Applied(), m.Freeze()}
+	defer frozen.Release()
+	return frozen.portable(ctx, nil, e.owner.Install)
+}
+
+func (e *Engine) installLocal(ctx context.Context, m *stream.Machine, copyTable func(stream.Table) (stream.Table, error)) error {
+	state, err := m.HandOver(copyTable)
+	if err != nil {
+		return err
+	}
+	frozen := stateSnapshot{e.Applied(), state}
+	defer frozen.Release()
+	e.installsLocal.Store(true)
+	defer e.installsLocal.Store(false)
+	return pipeTo(ctx, nil, frozen.WriteLocal, e.owner.Install)
 }
 
 // Idle reports whether the leader's log ends at the commit index in p, and no command waits for a

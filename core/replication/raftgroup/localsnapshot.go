@@ -250,11 +250,20 @@ func (m *machine) Export(data io.Reader, size int64, job *pacer.Job, unreadable 
 	return frozen.portable(m.engine.closing, job, send)
 }
 
-// portable calls the given function with a reader of the portable snapshot and its size. It encodes
-// the state twice, once for the size and once for the content, to avoid buffering it in memory.
+// portable calls the given function with a reader of the portable snapshot and its size.
 func (f stateSnapshot) portable(ctx context.Context, job *pacer.Job, use func(content io.Reader, size int64) error) error {
-	size, err := f.WriteTo(yielder{ctx, job})
-	if err != nil {
+	write := func(w io.Writer) error {
+		_, err := f.WriteTo(w)
+		return err
+	}
+	return pipeTo(ctx, job, write, use)
+}
+
+// pipeTo calls use with a reader of what write writes, and its size. It calls write twice, once for
+// the size and once for the content, to avoid buffering that in memory.
+func pipeTo(ctx context.Context, job *pacer.Job, write func(io.Writer) error, use func(content io.Reader, size int64) error) error {
+	counter := &yielder{ctx: ctx, job: job}
+	if err := write(counter); err != nil {
 		return err
 	}
 	from, to := io.Pipe()
@@ -263,23 +272,25 @@ func (f stateSnapshot) portable(ctx context.Context, job *pacer.Job, use func(co
 	defer from.Close()
 	writer.Go(func() {
 		buffered := bufio.NewWriterSize(to, decoderBuffer)
-		_, err := f.WriteTo(buffered)
+		err := write(buffered)
 		if err == nil {
 			err = buffered.Flush()
 		}
 		_ = to.CloseWithError(err)
 	})
-	return use(from, size)
+	return use(from, counter.size)
 }
 
-// yielder discards what a job computes, until a context ends.
+// yielder counts and discards what a job computes, until a context ends.
 type yielder struct {
-	ctx context.Context
-	job *pacer.Job
+	ctx  context.Context
+	job  *pacer.Job
+	size int64
 }
 
 // Write implements io.Writer.
-func (y yielder) Write(p []byte) (int, error) {
+func (y *yielder) Write(p []byte) (int, error) {
+	y.size += int64(len(p))
 	y.job.Yield()
 	return len(p), y.ctx.Err()
 }

@@ -295,7 +295,9 @@ func (m *machine) NewDecoder() raftnode.Decoder {
 	go func() {
 		defer close(r.done)
 		buffered := bufio.NewReaderSize(from, decoderBuffer)
-		r.err = refuseLocal(buffered)
+		if !m.engine.installsLocal.Load() {
+			r.err = refuseLocal(buffered)
+		}
 		if r.err == nil {
 			r.applied, r.state, r.err = decodeSnapshot(m.engine.options.index(), buffered)
 		}

@@ -94,7 +94,8 @@ func (n Owner) Resign() { n.resign() }
 // Fail reports that the state machine has stopped. The node never begins to serve again.
 func (n Owner) Fail(cause error) { n.leadership.fail(cause) }
 
-// Install replaces the state with a portable snapshot. This node must lead, and be the only member.
+// Install replaces the state with a snapshot that the state machine's Decoder accepts. This node
+// must lead, and be the only member.
 func (n Owner) Install(content io.Reader, size int64) error {
 	return n.raft.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: size}, content, 0)
 }
