@@ -132,6 +132,11 @@ func (x *experiment) end(t *rapid.T) {
 			}
 		}
 	}
+	for _, x.replicas = range x.groups {
+		if x.machine.unfinished() != 0 { // a leader commits a fence in place of the missing pieces
+			x.apply(t, &Command{Op: OpFlush, Flush: &Flush{Object: x.number()}})
+		}
+	}
 	for range x.groups {
 		for _, x.replicas = range x.groups {
 			for {
