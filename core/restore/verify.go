@@ -31,6 +31,9 @@ type Findings struct {
 	// were checked.
 	OnlyObjects bool
 
+	// Unfinished lists the backups that were skipped because they lack a part, and that no
+	// checkpoint notes as complete. They are being created or deleted, or have just lost the part.
+	Unfinished []manifest.BackupID
 	// Unsaved lists the groups whose first checkpoint is still to come, so that nothing is known of
 	// their streams.
 	Unsaved  []uint32
@@ -235,8 +238,9 @@ func (v *verifier) backup(ctx context.Context, s *source, id manifest.BackupID) 
 	err := of.readParts(ctx, id)
 	if errors.Is(err, complete.ErrLacksPart) {
 		if len(of.parts) > 0 && (v.copies || slices.Contains(v.complete, id)) {
-			// Any other backup that lacks a part is being created or deleted.
 			v.Damage, v.partial = append(v.Damage, fmt.Errorf("backup %s: %w", id.Name, err)), true
+		} else {
+			v.Unfinished = append(v.Unfinished, id)
 		}
 		return nil
 	}

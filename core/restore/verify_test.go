@@ -370,6 +370,9 @@ func TestALostPartOfABackupIsFound(t *testing.T) {
 				t.Errorf("%s: %v; %+v", kind, err, f)
 			}
 		}
+		if f, err := restore.Verify(t.Context(), s); err != nil || len(f.Unfinished) != 1 || f.Unfinished[0].Name != "begun" {
+			t.Errorf("the backup that no checkpoint notes: %v; %+v", err, f)
+		}
 	})
 }
 

@@ -125,6 +125,11 @@ func printFindings(w io.Writer, f *restore.Findings) error {
 	for _, id := range f.Backups {
 		fmt.Fprintf(w, "backup: %s (%.16s)\n", printableKey(id.Name), printableKey(id.Request))
 	}
+	for _, id := range f.Unfinished {
+		fmt.Fprintf(w, "unfinished: backup %s (%.16s) lacks the part of a group, and was not checked; "+
+			"unless it is being created or deleted, it is damaged: see ursula ctl backup list\n",
+			printableKey(id.Name), printableKey(id.Request))
+	}
 	_, err := fmt.Fprintf(w, "\nread %d objects with %d bytes; %d of them wait to be deleted; %d named backups\n",
 		f.Objects, f.Bytes, f.Pending, len(f.Backups))
 	return err
