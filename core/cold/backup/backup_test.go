@@ -122,6 +122,29 @@ func TestADeletionDuringTheCreationLeavesNoPartialBackup(t *testing.T) {
 	})
 }
 
+// A client repeats a request whose answer it has missed, so a deletion under way is no error.
+func TestTwoConcurrentDeletionsDeleteTheBackup(t *testing.T) {
+	remove := func(m *backup.Manager) error { return m.DeleteBackup(context.Background(), "same") }
+	twice := func(m *backup.Manager) error {
+		if err := create("a")(m); err != nil {
+			return err
+		}
+		var deletions errgroup.Group
+		for range 2 {
+			deletions.Go(func() error {
+				if err := remove(m); !errors.Is(err, manifest.ErrNoBackup) {
+					return err
+				}
+				return nil // the other had finished
+			})
+		}
+		return deletions.Wait()
+	}
+	race(t, twice, func(*backup.Manager) error { return nil }, func(err, _ error, owners string) bool {
+		return err == nil && owners == "---"
+	})
+}
+
 func TestABackupThatOnlyTheStoreHasCanBeDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "cold"})
