@@ -134,6 +134,7 @@ func (m *Monitor) Health() placement.Health {
 	if m.lag != nil {
 		h.Lag, h.LagLimit = int64(m.lag.age(m.options.Now()).Seconds()), int64(m.lag.limit.Seconds())
 	}
+	h.SuspectedObjects = int64(s.Auditor.Suspects())
 	if lost := s.Auditor.Objects(); len(lost) > 0 {
 		h.MissingObjects = placement.Damage{Count: int64(len(lost)), First: lost[0].Key}
 	}

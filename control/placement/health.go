@@ -33,6 +33,8 @@ type Health struct {
 
 	// MissingObjects describes the cold objects that are needed but are missing or damaged.
 	MissingObjects Damage `json:"missing_objects,omitzero"`
+	// SuspectedObjects counts the reports of damage that the member has yet to confirm or clear.
+	SuspectedObjects int64 `json:"suspected_objects,omitempty"`
 	// ArchivedObjects and RefusedObjects describe the objects that exist, but that the member has
 	// failed to read although its store works.
 	ArchivedObjects Damage `json:"archived_objects,omitzero"`

@@ -543,7 +543,7 @@ func (h *monthsHistory) repair() {
 			h.oracle.failf("rule 3: %s is not repaired beside the faults %v: %v", key, faults, err)
 		}
 		h.reached.add("a repair")
-		if slices.ContainsFunc(slices.Collect(maps.Values(faults)), func(f objectFault) bool { return f != faultLost }) {
+		if slices.ContainsFunc(slices.Collect(maps.Values(faults)), func(f objectFault) bool { return !f.destroys() }) {
 			h.reached.add("a repair beside an unreadable object")
 		}
 	}
@@ -694,12 +694,12 @@ func (h *monthsHistory) endure() {
 	case 0:
 		var keys []string
 		h.oracle.locked(func() { keys = h.oracle.roots[group].needs })
-		h.spoil(keys, faultArchived, faultDenied, faultLost)
+		h.spoil(keys, faultArchived, faultDenied, faultLost, faultTruncated)
 	case 1:
-		h.spoil(h.keysOfABackup(group), faultArchived, faultDenied, faultLost)
+		h.spoil(h.keysOfABackup(group), faultArchived, faultDenied, faultLost, faultTruncated)
 		h.churn()
 	case 2:
-		h.spoil(h.keysOfStreams(group), faultLost)
+		h.spoil(h.keysOfStreams(group), faultLost, faultTruncated)
 	default:
 		h.spoil(h.keysOfABackup(group), faultArchived, faultDenied)
 		h.churn()

@@ -188,6 +188,8 @@ func (c *monthsCluster) start(index int, settings memberSettings) {
 			Log:      m.log(),
 			Self:     fmt.Sprint(index),
 			Members:  c.reports,
+			// Suspected stays nil, because the auditor does not run throughout.
+			Report: m.auditor.Report,
 		}
 		m.running.Go(func() { m.scheduler.Run(m.ctx) })
 	}

@@ -33,6 +33,7 @@ func plannedEvents() []string {
 		"members with different schedules", "backups within the grace period",
 		"an outage of the store", "an outage of a group", "an outage of a group's writes",
 		"an object that is archived", "an object that is denied", "an object that is lost",
+		"an object that is truncated",
 		"a recent backup beside a bad object", "a repair", "a repair beside an unreadable object", "a restore",
 		"an alert of overdue objects", "an alert of an overdue backup",
 		"a scheduled backup that is stale once complete", "a deletion beside an archived table of a backup",
@@ -54,7 +55,7 @@ func (h *monthsHistory) playPlan() {
 	for _, episode := range []func(){
 		h.scrubGarbage, h.deleteAllBackups, h.deleteSourceOfFork, h.outliveBackup, h.stallScheduledBackup,
 		h.archiveTableOfBackup, h.loseObjectOfStreams, h.denyObjectOfBackup, h.loseMemberAndStore,
-		h.visitEndsOfRanges, h.restUntilTheEnd,
+		h.truncateNewObject, h.visitEndsOfRanges, h.restUntilTheEnd,
 	} {
 		episode()
 		if h.t.Failed() {
@@ -214,6 +215,22 @@ func (h *monthsHistory) denyObjectOfBackup() {
 	h.makeGarbage(1)
 	h.awaitDeletions()
 	h.healObjects()
+}
+
+// truncateNewObject truncates an object that no backup needs yet, and that no client reads, under a
+// schedule that keeps one backup. No auditor runs at first, so only rotation can notice.
+func (h *monthsHistory) truncateNewObject() {
+	settings := plannedSettings(backup.Schedule{Interval: plannedBackupInterval, Keep: 1})
+	h.restartWith(settings, settings, settings)
+	h.pass(plannedBackupInterval + time.Hour)
+	older := h.keysOfStreams(0)
+	h.createIn(0)
+	h.spoil(slices.DeleteFunc(h.keysOfStreams(0), func(key string) bool { return slices.Contains(older, key) }), faultTruncated)
+	h.sleep(2 * plannedBackupInterval)
+	h.pass(time.Hour)
+	h.restoreBackup()
+	h.healObjects()
+	h.pass(plannedBackupInterval)
 }
 
 func (h *monthsHistory) loseMemberAndStore() {

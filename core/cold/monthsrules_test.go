@@ -205,7 +205,7 @@ func (o *monthsOracle) hasRecentBackup(s backup.Schedule, faults map[string]obje
 		if !b.complete() || longerThan(b.oldestPart(), s.Interval, backupGrace(s)) {
 			continue
 		}
-		if !slices.ContainsFunc(b.parts[:], func(p *trackedPart) bool { return faults[p.key] == faultLost }) {
+		if !slices.ContainsFunc(b.parts[:], func(p *trackedPart) bool { return faults[p.key].destroys() }) {
 			return true
 		}
 	}
@@ -272,6 +272,9 @@ func (o *monthsOracle) checkRotation(b *trackedBackup) {
 		return
 	}
 	o.reached.add("a rotation")
+	if !o.hasIntactBesides(b) {
+		o.failf("rule 3: the schedule deletes %s, which is its last intact backup", b.id.Name)
+	}
 	left, own := o.countScheduled()-1, o.cluster.leaders[0].Load().schedule.Keep
 	for index, known := range o.members {
 		if left < known.leastKeep {
@@ -288,6 +291,14 @@ func (o *monthsOracle) checkRotation(b *trackedBackup) {
 			o.reached.add("a rotation by a less generous member")
 		}
 	}
+}
+
+// hasIntactBesides reports whether another scheduled backup than b is intact.
+func (o *monthsOracle) hasIntactBesides(b *trackedBackup) bool {
+	faults := o.cluster.store.faults()
+	return slices.ContainsFunc(o.keptBackups(), func(other *trackedBackup) bool {
+		return other != b && other.scheduled() && other.intact(faults)
+	})
 }
 
 // reachWithout returns the age of the oldest scheduled backup after b, if b is the oldest of all.
@@ -322,7 +333,7 @@ func (o *monthsOracle) checkLastCopy(b *trackedBackup) {
 	faults := o.cluster.store.faults()
 	for _, note := range o.cluster.listedDamage() {
 		root, own := o.roots[note.Group], b.parts[note.Group]
-		if faults[note.Key] != faultLost || !slices.Contains(root.needs, note.Key) {
+		if !faults[note.Key].destroys() || !slices.Contains(root.needs, note.Key) {
 			continue
 		}
 		if own == nil || faults[own.key] != "" || anyFaulty(own.tables, faults) {
@@ -347,6 +358,6 @@ func (o *monthsOracle) checkLastCopy(b *trackedBackup) {
 
 func (o *monthsOracle) hasCopy(keys []string, mark string, faults map[string]objectFault) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
-		return faults[key] != faultLost && o.objects[key] != nil && slices.Contains(o.objects[key].records, mark)
+		return !faults[key].destroys() && o.objects[key] != nil && slices.Contains(o.objects[key].records, mark)
 	})
 }

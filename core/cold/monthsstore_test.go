@@ -23,15 +23,28 @@ const (
 	faultArchived objectFault = "archived"
 	faultDenied   objectFault = "denied"
 	faultLost     objectFault = "lost"
+	// faultTruncated leaves the first half of an object.
+	faultTruncated objectFault = "truncated"
 )
 
-// storedObject is an object of a faultyStore. A lost one keeps its content, for the oracle and for
-// a repair.
+// destroys reports whether an object with the fault is no good copy of its bytes.
+func (f objectFault) destroys() bool { return f == faultLost || f == faultTruncated }
+
+// storedObject is an object of a faultyStore. A lost or truncated one keeps its content, for the
+// oracle and for a repair.
 type storedObject struct {
 	content []byte
 	version objstore.Version
 	written time.Time
 	fault   objectFault
+}
+
+// delivered returns the content that clients get.
+func (o storedObject) delivered() []byte {
+	if o.fault == faultTruncated {
+		return o.content[:len(o.content)/2]
+	}
+	return o.content
 }
 
 // faultyStore is an object store in memory. Its requests take no time, so no job is under way while
@@ -119,6 +132,9 @@ func (v storeView) open(ctx context.Context, key string) (storedObject, error) {
 	o, exists := v.store.peek(key)
 	switch {
 	case exists && (v.flawless || o.fault == ""):
+		return o, nil
+	case o.fault == faultTruncated:
+		o.content = o.delivered()
 		return o, nil
 	case o.fault == faultArchived:
 		return storedObject{}, fmt.Errorf("%s: %w", key, objstore.Unavailable(objstore.ErrArchived))
@@ -263,7 +279,8 @@ func (s *faultyStore) list(prefix string) (listed []objstore.Object) {
 			break
 		}
 		if o := s.objects[key]; o.fault != faultLost {
-			listed = append(listed, objstore.Object{Key: key, Size: int64(len(o.content)), Archived: o.fault == faultArchived})
+			size := int64(len(o.delivered()))
+			listed = append(listed, objstore.Object{Key: key, Size: size, Archived: o.fault == faultArchived})
 		}
 	}
 	return listed

@@ -12,17 +12,21 @@ import (
 // startBackups starts scheduled backups, if they are on, and returns the function that reports on
 // them. A drill neither creates nor deletes any.
 func (s *storage) startBackups(status func() placement.Status) func() placement.BackupSchedule {
+	if manager := s.node.Cold().Backups; manager != nil {
+		manager.Withheld = func() []string { return s.withheldObjects(status) }
+	}
 	schedule := s.config.Backups
 	if schedule.Interval == 0 || s.config.Drill {
 		return func() placement.BackupSchedule { return placement.BackupSchedule{} }
 	}
 	scheduler := &backup.Scheduler{
-		Schedule: schedule,
-		Manager:  s.node.Cold().Backups,
-		Leads:    func() bool { return s.node.ReplicaSet().Leads(replica.MetadataGroup) },
-		Now:      s.node.Now,
-		Log:      s.log,
-		Withheld: func() []string { return s.withheldObjects(status) },
+		Schedule:  schedule,
+		Manager:   s.node.Cold().Backups,
+		Leads:     func() bool { return s.node.ReplicaSet().Leads(replica.MetadataGroup) },
+		Now:       s.node.Now,
+		Log:       s.log,
+		Suspected: func() bool { return s.suspectsDamage(status) },
+		Report:    s.stores.Auditor.Report,
 	}
 	if s.config.Cluster.Enabled() {
 		scheduler.Self = s.config.Cluster.NodeID
@@ -31,8 +35,19 @@ func (s *storage) startBackups(status func() placement.Status) func() placement.
 	s.goUntil(stopBackups, scheduler.Run)
 	return func() placement.BackupSchedule {
 		overdue, last := scheduler.Overdue()
-		return placement.BackupSchedule{Interval: int64(schedule.Interval.Seconds()), Keep: schedule.Keep, Last: last, Overdue: overdue}
+		return placement.BackupSchedule{
+			Interval: int64(schedule.Interval.Seconds()), Keep: schedule.Keep, Last: last, Overdue: overdue,
+		}
 	}
+}
+
+// suspectsDamage reports whether this node or another member has unchecked reports of damage.
+func (s *storage) suspectsDamage(status func() placement.Status) bool {
+	if s.stores.Auditor.Suspects() > 0 {
+		return true
+	}
+	suspects := func(m placement.MemberStatus) bool { return m.Reachable && m.Health.SuspectedObjects > 0 }
+	return s.config.Cluster.Enabled() && slices.ContainsFunc(status().Members, suspects)
 }
 
 // withheldObjects returns the keys of the objects that this node has found archived or denied, and

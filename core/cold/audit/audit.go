@@ -91,6 +91,7 @@ type Auditor struct {
 	mu           sync.Mutex
 	view         []cold.Damage // see Objects
 	suspects     map[string]suspect
+	unlisted     int             // former suspects whose damage is proven, and about to be listed
 	suspectRoots map[uint32]bool // groups whose root is to be checked
 	roots        map[uint32]bool // groups whose root is confirmed missing or damaged
 	// rechecked is closed after the round that Recheck waits for; nil if nobody waits.
@@ -131,6 +132,26 @@ func (a *Auditor) Report(d cold.Damage) {
 	suspected = suspected && (d.Missing() || !s.Missing())
 	if !suspected && len(a.suspects) < maxSuspects {
 		set(&a.suspects, d.Key, suspect{Damage: d})
+	}
+}
+
+// Suspects counts the objects that were reported, and are neither cleared nor on the list yet. A
+// caller that must miss no damage calls it before it reads the list. It returns 0 before Run.
+func (a *Auditor) Suspects() int {
+	o := a.options.Load()
+	if o == nil {
+		return 0
+	}
+	a.takeReports(o.Groups) // Run may be in a long check
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.suspects) + a.unlisted
+}
+
+// takeReports makes suspects of the objects in which reads have found damage.
+func (a *Auditor) takeReports(groups Groups) {
+	for _, d := range groups.TakeDamage() {
+		a.Report(d)
 	}
 }
 

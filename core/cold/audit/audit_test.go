@@ -187,3 +187,22 @@ func TestAGroupWithoutACheckpointNeedsNoRoot(t *testing.T) {
 		requireLost(t, a, 2*every)
 	})
 }
+
+func TestAReportIsASuspectUntilItIsListedOrCleared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		needed, unneeded := coldobject.ID{Object: 1}, coldobject.ID{Object: 2}
+		l := new(leader)
+		l.need(needed)
+		a, _ := audited(t, l)
+		synctest.Wait()
+		a.NotFound(needed.Key())
+		a.NotFound(unneeded.Key())
+		time.Sleep(checkEvery / 2)
+		for round, want := range []struct{ suspects, listed int }{{2, 0}, {1, 0}, {0, 1}} {
+			if suspects, listed := a.Suspects(), len(l.listed()); suspects != want.suspects || listed != want.listed {
+				t.Errorf("after %d rounds: %d suspects and %d notes, want %+v", round, suspects, listed, want)
+			}
+			time.Sleep(checkEvery)
+		}
+	})
+}

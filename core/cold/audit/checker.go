@@ -76,9 +76,7 @@ type needsRead struct {
 }
 
 func (c *checker) checkSuspects(ctx context.Context) {
-	for _, d := range c.Groups.TakeDamage() {
-		c.Report(d)
-	}
+	c.takeReports(c.Groups)
 	known := c.Auditor.Objects()
 	c.mu.Lock()
 	for _, d := range known {
@@ -97,6 +95,8 @@ func (c *checker) checkSuspects(ctx context.Context) {
 		delete(c.suspects, s.Key)
 		if len(notes) > 0 && !s.failed {
 			c.suspects[s.Key] = suspect{notes[0].Damage, true}
+		} else if len(notes) > 0 {
+			c.unlisted++
 		}
 		c.mu.Unlock()
 		if len(notes) > 0 && s.failed {
@@ -105,6 +105,9 @@ func (c *checker) checkSuspects(ctx context.Context) {
 		}
 	}
 	c.record(ctx, proven)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unlisted = 0
 }
 
 // recheckObjects removes the notes of objects that are readable again or no longer needed. To limit

@@ -47,6 +47,7 @@ type Status struct {
 	// Only CheckedBackups sets these.
 	Damage    string `json:"damage,omitempty"`    // damage to the parts in the current store
 	Unchecked string `json:"unchecked,omitempty"` // why the parts could not be read
+	Withheld  string `json:"withheld,omitempty"`  // why a needed object is not delivered
 }
 
 // Complete reports whether the backup can be restored.
@@ -82,6 +83,9 @@ type Manager struct {
 	Kick  func() // makes this node's flusher act on the notes now
 	// Unrecorded returns the damage that this node could not add to the list. It may be nil.
 	Unrecorded func() []cold.DamageNote
+	// Withheld returns the keys of the objects that nodes have found archived or denied. It must
+	// not block, and may be nil.
+	Withheld func() []string
 	// Origin returns the origin of a group's state. If it is nil, CheckDeletion assumes that no
 	// backup is from a history that a rollback has abandoned.
 	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
@@ -144,8 +148,9 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 }
 
 // CheckedBackups is like Backups, but also reads the parts of the complete ones. Of the objects
-// that the parts name, it checks only those on the list of damage. It lists the backups even if the
-// store fails. Otherwise it adds those that have parts in the store, but no notes.
+// that the parts name, it checks only those on the list of damage, and those of Withheld. It lists
+// the backups even if the store fails. Otherwise it adds those that have parts in the store, but no
+// notes.
 func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	all, err := m.Backups(ctx)
 	if err != nil {
@@ -172,6 +177,7 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 		return nil, err
 	}
 	unnoted, _ := m.unnoted(ctx, all) // a store that fails must not hide the noted backups
+	m.markWithheld(ctx, all)
 	return append(all, unnoted...), nil
 }
 

@@ -94,7 +94,7 @@ func (s *Scheduler) newestIntact(ctx context.Context, candidates []attempt) (uni
 		}
 		s.Manager.checkParts(ctx, &status, damage)
 		if status.intact() {
-			if err := s.checkReported(ctx, a.BackupID); err != nil {
+			if err := s.Manager.checkObjects(ctx, a.BackupID, s.doubtfulKeys()); err != nil {
 				status.Unchecked = err.Error()
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -74,16 +75,21 @@ type Scheduler struct {
 	// unknown, and must not block. Members is nil on a standalone node.
 	Self    string
 	Members func() []Member
-	// Withheld returns the keys of the objects that nodes have found archived or denied. It must
-	// not block, and may be nil.
-	Withheld func() []string
+	// Suspected reports whether some node has damage that its auditor has yet to list or clear.
+	// Report tells this node's auditor of damage. Both must not block, and may be nil.
+	Suspected func() bool
+	Report    func(cold.Damage)
 
-	inspection inspection // the last one; only Run uses it
+	// Only Run uses these.
+	inspection inspection // the last one
+	obstacles  []string   // keys of the objects that have held up the last rotation
 
 	// These are readings of the monotonic clock, and only Run uses them.
 	awaitsReports time.Time // until when; see firstReportsWithin
 	counted       time.Time // up to when record.Uptime includes this leader's time
 	pruned        time.Time // the last attempt to delete backups
+	finished      time.Time // when this leader last finished an attempt
+	suspicion     time.Time // since when Suspected has been true; zero if it is not
 	began         observed  // record.Began
 
 	mu      sync.Mutex
@@ -184,10 +190,12 @@ func (s *Scheduler) follow(ctx context.Context, r *record) (stored bool, _ error
 	s.inspect(inspecting, r)
 	cancel()
 	schedules, err := s.shareSchedules(ctx)
+	s.noteSuspects()
 	if !s.Leads() {
+		s.obstacles = nil
 		return false, nil
 	}
-	stored, failed := s.step(ctx, r, schedules, err == nil)
+	stored, failed := s.step(ctx, r, schedules, err == nil && !s.awaitsAuditors())
 	if errors.Is(err, errMembersUnknown) || errors.Is(err, stream.ErrMetadataConflict) {
 		err = nil // both are usual at a start
 	}
@@ -322,13 +330,14 @@ func (s *Scheduler) finish(ctx context.Context, r *record, status Status) (chang
 	default:
 		return false, fmt.Errorf("read backup %s: %s", a.Name, status.Unchecked)
 	}
-	s.pruned = time.Time{}
+	s.pruned, s.finished = time.Time{}, time.Now()
 	return true, nil
 }
 
 // prune deletes the backups that newer ones have replaced, and forgets those that others have
 // deleted. A backup that cannot be read or deleted does not hold up the others.
 func (s *Scheduler) prune(ctx context.Context, r *record, schedules retention) (changed bool, _ error) {
+	s.obstacles = nil
 	mostReplaced := schedules.surplus(r.Backups, inState(r.Backups, stateComplete))
 	if len(mostReplaced) == 0 && !schedules.full(r.Backups) {
 		return false, nil
@@ -404,10 +413,16 @@ func (s *Scheduler) removeSurplus(ctx context.Context, r *record, all []Status, 
 // checkReplaced returns an error unless newest replaces an older backup.
 func (s *Scheduler) checkReplaced(ctx context.Context, older manifest.BackupID, newest *successor) error {
 	if err := newest.checkReplaces(ctx, older); err != nil {
+		s.noteObstacle(err)
 		return fmt.Errorf("%s is not deleted, because an object of %s cannot be read: %w",
 			older.Name, newest.id.Name, err)
 	}
-	// The reads may take minutes, in which an operator may delete the newest backup.
+	// The reads may take minutes, in which a node may find damage, or an operator delete the newest
+	// backup.
+	s.noteSuspects()
+	if s.awaitsAuditors() {
+		return errSuspected
+	}
 	all, err := s.Manager.Backups(ctx)
 	if err != nil {
 		return err

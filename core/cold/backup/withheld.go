@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
@@ -42,22 +44,68 @@ func readNeeds(ctx context.Context, store objstore.Conditional, id manifest.Back
 	return all, nil
 }
 
-// reportedWithheld returns the keys of Scheduler.Withheld.
-func (s *Scheduler) reportedWithheld() []string {
-	if s.Withheld == nil {
+// reportedWithheld returns the keys of Manager.Withheld.
+func (m *Manager) reportedWithheld() []string {
+	if m.Withheld == nil {
 		return nil
 	}
-	return s.Withheld()
+	return m.Withheld()
 }
 
-// checkReported returns an error if a backup needs an object that a node has reported as withheld,
-// and that the store still does not deliver. Without reports, it reads nothing.
-func (s *Scheduler) checkReported(ctx context.Context, id manifest.BackupID) error {
-	reported := s.reportedWithheld()
+// doubtfulKeys returns the keys of the objects that are reported as withheld, or have held up the
+// last rotation. The latter may never reach the list of damage: an auditor lists only what the
+// replicas of its own node need.
+func (s *Scheduler) doubtfulKeys() []string {
+	return slices.Concat(s.Manager.reportedWithheld(), s.obstacles)
+}
+
+// noteObstacle remembers the object whose read has held up a rotation, and reports its damage.
+func (s *Scheduler) noteObstacle(err error) {
+	var damage cold.Damage
+	if probe, ok := errors.AsType[*probeError](err); ok {
+		damage = cold.Damage{Key: probe.key, Index: true}
+	} else if table, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
+		damage = cold.Damage{Key: table.Object, Anywhere: true}
+	} else {
+		return
+	}
+	if !slices.Contains(s.obstacles, damage.Key) {
+		s.obstacles = append(s.obstacles, damage.Key)
+	}
+	// The store itself reports a missing object.
+	if s.Report != nil && objcheck.Of(err) == objcheck.Damaged {
+		s.Report(damage)
+	}
+}
+
+// markWithheld sets Status.Withheld of the intact backups that need a withheld object. It begins
+// with the newest, because there may be too little time for all.
+func (m *Manager) markWithheld(ctx context.Context, all []Status) {
+	reported := m.reportedWithheld()
+	var intact []*Status
+	for i := range all {
+		if all[i].intact() {
+			intact = append(intact, &all[i])
+		}
+	}
+	slices.SortFunc(intact, func(a, b *Status) int { return cmp.Compare(b.Request, a.Request) })
+	for _, s := range intact {
+		err := m.checkObjects(ctx, manifest.BackupID{Name: s.Name, Request: s.Request}, reported)
+		if objcheck.IsWithheld(err) {
+			s.Withheld = err.Error()
+		} else if err != nil {
+			s.Unchecked = err.Error()
+		}
+	}
+}
+
+// checkObjects returns an error if a backup needs one of the reported objects, and the store does
+// not deliver it. Without keys, it reads nothing.
+func (m *Manager) checkObjects(ctx context.Context, id manifest.BackupID, reported []string) error {
 	if len(reported) == 0 {
 		return nil
 	}
-	parts, err := readNeeds(ctx, s.Manager.Store, id)
+	parts, err := readNeeds(ctx, m.Store, id)
 	if err != nil {
 		return err
 	}
@@ -65,7 +113,7 @@ func (s *Scheduler) checkReported(ctx context.Context, id manifest.BackupID) err
 		if part.unread != nil {
 			return part.unread
 		}
-		if err := probeAll(ctx, s.Manager.Store, onlyIn(part.RootNeeds, deletion.RootNeeds{}, reported)); err != nil {
+		if err := probeAll(ctx, m.Store, onlyIn(part.RootNeeds, deletion.RootNeeds{}, reported)); err != nil {
 			return err
 		}
 	}
@@ -81,7 +129,7 @@ type successor struct {
 	id        manifest.BackupID
 	store     objstore.Conditional
 	parts     []partNeeds
-	reported  []string        // see Scheduler.Withheld
+	reported  []string        // see Manager.Withheld
 	delivered map[string]bool // the keys that have passed a probe
 }
 
@@ -91,7 +139,8 @@ func (s *Scheduler) readSuccessor(ctx context.Context, id manifest.BackupID) (*s
 		return nil, fmt.Errorf("read backup %s: %w", id.Name, err)
 	}
 	return &successor{
-		id: id, store: s.Manager.Store, parts: parts, reported: s.reportedWithheld(), delivered: make(map[string]bool),
+		id: id, store: s.Manager.Store, parts: parts, reported: s.Manager.reportedWithheld(),
+		delivered: make(map[string]bool),
 	}, nil
 }
 
@@ -160,7 +209,17 @@ func newestOnlyIn(needs, other deletion.RootNeeds, limit int) (found []string) {
 	return found
 }
 
-// probeAll reads a byte of each object, and stops at the first that the store does not deliver.
+// probeError is the failure of an object's probe.
+type probeError struct {
+	key string
+	err error
+}
+
+func (e *probeError) Error() string { return e.err.Error() }
+func (e *probeError) Unwrap() error { return e.err }
+
+// probeAll reads the footer of each object. It stops at the first that is truncated, or that the
+// store does not deliver.
 func probeAll(ctx context.Context, store objstore.Store, keys []string) error {
 	probes, probing := errgroup.WithContext(ctx)
 	probes.SetLimit(probesAtOnce)
@@ -168,7 +227,12 @@ func probeAll(ctx context.Context, store objstore.Store, keys []string) error {
 		if probing.Err() != nil {
 			break
 		}
-		probes.Go(func() error { return objcheck.Probe(ctx, store, key) })
+		probes.Go(func() error {
+			if err := objcheck.Footer(ctx, store, key); err != nil {
+				return &probeError{key, err}
+			}
+			return nil
+		})
 	}
 	return errors.Join(probes.Wait(), ctx.Err())
 }

@@ -3,12 +3,14 @@ package backup_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/cold"
 	"ursula/core/cold/backup"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
@@ -89,10 +91,15 @@ func (c *cluster) checkpoint(data, table uint64) {
 // startWithOldBackup returns a node that keeps one backup, half an interval after its first. That
 // one needs the old objects, and all later ones need the new objects.
 func (c *cluster) startWithOldBackup(reported ...string) (*backup.Scheduler, *withholding) {
+	return c.startPrepared(func(s *backup.Scheduler) { s.Manager.Withheld = func() []string { return reported } })
+}
+
+// startPrepared is startWithOldBackup for a scheduler with further fields.
+func (c *cluster) startPrepared(prepare func(*backup.Scheduler)) (*backup.Scheduler, *withholding) {
 	store := &withholding{Conditional: c.store}
 	s := c.scheduler(0)
 	s.Keep, s.Manager.Store = 1, store
-	s.Withheld = func() []string { return reported }
+	prepare(s)
 	c.checkpoint(oldData, oldTable)
 	c.run(s)
 	time.Sleep(interval / 2)
@@ -170,4 +177,113 @@ func TestABackupThatIsDeletedDuringItsCheckReplacesNone(t *testing.T) {
 		time.Sleep(interval / 4)
 		c.want(2, 0)
 	})
+}
+
+// truncate cuts an object to the length that keep returns, and returns the function that undoes it.
+func (c *cluster) truncate(key string, keep func(size int) int) (undo func()) {
+	whole, _, err := c.store.Read(c.t.Context(), key, 1<<20)
+	put := func(content []byte) {
+		if err == nil {
+			err = c.store.Put(c.t.Context(), key, content)
+		}
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	put(whole[:keep(len(whole))])
+	return func() { put(whole) }
+}
+
+func TestABackupThatNeedsATruncatedObjectReplacesOnlyItsLike(t *testing.T) {
+	for _, object := range []uint64{newData, newTable} {
+		for _, keep := range []func(int) int{
+			func(int) int { return 0 }, func(int) int { return 1 }, func(size int) int { return size - 1 },
+		} {
+			inCluster(t, func(c *cluster) {
+				var reported atomic.Value // but no auditor lists it
+				s, _ := c.startPrepared(func(s *backup.Scheduler) {
+					s.Report = func(d cold.Damage) { reported.Store(d.Key) }
+				})
+				undo := c.truncate(keyOf(object), keep)
+				time.Sleep(3 * interval)
+				if reported.Load() != keyOf(object) {
+					t.Errorf("%v is reported, want %s", reported.Load(), keyOf(object))
+				}
+				c.wantOverdue(s, true)
+				if object == newData {
+					c.want(4, 0, 3)
+				} else if !c.exists(0) { // an unreadable table hides what the newer ones share
+					t.Fatal("the last good backup is deleted")
+				}
+				undo()
+				time.Sleep(interval / 4)
+				c.want(4, 3)
+				c.wantOverdue(s, false)
+			})
+		}
+	}
+}
+
+// exists reports whether the backup that was created at a position has a note.
+func (c *cluster) exists(position int) (found bool) {
+	c.change(func() { _, found = c.entries[0][cold.BackupNotes+c.created[position]] })
+	return found
+}
+
+func TestRotationWaitsWhileDamageIsSuspected(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		var suspected atomic.Bool
+		c.startPrepared(func(s *backup.Scheduler) { s.Suspected = suspected.Load })
+		suspected.Store(true)
+		time.Sleep(3 * interval / 4)
+		c.want(2, 0, 1)
+		suspected.Store(false)
+		time.Sleep(2 * time.Minute)
+		c.want(2, 1)
+	})
+}
+
+func TestEndlessSuspicionHoldsUpRotationForAnHour(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		var suspected atomic.Bool
+		c.startPrepared(func(s *backup.Scheduler) { s.Suspected = suspected.Load })
+		suspected.Store(true)
+		time.Sleep(time.Hour - time.Minute)
+		c.want(2, 0, 1)
+		time.Sleep(4 * time.Minute)
+		c.want(2, 1)
+	})
+}
+
+func TestRotationWaitsForDamageThatIsSuspectedDuringItsCheck(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		var suspected atomic.Bool
+		_, store := c.startPrepared(func(s *backup.Scheduler) { s.Suspected = suspected.Load })
+		store.delay.Store(int64(time.Minute))
+		time.Sleep(interval/2 + 2*time.Minute)
+		suspected.Store(true)
+		time.Sleep(interval / 4)
+		c.want(2, 0, 1)
+	})
+}
+
+func TestTheListSaysWhichBackupsNeedAWithheldObject(t *testing.T) {
+	for _, object := range []uint64{newData, newTable} {
+		inCluster(t, func(c *cluster) {
+			s, store := c.startWithOldBackup(keyOf(object))
+			store.errs.Store(keyOf(object), objstore.ErrArchived)
+			time.Sleep(interval)
+			all, err := s.Manager.CheckedBackups(c.t.Context())
+			if err != nil || len(all) != 2 {
+				t.Fatalf("%v: %+v", err, all)
+			}
+			for _, b := range all {
+				var isNew bool
+				c.change(func() { isNew = b.Name == c.created[1] })
+				if !b.Complete() || b.Unchecked != "" || strings.Contains(b.Withheld, keyOf(object)) != isNew {
+					t.Errorf("%+v", b)
+				}
+			}
+		})
+	}
 }

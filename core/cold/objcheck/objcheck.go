@@ -1,8 +1,9 @@
 // Package objcheck finds out what a store holds under the key of a cold object.
 //
 // A check returns an error, which has the details, and Of reduces that error to a Result. Checks
-// differ only in how much they read: a Listing reads nothing of most objects, Probe one byte, Range
-// and Index a part, and Whole and Load everything. So Intact speaks only for what was read.
+// differ only in how much they read: a Listing reads nothing of most objects, Probe one byte,
+// Footer, Range and Index a part, and Whole and Load everything. So Intact speaks only for what was
+// read.
 //
 // Invariants:
 //   - a check asks the store, and neither a cache nor a file that is still open (objstore.Direct);
@@ -95,6 +96,22 @@ func Range(ctx context.Context, store objstore.Store, key string, offset, length
 	length = min(length, coldobject.MaxRead)
 	buffer := make([]byte, coldobject.Space(offset, length))
 	_, err := coldobject.Read(objstore.Direct(ctx), objstore.Source{Store: store, Key: key}, id, offset, length, buffer)
+	return err
+}
+
+// Footer verifies the last bytes of an object. It is the cheapest check that finds a truncated one.
+func Footer(ctx context.Context, store objstore.Store, key string) error {
+	ctx = objstore.Direct(ctx)
+	object, err := store.Stat(ctx, key)
+	if err != nil {
+		return err
+	}
+	id, _ := coldobject.ParseAnyKey(key)
+	source := objstore.Source{Store: store, Key: key}
+	_, err = coldobject.PlainSize(ctx, source, id, object.Size)
+	if coldobject.IsCorrupt(err) { // ReadIndex rules out a damaged response, and one bad copy
+		_, err = ReadIndex(ctx, source, object.Size)
+	}
 	return err
 }
 

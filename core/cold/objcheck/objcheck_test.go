@@ -11,21 +11,21 @@ import (
 
 func TestChecksDifferOnlyInHowMuchTheyReadAndEvictNothing(t *testing.T) {
 	for _, row := range []struct {
-		name                 string
-		listed, probe, whole Result
+		name                         string
+		listed, probe, footer, whole Result
 	}{
-		{"intact", Intact, Intact, Intact},
-		{"removed while open", Missing, Missing, Missing},
-		{"empty", Missing, Damaged, Damaged},
-		{"truncated", Intact, Intact, Damaged},
-		{"bit flip", Intact, Intact, Damaged},
-		{"newer format", Intact, Intact, Newer},
-		{"only on a peer", Intact, Intact, Intact},
-		{"only in a former store", Intact, Intact, Intact},
-		{"only in the cache", Missing, Missing, Missing},
-		{"good only in the cache", Intact, Intact, Damaged},
-		{"archived", Intact, Archived, Archived},
-		{"outage", Unreachable, Unreachable, Unreachable},
+		{"intact", Intact, Intact, Intact, Intact},
+		{"removed while open", Missing, Missing, Missing, Missing},
+		{"empty", Missing, Damaged, Damaged, Damaged},
+		{"truncated", Intact, Intact, Damaged, Damaged},
+		{"bit flip", Intact, Intact, Intact, Damaged},
+		{"newer format", Intact, Intact, Newer, Newer},
+		{"only on a peer", Intact, Intact, Intact, Intact},
+		{"only in a former store", Intact, Intact, Intact, Intact},
+		{"only in the cache", Missing, Missing, Missing, Missing},
+		{"good only in the cache", Intact, Intact, Intact, Damaged},
+		{"archived", Intact, Archived, Archived, Archived},
+		{"outage", Unreachable, Unreachable, Unreachable, Unreachable},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s, ctx := newScene(t), t.Context()
@@ -46,6 +46,7 @@ func TestChecksDifferOnlyInHowMuchTheyReadAndEvictNothing(t *testing.T) {
 			}
 			expect("Listing", err, row.listed)
 			expect("Probe", Probe(ctx, store, s.key), row.probe)
+			expect("Footer", Footer(ctx, store, s.key), row.footer)
 			_, _, err = Whole(ctx, store, s.key)
 			expect("Whole", err, row.whole)
 			object, err := store.Stat(objstore.Direct(ctx), s.key)
