@@ -130,20 +130,58 @@ func (s *slow) DeleteUnlessLastCopy(ctx context.Context, name string) error {
 	return s.DeleteBackup(ctx, name)
 }
 
-func TestBackupCommandsWarnOfDeniedObjects(t *testing.T) {
-	backups := admin.NewBackups(&slow{}, func() string { return secret }, nil)
+// serveWithDeniedObject serves a node that reports a denied object in its status at a path.
+func serveWithDeniedObject(t *testing.T, b admin.Backups, statusPath string) (url string) {
+	backups := admin.NewBackups(b, func() string { return secret }, nil)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.URL.Path, "backups") {
+		switch {
+		case strings.Contains(r.URL.Path, "backups"):
 			backups.ServeHTTP(w, r)
-			return
+		case r.URL.Path == statusPath:
+			_, _ = io.WriteString(w, `{"node":"1","members":[{"id":"1","health":{"refused_objects":{"count":1}}}]}`)
+		default:
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = io.WriteString(w, `{"status":404,"code":"no-cluster","detail":"not a member"}`)
 		}
-		_, _ = io.WriteString(w, `{"node":"1","members":[{"id":"1","health":{"refused_objects":{"count":1}}}]}`)
 	}))
-	defer server.Close()
-	for _, args := range [][]string{{"backup", "create", "b"}, {"backup", "list"}} {
-		_, warnings, err := shell(t, append(args, "--admin", server.URL)...)
-		if err != nil || !strings.Contains(warnings, "warning: the store refuses to deliver some objects") {
-			t.Errorf("%v: %v\n%s", args, err, warnings)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestBackupCommandsWarnOfDeniedObjects(t *testing.T) {
+	for _, statusPath := range []string{"/v1/cluster", admin.StandalonePath} {
+		url := serveWithDeniedObject(t, &slow{}, statusPath)
+		for _, args := range [][]string{{"backup", "create", "b"}, {"backup", "list"}} {
+			_, warnings, err := shell(t, append(args, "--admin", url)...)
+			if err != nil || !strings.Contains(warnings, "warning: the store refuses to deliver some objects") {
+				t.Errorf("%v with the status at %s: %v\n%s", args, statusPath, err, warnings)
+			}
+		}
+	}
+}
+
+// withheld has backups of which the newest needs a denied object.
+type withheld struct{ slow }
+
+func (*withheld) CheckedBackups(context.Context) ([]admin.Backup, error) {
+	return []admin.Backup{
+		{Name: "good", Request: "2"}, {Name: "new", Request: "3", Withheld: "object x is denied"}, {Name: "old", Request: "1"},
+	}, nil
+}
+
+func TestBackupCommandsWarnOfTheLastReadableBackup(t *testing.T) {
+	const advice = "warning: good is the newest backup that is known to be readable"
+	url := serveWithDeniedObject(t, &withheld{}, admin.StandalonePath)
+	out, warnings, err := shell(t, "backup", "list", "--admin", url)
+	if err != nil || strings.Count(out, "complete") != 3 || !strings.Contains(warnings, advice) ||
+		!strings.Contains(warnings, "backup new needs an archived or denied object: object x") {
+		t.Errorf("list: %v\n%s%s", err, out, warnings)
+	}
+	for name, warns := range map[string]bool{"good": true, "new": false, "old": false} {
+		_, progress, err := shell(t, "backup", "delete", name, "--yes", "--admin", url)
+		if err != nil || strings.HasPrefix(progress, advice) != warns {
+			t.Errorf("delete %s: %v\n%s", name, err, progress)
 		}
 	}
 }

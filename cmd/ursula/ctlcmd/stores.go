@@ -76,6 +76,7 @@ func newDeleteBackup(c *connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnIfLastReadable(cmd, client, args[0])
 		if err := confirm.Ask(cmd, "Deleting backup %s of the server at %s", args[0], c.target()); err != nil {
 			return err
 		}
@@ -106,7 +107,7 @@ func warnOfStores(cmd *cobra.Command, client *admin.Client) {
 		}
 	}
 	// A member that has not changed its store knows no former one.
-	status, _ := client.Status(cmd.Context())
+	status, _ := client.AnyStatus(cmd.Context())
 	used := make(map[string]bool)
 	for _, m := range status.Members {
 		if m.Reachable {
@@ -123,6 +124,43 @@ func warnOfStores(cmd *cobra.Command, client *admin.Client) {
 	if len(used) > 1 {
 		cmd.PrintErrln("warning: the members use different stores: a backup that is made now can be restored only after the change of store has ended")
 	}
+}
+
+// adviceTimeout limits how long a warning delays a question. A node checks its backups for up to
+// ten seconds.
+const adviceTimeout = 15 * time.Second
+
+// warnIfLastReadable warns of the deletion of a backup that the newer ones cannot replace while
+// objects are archived or denied. Those are not lost, so a server does not refuse the deletion.
+// Like warnOfStores, it ignores errors.
+func warnIfLastReadable(cmd *cobra.Command, client *admin.Client, name string) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
+	defer cancel()
+	status, _ := client.AnyStatus(ctx)
+	reports := func(m placement.MemberStatus) bool {
+		return m.Health.ArchivedObjects.Count+m.Health.RefusedObjects.Count > 0
+	}
+	if !slices.ContainsFunc(status.Members, reports) {
+		return // the check would read all backups
+	}
+	all, _ := client.CheckedBackups(ctx)
+	if last, advice := lastReadable(all); last == name {
+		cmd.PrintErrln(advice)
+	}
+}
+
+// lastReadable returns the name of the backup that must stay because all newer complete ones are
+// unreadable, and a warning that says so. The name is empty if there is none.
+func lastReadable(all []admin.Backup) (name, advice string) {
+	complete := slices.DeleteFunc(slices.Clone(all), func(b admin.Backup) bool { return !b.Complete() })
+	slices.SortFunc(complete, func(a, b admin.Backup) int { return cmp.Compare(b.Request, a.Request) })
+	readable := slices.IndexFunc(complete, func(b admin.Backup) bool { return b.Withheld == "" && b.Unchecked == "" })
+	if readable <= 0 {
+		return "", ""
+	}
+	name = complete[readable].Name
+	return name, fmt.Sprintf("warning: %s is the newest backup that is known to be readable, and may have the only readable "+
+		"copy of some bytes: keep it until the store delivers all of backup %s", name, complete[0].Name)
 }
 
 // backupGoal evaluates the list of backups. It returns the backup that is awaited, which has no
@@ -239,7 +277,13 @@ reads the store itself, needs no node, and also checks that every object that a 
 			if b.Unchecked != "" {
 				cmd.PrintErrf("warning: cannot check that the store still has backup %s: %s\n", b.Name, b.Unchecked)
 			}
+			if b.Withheld != "" {
+				cmd.PrintErrf("warning: backup %s needs an archived or denied object: %s\n", b.Name, b.Withheld)
+			}
 			rows = append(rows, storecmd.ListedBackup{Name: b.Name, Request: b.Request, Complete: b.Complete(), State: describe(b)})
+		}
+		if name, advice := lastReadable(all); name != "" {
+			cmd.PrintErrln(advice)
 		}
 		return storecmd.PrintBackups(cmd, rows)
 	}
