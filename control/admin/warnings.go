@@ -36,10 +36,7 @@ func scheduleWarnings(s Status) []string {
 		if b.Overdue && (overdue == nil || b.Last.After(overdue.Last)) {
 			overdue = &b
 		}
-		text := "none"
-		if b.Interval != 0 {
-			text = fmt.Sprintf("every %s, keep %d", quantity.FormatDuration(time.Duration(b.Interval)*time.Second), b.Keep)
-		}
+		text := DescribeSchedule(time.Duration(b.Interval)*time.Second, b.Keep)
 		if !slices.Contains(schedules, text) {
 			schedules = append(schedules, text)
 		}
@@ -50,11 +47,35 @@ func scheduleWarnings(s Status) []string {
 	} else if overdue != nil {
 		warnings = append(warnings, "a scheduled backup is overdue: the newest intact one was begun at "+utc(overdue.Last))
 	}
+	for i, text := range schedules {
+		schedules[i] = fmt.Sprintf("%s (node %s)", text, strings.Join(nodes[text], ", "))
+	}
+	if absent := absentSchedules(s); absent != "" {
+		schedules = append(schedules, absent)
+	}
 	if len(schedules) > 1 {
-		for i, text := range schedules {
-			schedules[i] = fmt.Sprintf("%s (node %s)", text, strings.Join(nodes[text], ", "))
-		}
 		warnings = append(warnings, "the nodes' backup schedules differ, and backups are made at the interval of the leader of group 0: "+strings.Join(schedules, "; "))
 	}
 	return warnings
+}
+
+// absentSchedules returns what some member knows of the schedules of those that are down.
+func absentSchedules(s Status) string {
+	if !slices.ContainsFunc(s.Members, func(m placement.MemberStatus) bool { return !m.Reachable }) {
+		return "" // the reports may lag
+	}
+	for _, m := range s.Members {
+		if m.Reachable && m.Health.Backups.Absent != "" {
+			return m.Health.Backups.Absent
+		}
+	}
+	return ""
+}
+
+// DescribeSchedule returns a schedule of backups as warnings show it.
+func DescribeSchedule(interval time.Duration, keep int) string {
+	if interval == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("every %s, keep %d", quantity.FormatDuration(interval), keep)
 }

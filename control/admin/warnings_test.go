@@ -52,3 +52,20 @@ func TestOverdueDeletionsCauseAWarningAndNoProblem(t *testing.T) {
 		t.Errorf("the warnings are %q, and the problems %q", got, problems)
 	}
 }
+
+func TestTheScheduleOfAMemberThatIsDownIsNamed(t *testing.T) {
+	var up, down placement.MemberStatus
+	up.ID, up.Reachable, down.ID = "1", true, "2"
+	up.Health.Backups = placement.BackupSchedule{Interval: 60, Keep: 1, Absent: "every 1m, keep 3 (node 2)"}
+	var s admin.Status
+	s.Members = []placement.MemberStatus{up, down}
+	want := []string{"the nodes' backup schedules differ, and backups are made at the interval of the leader of group 0: " +
+		"every 1m, keep 1 (node 1); every 1m, keep 3 (node 2)"}
+	if got := admin.Warnings(s); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	s.Members = s.Members[:1]
+	if got := admin.Warnings(s); len(got) != 0 {
+		t.Errorf("after the member's removal: %q", got)
+	}
+}

@@ -123,6 +123,7 @@ func (m *Monitor) Health() placement.Health {
 		h.DeletionsOverdue = shortened(n.OverdueCause())
 		if n.Backups != nil {
 			h.Backups = n.Backups()
+			h.Backups.Absent = shortened(h.Backups.Absent)
 		}
 	}
 	h.Store, h.Certificate = placement.StoreOK, m.options.Certificate(time.Now())

@@ -106,6 +106,9 @@ type BackupSchedule struct {
 	Keep     int       `json:"keep"`
 	Last     time.Time `json:"last,omitzero"`     // when the newest intact one was requested
 	Overdue  bool      `json:"overdue,omitempty"` // also if none is intact
+	// Absent describes the last known schedules of members that are down, if they differ from this
+	// one. The text is only for display.
+	Absent string `json:"absent,omitempty"`
 }
 
 // Certificate is a certificate that a server depends on.

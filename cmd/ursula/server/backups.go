@@ -1,9 +1,12 @@
 package server
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"ursula/control/admin"
 	"ursula/control/placement"
 	"ursula/core/cold/backup"
 	"ursula/core/node/replica"
@@ -37,8 +40,19 @@ func (s *storage) startBackups(status func() placement.Status) func() placement.
 		overdue, last := scheduler.Overdue()
 		return placement.BackupSchedule{
 			Interval: int64(schedule.Interval.Seconds()), Keep: schedule.Keep, Last: last, Overdue: overdue,
+			Absent: describeAbsent(scheduler.Absent()),
 		}
 	}
+}
+
+// describeAbsent returns placement.BackupSchedule.Absent.
+func describeAbsent(members []backup.Member) string {
+	var texts []string
+	for _, m := range members {
+		schedule := admin.DescribeSchedule(m.Schedule.Interval, m.Schedule.Keep)
+		texts = append(texts, fmt.Sprintf("%s (node %s, which is down and still counts)", schedule, m.ID))
+	}
+	return strings.Join(texts, "; ")
 }
 
 // suspectsDamage reports whether this node or another member has unchecked reports of damage.

@@ -45,6 +45,30 @@ type storedSchedule struct {
 	Keep    int   `json:"keep"`
 }
 
+func (s storedSchedule) schedule() Schedule {
+	return Schedule{Interval: time.Duration(s.Seconds) * time.Second, Keep: s.Keep}
+}
+
+// Absent returns the members that do not report, and count with a last known schedule that differs
+// from this node's. It does not block, and may be a minute behind.
+func (s *Scheduler) Absent() []Member {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.absent
+}
+
+func (s *Scheduler) noteAbsent(members []Member, known map[string]storedSchedule) {
+	var absent []Member
+	for _, m := range members {
+		if last, stored := known[m.ID]; stored && !m.Reported && last != known[s.Self] {
+			absent = append(absent, Member{ID: m.ID, Schedule: last.schedule()})
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.absent = absent
+}
+
 // shareSchedules stores the schedules that this node knows of, and returns those of all members.
 // Followers call it too, because the leader may have no schedule, or be of release 0.9.
 //
@@ -68,9 +92,10 @@ func (s *Scheduler) shareSchedules(ctx context.Context) (retention, error) {
 			return id != s.Self && !slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
 		})
 	}
-	for _, schedule := range known {
-		all = all.with(Schedule{Interval: time.Duration(schedule.Seconds) * time.Second, Keep: schedule.Keep})
+	for _, stored := range known {
+		all = all.with(stored.schedule())
 	}
+	s.noteAbsent(members, known)
 	if !maps.Equal(known, stored) {
 		err = s.writeEntry(ctx, membersKey, version, memberSchedules{Format: membersFormat, Members: known})
 	}

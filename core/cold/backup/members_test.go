@@ -212,3 +212,27 @@ func TestTheFirstRotationWaitsForAMemberThatStartsLate(t *testing.T) {
 		})
 	}
 }
+
+func TestAMemberThatIsDownIsAbsentWithItsLastSchedule(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		s := c.scheduler(0)
+		generous := backup.Schedule{Interval: interval, Keep: 30}
+		var down atomic.Bool
+		s.Self, s.Members = "0", func() []backup.Member {
+			if down.Load() {
+				return []backup.Member{{ID: "0"}, {ID: "generous"}, {ID: "alike"}, {ID: "never seen"}}
+			}
+			return []backup.Member{
+				{ID: "0"}, {ID: "generous", Reported: true, Schedule: generous}, {ID: "alike", Reported: true, Schedule: s.Schedule},
+			}
+		}
+		c.run(s)
+		for _, want := range [][]backup.Member{nil, {{ID: "generous", Schedule: generous}}, nil} {
+			down.Store(want != nil)
+			time.Sleep(2 * time.Minute)
+			if got := s.Absent(); !slices.Equal(got, want) {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		}
+	})
+}

@@ -95,6 +95,7 @@ type Scheduler struct {
 	mu      sync.Mutex
 	started time.Time // when Run began
 	newest  observed  // when the newest intact backup was requested
+	absent  []Member  // see Absent
 }
 
 // observed is a time in the record, and the monotonic time at which this node first read it.
