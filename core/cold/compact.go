@@ -149,13 +149,15 @@ func (c *compactor) compact(ctx context.Context, r *replica) {
 	if r.compaction.erasureScan.due(c.now()) && (!c.fence(ctx, r) || !c.mayStore(r)) {
 		return
 	}
-	l := frozenGroup{time.Now(), r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
-	if object := l.state.Unfinished(); object != 0 && object>>stream.ObjectTermShift < r.Term() {
-		// The other pieces of a former leader's object will never come.
+	l := c.freeze(r)
+	if l.state.Unfinished() != 0 {
 		l.state.Release()
 		l.pin.Release()
-		c.fence(ctx, r)
-		return
+		finished := c.finishObject(ctx, r)
+		if !finished || !c.mayStore(r) {
+			return
+		}
+		l = c.freeze(r)
 	}
 	r.beginErasureScan(c.schedule, c.now(), l.state)
 	if len(r.compaction.erasureScan.left) > 0 {
@@ -180,6 +182,24 @@ func (c *compactor) compact(ctx context.Context, r *replica) {
 		c.keepMoved(r, sources)
 		c.commitRanges(ctx, r, command)
 	}
+}
+
+func (c *compactor) freeze(r *replica) frozenGroup {
+	return frozenGroup{time.Now(), r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
+}
+
+// finishObject waits for the commit that is under way, so that a plan does not take its object for
+// a small or sparse one. If the object is still unfinished then, its other pieces will never come,
+// and a fence finishes it. finishObject reports whether that succeeded.
+func (c *compactor) finishObject(ctx context.Context, r *replica) bool {
+	if r.beginStoring(ctx) != nil {
+		return false
+	}
+	state := r.Freeze()
+	abandoned := state.Unfinished() != 0
+	state.Release()
+	r.endStoring()
+	return !abandoned || c.fence(ctx, r)
 }
 
 // fence commits a fence, and reports whether that succeeded.

@@ -6,18 +6,19 @@ import (
 	"testing/synctest"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
 // An object whose last piece never comes must not outlive its streams, although the group is idle.
 func TestAnUnfinishedObjectIsDeleted(t *testing.T) {
-	for name, interrupt := range map[string]func(*world){
-		"same leader": func(*world) {},
-		"new leader": func(w *world) {
-			w.stop()
-			w.stop = nil
-			w.group.succeed(true)
-		},
+	for name, tc := range map[string]struct {
+		failure   error
+		newLeader bool
+	}{
+		"unknown outcome": {errPerhaps, false},
+		"full disk":       {group.ErrNoSpace, false}, // a known outcome
+		"new leader":      {errPerhaps, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -29,7 +30,7 @@ func TestAnUnfinishedObjectIsDeleted(t *testing.T) {
 					if c.Flush != nil && object == 0 && c.Flush.More {
 						object = c.Flush.Object
 					} else if object != 0 {
-						return false, errPerhaps
+						return false, tc.failure
 					}
 					return true, nil
 				})
@@ -46,7 +47,11 @@ func TestAnUnfinishedObjectIsDeleted(t *testing.T) {
 						t.Errorf("object %d is not unfinished", object)
 					}
 				})
-				interrupt(w)
+				if tc.newLeader {
+					w.stop()
+					w.stop = nil
+					w.group.succeed(true)
+				}
 				w.group.recommit(nil)
 				if w.stop == nil {
 					w.restart(t)
