@@ -180,6 +180,7 @@ func (c *compactor) compact(ctx context.Context, r *replica) {
 	}
 	if command, ok := c.putRanges(ctx, r, ranges, sources); ok {
 		c.keepMoved(r, sources)
+		defer c.beginMovedGrace(r, sources)
 		c.commitRanges(ctx, r, command)
 	}
 }
@@ -347,7 +348,8 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 }
 
 // keepMoved delays the deletion of the objects that a compaction has copied from. Other nodes may
-// still be reading them, and this node's pins do not cover those reads.
+// still be reading them, and this node's pins do not cover those reads. A commit in pieces can take
+// longer than movedGrace, so the caller calls beginMovedGrace after it.
 //
 // It does nothing unless Compaction.Shared says that other nodes read the store. Shared is never
 // set for a store with a manifest, where Manifest.Grace delays every deletion anyway.
@@ -358,7 +360,18 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 		return
 	}
 	for _, object := range objects {
-		r.sweep.moved[object] = now.Add(min(movedGrace, c.settings.Interval))
+		r.sweep.moved[object] = now.Add(oneDay)
+	}
+}
+
+// beginMovedGrace lets the delay of keepMoved end after a grace period, or earlier if a scrub has
+// shortened it.
+func (c *compactor) beginMovedGrace(r *replica, objects []uint64) {
+	end := time.Now().Add(min(movedGrace, c.settings.Interval))
+	for _, object := range objects {
+		if r.sweep.moved[object].After(end) {
+			r.sweep.moved[object] = end
+		}
 	}
 }
 

@@ -110,6 +110,7 @@ func (c *compactor) move(ctx context.Context, r *replica, m Move) error {
 	}
 	command.Divisions = m.Divisions
 	c.keepMoved(r, m.Sources)
+	defer c.beginMovedGrace(r, m.Sources)
 	return c.uploads.commit(ctx, r, command)
 }
 

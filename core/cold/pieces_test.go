@@ -1,10 +1,13 @@
 package cold_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -64,4 +67,54 @@ func TestAnUnfinishedObjectIsDeleted(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowPieces is a group whose log takes five seconds for each range of a commit.
+type slowPieces struct{ *machineGroup }
+
+func (g slowPieces) Commit(_ context.Context, f stream.Flush) error {
+	for {
+		var piece stream.Flush
+		g.view(func(m *stream.Machine) { piece, f = m.NextPiece(f, 1) })
+		time.Sleep(5 * time.Second)
+		if err := g.propose(stream.Command{Op: stream.OpFlush, Flush: &piece}); err != nil || !piece.More {
+			return err
+		}
+	}
+}
+
+// Without a manifest, other nodes get a minute to finish their reads of an object that a compaction
+// has emptied. A commit in many pieces must not use up that time.
+func TestAnEmptiedObjectOutlastsASlowCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.stop()
+		w.flusher = cold.NewFlusher(cold.Options{
+			Store: w.store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 1 << 20,
+			Compact: &cold.Compaction{Interval: time.Minute, Shared: true},
+		})
+		w.flusher.Add(slowPieces{w.group})
+		defer (&node{flusher: w.flusher}).run(t)()
+		for i := range 20 {
+			w.create(stream.Name(fmt.Sprint("v1/kept", i)), "bytes that compaction moves")
+		}
+		w.create("v1/gone", "begin")
+		w.append("v1/gone", record(1, 250_000)) // passes the flush watermark
+		pass(5 * time.Minute)
+		state := w.group.Freeze()
+		old := coldobject.ID{Object: state.Flushed("v1/kept0").Extents[0].Object}
+		state.Release()
+
+		w.delete("v1/gone")
+		w.flusher.CatchUp(time.Now().Add(-2 * day)) // begins a search for deleted bytes
+		for deadline := time.Now().Add(time.Hour); w.group.Refers(old.Object); pass(time.Second) {
+			if time.Now().After(deadline) {
+				t.Fatal("the stale object is not compacted")
+			}
+		}
+		pass(50 * time.Second)
+		w.wantObject(t, old.Key(), true)
+		pass(5 * time.Minute)
+		w.wantObject(t, old.Key(), false)
+	})
 }
