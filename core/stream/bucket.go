@@ -102,31 +102,6 @@ func (m *Machine) changeBucket(c *Command) Result {
 	return Result{}
 }
 
-// maxExamined bounds the work of bucketHasStreams, which may have to skip many expired or
-// soft-deleted streams. After this many streams, it stops and assumes that the bucket is not empty.
-// That is the safe answer: at worst, the deletion of an empty bucket is refused.
-const maxExamined = 1024
-
-// bucketHasStreams reports whether a bucket has visible streams or pending forks at now.
-func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
-	if a, ok := tree(&m.accounts).Get(bucket); !ok || a.streams == 0 {
-		return false
-	}
-	seen := 0
-	m.streams.ascendStreams(Name(bucket+"/"), func(s *state) bool {
-		if s.name.Bucket() != bucket {
-			return false
-		}
-		if s.absent {
-			return true
-		}
-		seen++
-		found = s.pending || s.readable(now) == nil && !s.name.isInternal() || seen == maxExamined
-		return !found
-	})
-	return found
-}
-
 // removeFence removes the creation fence of a deleted bucket. It compares two epochs:
 //   - epoch: when the fence last changed.
 //   - deleted: when the bucket was deleted.

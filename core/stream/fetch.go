@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"strings"
 )
 
 // Fetch loads stream entries from the index into the cache before they are needed. The machine is
@@ -23,6 +24,9 @@ type Fetch struct {
 	found []*state
 	due   *dueScan
 	split *Command // see UnpreparedSplit
+
+	closing []bucketSearch // see ClosesFences
+	buckets *bucketScan
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the
@@ -41,11 +45,9 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f = m.orNewFetch(f)
 			f.split = &Command{Group: c.Group, AllSlots: c.AllSlots}
 		}
-		if c.Op == OpBucket && c.Fence == FenceClosed {
-			// Applying this command searches the index for the bucket's streams. Do that search
-			// now, and ignore the answer. Machine.Err then reports any damage before Apply, while a
-			// checkpoint can still repair the index.
-			m.bucketHasStreams(c.Bucket, c.Now)
+		if c.Op == OpBucket && c.Fence == FenceClosed && m.countsStreamsOf(c.Bucket) {
+			f = m.orNewFetch(f)
+			f.closing = append(f.closing, bucketSearch{bucket: strings.Clone(c.Bucket), now: c.Now})
 		}
 	})
 	return f
@@ -190,6 +192,11 @@ func (f *Fetch) ReadWith(run Lookups) error {
 			return err
 		}
 	}
+	if f.buckets != nil {
+		if err := f.buckets.read(f); err != nil {
+			return err
+		}
+	}
 	for names := f.names; len(names) > 0; {
 		found, err := f.lookUp(names, run)
 		if err != nil {
@@ -238,6 +245,9 @@ func (m *Machine) Admit(f *Fetch) bool {
 	}
 	if f.due != nil {
 		m.local.scanned = f.due.scanned
+	}
+	if f.buckets != nil {
+		m.streams.loadedBefore = f.buckets.loadedBefore
 	}
 	return true
 }

@@ -459,8 +459,9 @@ func TestDeletingABucketFindsDamageBeforeItBegins(t *testing.T) {
 	m.Apply(&Command{Op: OpCreate, Name: "docs/a", Expiry: Forever()}, nil)
 	spillNow(t, m, SpillOptions{})
 	oldestTable(m).damaged = true
-	err := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpBucket, Bucket: "docs", Fence: FenceClosed, BucketEpoch: 2})).Read()
-	if err = errors.Join(err, m.Err()); !errors.Is(err, ErrIndex) || m.streams.broken != nil {
+	entry := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpBucket, Bucket: "docs", Fence: FenceClosed, BucketEpoch: 2}))
+	defer entry.Release()
+	if err := m.FetchBuckets(entry).Read(); !errors.Is(err, ErrIndex) || m.streams.broken != nil {
 		t.Errorf("%v; broken: %v", err, m.streams.broken)
 	}
 }

@@ -22,6 +22,11 @@ type streamSet struct {
 	refs  tableRefs // references to those tables
 	index *Index
 
+	// loadedBefore has a name for some buckets. All of the bucket's streams before that name are in
+	// the cache, except reference rows (see FetchBuckets). The map is immutable, and is dropped
+	// when entries are evicted or the tables change.
+	loadedBefore map[string]Name
+
 	count int // number of streams
 	// sum is the sum of the checksums of the streams that have not changed since they were written
 	// to the index.
@@ -185,7 +190,7 @@ func (t *streamSet) keepCached(keep func(*state) bool) {
 		}
 		return true
 	})
-	t.cache = kept
+	t.cache, t.loadedBefore = kept, nil
 }
 
 func (t *streamSet) eachCached(visit func(*state)) {
@@ -216,7 +221,7 @@ func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
 // log index minIndex. Pass 0 to visit all entries.
 func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
-		tree(&t.cache).Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
+		t.ascendCached(startName, visit)
 		return
 	}
 	cache, types := tree(&t.cache).Iter(), new(mediaTypes)
@@ -248,6 +253,11 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	for more = t.check(err) && t.check(invalid) && more; more && cached; cached = cache.Next() {
 		more = visit(cache.Value())
 	}
+}
+
+// ascendCached is like ascend, but visits only the cache.
+func (t *streamSet) ascendCached(startName Name, visit func(*state) bool) {
+	tree(&t.cache).Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
 }
 
 // eachKeyed calls visit with each stream that has a secondary key of the given kind (see

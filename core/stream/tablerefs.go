@@ -27,7 +27,7 @@ func (r *tableRefs) release() {
 // releases the old ones.
 func (t *streamSet) setDisk(disk *layers) {
 	former := t.refs
-	t.disk, t.refs = disk, disk.retain()
+	t.disk, t.refs, t.loadedBefore = disk, disk.retain(), nil
 	former.release()
 }
 

@@ -71,6 +71,13 @@ func (r *Replica) readFor(entry []byte) (*stream.Fetch, error) {
 		return nil, err
 	}
 	r.waited = l.waited
+	if f.ClosesFences() {
+		var buckets *stream.Fetch
+		r.Maintain(func(m *stream.Machine) { buckets = m.FetchBuckets(f) })
+		if err := r.FinishFetch(buckets); err != nil {
+			return nil, err
+		}
+	}
 	child, all, unprepared := f.UnpreparedSplit()
 	if !unprepared {
 		return f, nil

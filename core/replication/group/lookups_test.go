@@ -1,6 +1,7 @@
 package group_test
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -167,6 +168,39 @@ func TestLookupsAreConcurrentOnlyIfManyWaitForTheDisk(t *testing.T) {
 			g.moveTo(2)
 			if most != c.atOnce || lookups != c.streams || g.underLock > 0 {
 				t.Errorf("%+v: %d lookups, %d at once, %d under the lock", c, lookups, most, g.underLock)
+			}
+		})
+	}
+}
+
+func TestClosingAFenceScansTheIndexOnceAndWithoutTheLock(t *testing.T) {
+	for name, c := range map[string]struct {
+		now  int64
+		want error
+	}{
+		"a visible stream follows the tombstones": {0, stream.ErrBucketNotEmpty},
+		"an expired stream follows them":          {1e6, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g, scans := newIdleGroup(t, 1), 0
+			apply(t, g.Replica, stream.Command{Op: stream.OpBucket, Bucket: "docs", Fence: stream.FenceOpen, BucketEpoch: 1})
+			for i := range 50 {
+				deleted := stream.Name(fmt.Sprintf("docs/%d", i))
+				apply(t, g.Replica, creation(deleted))
+				apply(t, g.Replica, stream.Command{Op: stream.OpDelete, Name: deleted})
+			}
+			apply(t, g.Replica, stream.Command{Op: stream.OpCreate, Name: "docs/z", Expiry: stream.Expiry{TTL: 1}})
+			if err := g.Spill(stream.SpillOptions{Rewrite: true}); err != nil {
+				t.Fatal(err)
+			}
+			g.onScan = func() {
+				scans++
+				g.Maintain(func(*stream.Machine) {}) // a deadlock under either lock
+			}
+			closing := stream.Command{Op: stream.OpBucket, Now: c.now, Bucket: "docs", Fence: stream.FenceClosed, BucketEpoch: 2}
+			results, err := g.ApplyEntry(0, 0, stream.AppendToBatch(stream.BeginBatch(nil), &closing), nil)
+			if err != nil || !errors.Is(results[0].Err, c.want) || scans != 1 {
+				t.Errorf("%s: %+v with the error %v, after %d scans", name, results, err, scans)
 			}
 		})
 	}
