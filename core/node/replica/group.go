@@ -64,7 +64,8 @@ func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read)
 
 // ViewStream is View for a read of one stream. If the stream's entry is not in memory, it first
 // reads that from the index without keeping others waiting. It gives up as awaitDisk does, and then
-// does not call read. If a spill or a merge discards the entry meanwhile, it reads it again.
+// does not call read. If a spill or a merge discards the entry meanwhile, it reads it again. If
+// that goes on for fetchTimeout, it reads the entry under the lock, since the disk does answer.
 func (g *Group) ViewStream(name stream.Name, read func(*stream.Machine)) error {
 	r := g.Engine.Replica()
 	var firstLoad time.Time
@@ -82,7 +83,8 @@ func (g *Group) ViewStream(name stream.Name, read func(*stream.Machine)) error {
 		if firstLoad.IsZero() {
 			firstLoad = time.Now()
 		} else if time.Since(firstLoad) >= fetchTimeout {
-			return Unavailable(ErrDiskStalled)
+			r.View(read)
+			return nil
 		}
 		if err := g.load(r, name); err != nil {
 			return err

@@ -128,15 +128,16 @@ type cacheShare struct {
 
 // count updates the replica's contribution to the cache's totals from its state machine.
 func (s *cacheShare) count(m *stream.Machine) {
+	// Requests may still use a closed replica, and Replica.fetch must know that it has tables.
+	if bytes := m.IndexBytes(); bytes != s.tables.Load() {
+		s.tables.Store(bytes)
+	}
 	if s.cache == nil {
 		return
 	}
 	entries, pinned := m.Cached()
 	s.set(entries, pinned, m.Excess(), m.SubscriptionMemory(), m.ListMemory())
 	publish(&s.largest, int(m.LargestExcess()))
-	if bytes := m.IndexBytes(); bytes != s.tables.Load() {
-		s.tables.Store(bytes)
-	}
 }
 
 func (s *cacheShare) set(entries, pinned int, excess stream.Excess, subscriptions, lists int64) {
