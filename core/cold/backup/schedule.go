@@ -82,7 +82,7 @@ type Scheduler struct {
 
 	// Only Run uses these.
 	inspection inspection // the last one
-	obstacles  []string   // keys of the objects that have held up the last rotation
+	obstacles  []string   // keys of the objects that hold up rotation; see noteObstacle
 
 	// These are readings of the monotonic clock, and only Run uses them.
 	awaitsReports time.Time // until when; see firstReportsWithin
@@ -338,9 +338,9 @@ func (s *Scheduler) finish(ctx context.Context, r *record, status Status) (chang
 // prune deletes the backups that newer ones have replaced, and forgets those that others have
 // deleted. A backup that cannot be read or deleted does not hold up the others.
 func (s *Scheduler) prune(ctx context.Context, r *record, schedules retention) (changed bool, _ error) {
-	s.obstacles = nil
 	mostReplaced := schedules.surplus(r.Backups, inState(r.Backups, stateComplete))
 	if len(mostReplaced) == 0 && !schedules.full(r.Backups) {
+		s.obstacles = nil
 		return false, nil
 	}
 	s.pruned = time.Now()
@@ -408,6 +408,9 @@ func (s *Scheduler) removeSurplus(ctx context.Context, r *record, all []Status, 
 		s.Log.Info("a scheduled backup is replaced by newer ones, and deleted", "backup", a.Name)
 		r.forget(a.BackupID)
 	}
+	if newest != nil {
+		s.obstacles = slices.DeleteFunc(s.obstacles, newest.clears)
+	}
 	return failure
 }
 
@@ -420,9 +423,8 @@ func (s *Scheduler) checkReplaced(ctx context.Context, older manifest.BackupID, 
 	}
 	// The reads may take minutes, in which a node may find damage, or an operator delete the newest
 	// backup.
-	s.noteSuspects()
-	if s.awaitsAuditors() {
-		return errSuspected
+	if err := s.outwaitSuspects(ctx); err != nil {
+		return err
 	}
 	all, err := s.Manager.Backups(ctx)
 	if err != nil {

@@ -52,14 +52,15 @@ func (m *Manager) reportedWithheld() []string {
 	return m.Withheld()
 }
 
-// doubtfulKeys returns the keys of the objects that are reported as withheld, or have held up the
-// last rotation. The latter may never reach the list of damage: an auditor lists only what the
-// replicas of its own node need.
+// doubtfulKeys returns the keys of the objects that are reported as withheld, or hold up rotation.
+// The latter may never reach the list of damage: an auditor lists only what the replicas of its own
+// node need.
 func (s *Scheduler) doubtfulKeys() []string {
 	return slices.Concat(s.Manager.reportedWithheld(), s.obstacles)
 }
 
-// noteObstacle remembers the object whose read has held up a rotation, and reports its damage.
+// noteObstacle remembers the object whose read has held up a rotation, and reports its damage. Each
+// rotation probes it again, even if it is no longer among the newest, until a successor clears it.
 func (s *Scheduler) noteObstacle(err error) {
 	var damage cold.Damage
 	if probe, ok := errors.AsType[*probeError](err); ok {
@@ -129,7 +130,7 @@ type successor struct {
 	id        manifest.BackupID
 	store     objstore.Conditional
 	parts     []partNeeds
-	reported  []string        // see Manager.Withheld
+	reported  []string        // see Scheduler.doubtfulKeys
 	delivered map[string]bool // the keys that have passed a probe
 }
 
@@ -139,9 +140,15 @@ func (s *Scheduler) readSuccessor(ctx context.Context, id manifest.BackupID) (*s
 		return nil, fmt.Errorf("read backup %s: %w", id.Name, err)
 	}
 	return &successor{
-		id: id, store: s.Manager.Store, parts: parts, reported: s.Manager.reportedWithheld(),
+		id: id, store: s.Manager.Store, parts: parts, reported: s.doubtfulKeys(),
 		delivered: make(map[string]bool),
 	}, nil
+}
+
+// clears reports whether an object has passed a probe, or the successor is known not to need it.
+func (n *successor) clears(key string) bool {
+	mayNeed := func(part partNeeds) bool { return part.unread != nil || part.Has(key) }
+	return n.delivered[key] || !slices.ContainsFunc(n.parts, mayNeed)
 }
 
 // checkReplaces returns an error unless the successor replaces an older backup.

@@ -2,6 +2,7 @@ package backup_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -57,24 +58,32 @@ func (c *cluster) putObject(number uint64, content coldobject.Range) *coldobject
 }
 
 // checkpoint makes the next backups need a data object and a table, and nothing else.
-func (c *cluster) checkpoint(data, table uint64) {
-	const name, media = "v1/s", stream.DefaultContentType
+func (c *cluster) checkpoint(data, table uint64) { c.checkpointOf([]uint64{data}, table) }
+
+// checkpointOf is checkpoint with several data objects. It writes those that do not exist.
+func (c *cluster) checkpointOf(data []uint64, table uint64) {
+	const media = stream.DefaultContentType
 	m := stream.NewMachine(0)
-	apply := func(command stream.Command) {
+	apply := func(command stream.Command) stream.Result {
 		command.Now = 1000
-		if result, _ := m.Apply(&command, nil); result.Err != nil {
+		result, _ := m.Apply(&command, nil)
+		if result.Err != nil {
 			c.t.Fatal(result.Err)
 		}
+		return result
 	}
-	apply(stream.Command{Op: stream.OpCreate, Name: name, ContentType: media, Expiry: stream.Forever()})
-	apply(stream.Command{Op: stream.OpAppend, Name: name, ContentType: media, Data: []byte("x")})
-	state := m.Freeze()
-	info, _ := state.Info(name)
-	state.Release()
-	object := c.putObject(data, coldobject.Range{Name: name, ID: info.ID, To: 1, Parts: [][]byte{[]byte("x")}})
-	apply(stream.Command{Op: stream.OpFlush, Flush: &stream.Flush{
-		Object: data, Size: object.Size, Ranges: []stream.FlushedRange{{Name: name, ID: info.ID, To: 1}},
-	}})
+	for _, number := range data {
+		name := stream.Name(fmt.Sprint("v1/s", number))
+		id := apply(stream.Command{Op: stream.OpCreate, Name: name, ContentType: media, Expiry: stream.Forever()}).Info.ID
+		apply(stream.Command{Op: stream.OpAppend, Name: name, ContentType: media, Data: []byte("x")})
+		object, err := c.store.Stat(c.t.Context(), keyOf(number))
+		if err != nil {
+			object.Size = c.putObject(number, coldobject.Range{Name: name, ID: id, To: 1, Parts: [][]byte{[]byte("x")}}).Size
+		}
+		apply(stream.Command{Op: stream.OpFlush, Flush: &stream.Flush{
+			Object: number, Size: object.Size, Ranges: []stream.FlushedRange{{Name: name, ID: id, To: 1}},
+		}})
+	}
 
 	cut := m.Cut(stream.Base{})
 	defer cut.Release()
@@ -286,4 +295,54 @@ func TestTheListSaysWhichBackupsNeedAWithheldObject(t *testing.T) {
 			}
 		})
 	}
+}
+
+// reporting is a store that makes a suspect of each object that a read does not find. Its auditor
+// clears that after two seconds, like one whose node does not lead the object's group.
+type reporting struct {
+	objstore.Conditional
+	until atomic.Int64 // when the last suspect is cleared, in Unix nanoseconds
+}
+
+func (r *reporting) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	n, err := r.Conditional.Get(ctx, key, dst, offset)
+	if errors.Is(err, objstore.ErrNotFound) {
+		r.until.Store(time.Now().Add(2 * time.Second).UnixNano())
+	}
+	return n, err
+}
+
+func (r *reporting) suspected() bool { return time.Now().UnixNano() < r.until.Load() }
+
+func TestRotationOutlastsTheSuspectsOfItsOwnReads(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.startPrepared(func(s *backup.Scheduler) {
+			store := &reporting{Conditional: s.Manager.Store}
+			s.Manager.Store, s.Suspected = store, store.suspected
+		})
+		if err := c.store.Delete(t.Context(), keyOf(oldTable)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * interval)
+		c.want(4, 3)
+	})
+}
+
+// Rotation probes only the newest objects, unless it has a reason to doubt an older one.
+func TestATruncatedObjectHoldsUpRotationBehindManyNewerOnes(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		s, _ := c.startWithOldBackup()
+		c.truncate(keyOf(newData), func(size int) int { return size - 1 })
+		time.Sleep(interval)
+		c.want(2, 0, 1)
+
+		data := []uint64{newData}
+		for i := range uint64(10_000) { // maxProbes
+			data = append(data, newTable+2+i)
+		}
+		c.checkpointOf(data, newTable+1)
+		time.Sleep(interval)
+		c.want(3, 0, 2)
+		c.wantOverdue(s, true)
+	})
 }
