@@ -40,7 +40,11 @@ func tangledCheckpoint(t *testing.T, n int) (counters []byte, entries [][]byte) 
 		if c.Fork != nil {
 			apply(Command{Op: OpActivate, Name: c.Name, Ref: c.Fork.Ref})
 		}
-		for p := range i % 3 {
+		appends := i % 3
+		if i%40 == 7 {
+			appends = FewRanges + 1
+		}
+		for p := range appends {
 			apply(Command{Op: OpAppend, Name: c.Name, Data: make([]byte, 1+i%100), Producer: Producer{ID: fmt.Sprint(i, "-", p)}})
 			for _, f := range m.FlushCandidates(1 << 20) {
 				ranges := []FlushedRange{{Name: f.Name, ID: f.ID, From: f.From, To: f.To}}
@@ -136,6 +140,69 @@ func TestAHandOverGivesTheStateOfAPortableSnapshot(t *testing.T) {
 		if !reflect.DeepEqual(derived(got), derived(want)) {
 			t.Errorf("batch %d: got %v, want %v", batch, derived(got), derived(want))
 		}
+	}
+}
+
+// requireExactKeys spills a machine, and compares the secondary keys in its tables with those that
+// its entries call for. It returns how many there are of each kind.
+func requireExactKeys(t *testing.T, m *Machine) map[byte]int {
+	t.Helper()
+	spillNow(t, m, SpillOptions{})
+	var got, want []string
+	kinds := make(map[byte]int)
+	err := m.streams.disk.merge(m.streams.disk.all(), nil, nil, func(key, value []byte, _ *layer) bool {
+		if key[0] != keyEntry && len(value) > 0 {
+			got = append(got, string(key))
+			kinds[key[0]]++
+		}
+		return true
+	})
+	sum := uint64(0)
+	m.streams.Scan(func(_ Name, s *state) bool {
+		sum += s.checksum()
+		for _, key := range s.secondaryKeys() {
+			want = append(want, string(key))
+		}
+		return true
+	})
+	slices.Sort(want)
+	if err != nil || !slices.Equal(got, want) || sum != m.streams.sum {
+		t.Fatalf("%d keys, want %d; checksum %x, want %x; %v", len(got), len(want), m.streams.sum, sum, err)
+	}
+	return kinds
+}
+
+func TestHandedOverTablesServeCheckpointsSplitsAndMerges(t *testing.T) {
+	const installedAt = 5
+	for _, batch := range []int{1, 8, 100} {
+		restored, _ := restoreTangled(t, newIndex(batch), 300)
+		m, _ := handOver(t, restored)
+		m.At(installedAt)
+		if kinds := requireExactKeys(t, m); kinds[keyDeadline] == 0 || kinds[keyFragmented] == 0 || kinds[keyRetained] == 0 {
+			t.Fatalf("batch %d: a kind of key is missing: %v", batch, kinds)
+		}
+
+		// A root of the old cluster may have a lower or a higher index than the new log.
+		for _, index := range []uint64{0, installedAt - 1, installedAt + 1} {
+			cut, entries := m.Cut(Base{Index: index, Committed: true}), 0
+			err := cut.Each(func(Changed) bool { entries++; return true })
+			cut.Release()
+			if err != nil || !cut.Full || entries != m.streams.count {
+				t.Errorf("batch %d, after index %d: %d of %d entries, %v", batch, index, entries, m.streams.count, err)
+			}
+		}
+
+		streams := m.streams.count
+		if r, _ := m.Apply(&Command{Op: OpSplit, Group: 1, AllSlots: true, Now: resumed + 2, Index: installedAt + 1}, nil); r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		child, err := m.Child().Machine()
+		if err != nil || child.streams.count != streams {
+			t.Fatalf("batch %d: the child lacks streams: %v", batch, err)
+		}
+		requireExactKeys(t, child)
+		spillNow(t, child, SpillOptions{Rewrite: true})
+		requireExactKeys(t, child)
 	}
 }
 

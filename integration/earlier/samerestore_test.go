@@ -75,6 +75,7 @@ func TestTangledForksAreRestoredAsBefore(t *testing.T) {
 		{"roots and deletions", remains{store: h.crashed}, "stay deleted", false},
 		{"backup", remains{store: h.crashed, moves: true, flags: []string{"--backup", "busy"}}, "", false},
 		{"disk", remains{store: h.crashed, survivor: h.disk}, "", true},
+		{"two disks", remains{survivor: h.olderDisk, store: h.crashed, flags: []string{"--data", h.disk}}, "", false},
 		{"old even groups", remains{store: mixRoots(t, h.second, h.first, 0, 2)}, "skipped", true},
 		{"old odd groups", remains{store: mixRoots(t, h.second, h.first, 1, 3), flags: partial}, "trimmed: the fork", true},
 		{"two histories", remains{store: mixRoots(t, h.rewritten, h.second, 1, 2), flags: partial}, "trimmed: the fork", false},

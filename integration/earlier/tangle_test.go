@@ -33,6 +33,7 @@ const (
 type tangle struct {
 	first, second string // after clean stops
 	crashed, disk string // later, after a kill; disk is the data directory
+	olderDisk     string // the data directory at the time of second
 	rewritten     string // first, after a restore and other appends than second has
 }
 
@@ -67,6 +68,7 @@ func writeTangle(t *testing.T) (h tangle) {
 	eachFamily(all, func(w writer) { w.laterForks(all) })
 	eachFamily(all, func(w writer) { w.dropFirstForks(all) })
 	h.second = stopAndCopy(t, server, store)
+	h.olderDisk = copyDir(t, server.Dir(), t.TempDir())
 
 	server.Restart()
 	crash(t, server, all, store)
