@@ -20,7 +20,7 @@ func TestCheck(t *testing.T) {
 	for _, example := range examples() {
 		t.Run(example.name, func(t *testing.T) {
 			harness.Parallel(t)
-			server := harness.Start(t, harness.Config{})
+			server := harness.Start(t, harness.Config{Args: []string{"--compress-sse"}})
 			proxy, err := url.Parse(example.start(t, harness.Address(t, "127.0.0.1"), front.Single(server)))
 			if err != nil {
 				t.Fatal(err)

@@ -1,12 +1,15 @@
 package client
 
 import (
+	"bufio"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -47,6 +50,50 @@ func TestCheckOfABucketAndARelay(t *testing.T) {
 	// Clients cannot tell that this is a root.
 	output, err := runCheck(t, nil, relay.URL+"/api/streams/")
 	if err != nil || strings.Count(output, "\nok ") != 24 || !strings.Contains(output, "Documents will not work") {
+		t.Errorf("%v\n%s", err, output)
+	}
+}
+
+// copyingRelay prints its URL. It copies all headers in both directions, although fetch decodes the
+// body.
+const copyingRelay = `
+const relay = require("node:http").createServer(async (request, response) => {
+  const { method, headers, url } = request;
+  const body = Buffer.concat(await request.toArray());
+  const leave = new AbortController();
+  response.on("close", () => leave.abort());
+  try {
+    const answer = await fetch(process.argv[1] + url, { method, headers, body: body.length ? body : undefined, signal: leave.signal });
+    response.writeHead(answer.status, Object.fromEntries(answer.headers)).flushHeaders();
+    for await (const part of answer.body ?? []) response.write(part);
+    response.end();
+  } catch {
+    response.destroy();
+  }
+});
+relay.listen(0, "127.0.0.1", () => console.log("http://127.0.0.1:" + relay.address().port));
+`
+
+// The manual relies on this wherever it recommends --compress-sse.
+func TestCheckNamesARelayThatBreaksCompressedEvents(t *testing.T) {
+	harness.Parallel(t)
+	server := harness.Start(t, harness.Config{Args: []string{"--compress-sse", "--long-poll-timeout=200ms"}})
+	relay := exec.CommandContext(t.Context(), "node", "-e", copyingRelay, server.URL())
+	relay.Stderr = t.Output()
+	printed, err := relay.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := relay.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = relay.Wait() }) // the test's context has killed it
+	address, err := bufio.NewReader(printed).ReadString('\n')
+	if err != nil {
+		t.Fatal(err)
+	}
+	output, err := runCheck(t, nil, strings.TrimSpace(address))
+	if err == nil || !regexp.MustCompile(`\nFAIL +SSE +browser .*\n.*\n +Likely cause: a wrong encoding`).MatchString(output) {
 		t.Errorf("%v\n%s", err, output)
 	}
 }

@@ -117,8 +117,8 @@ func testChanges(t *testing.T, w *workspace, aws *account) {
 		}
 	})
 
-	t.Run("compressed SSE", func(t *testing.T) {
-		changes := w.in(t).plan("-var", "compress_sse=true")
+	t.Run("without the compressed SSE of terraform.tfvars.example", func(t *testing.T) {
+		changes := w.in(t).plan("-var", "compress_sse=false")
 		if want := []string{"update module.nodes.aws_s3_object.cluster"}; !slices.Equal(changes, want) {
 			t.Errorf("it changes %q, want %q", changes, want)
 		}

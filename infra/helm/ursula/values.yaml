@@ -12,7 +12,8 @@ auth:
   insecure: false # let everybody who reaches the Service do everything
 
 # Settings of nodes and edges, by their keys in docs/reference/configuration.md, such as cold: s3://my-bucket/ursula.
-# compress-sse: true saves traffic to browsers, but can break backends that relay SSE.
+# compress-sse: true is recommended: it saves most traffic to browsers. It breaks a backend that relays SSE and copies
+# all response headers. `ursula check RELAY_URL` names such a relay.
 # If a rule of the policy has administer, list the network of your Prometheus in trusted-scrapers.
 settings: {}
 
