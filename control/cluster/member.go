@@ -69,6 +69,7 @@ type Options struct {
 
 	// See transport.Options.
 	Uncompressed bool
+	HistoryBytes int64
 	ShortOfCPU   func() bool
 
 	// Traits returns this node's properties for the member list. It must not block.
@@ -170,6 +171,7 @@ func (m *Member) listen() error {
 		Secret:       forward.IsSecret,
 		Edges:        transport.EdgeRights{Methods: rpc.Methods(rpc.Edges), Services: rpc.Services(rpc.Edges)},
 		Uncompressed: o.Uncompressed,
+		HistoryBytes: o.HistoryBytes,
 		ShortOfCPU:   o.ShortOfCPU,
 	})
 	if err != nil {

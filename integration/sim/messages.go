@@ -87,7 +87,8 @@ func (c *conn) transmit(p []byte) {
 		if !server {
 			f.framed, c.peer.framing.framed = p[6] != classBulk, p[6] != classBulk
 		} else if f.framed && p[helloHeader] >= wire.WithBlocks {
-			f.blocks, c.peer.framing.blocks = wire.NewBlockReader(&f.written), wire.NewBlockReader(&c.peer.framing.written)
+			version := p[helloHeader]
+			f.blocks, c.peer.framing.blocks = wire.NewBlockReader(&f.written, version), wire.NewBlockReader(&c.peer.framing.written, version)
 		}
 		c.dispatch(p, func() message { return message{kind: "handshake"} })
 		return
@@ -138,7 +139,7 @@ func (f *framing) store(frame []byte) []byte {
 		return frame
 	}
 	var block bytes.Buffer
-	_, _ = wire.NewBlockWriter(&block, nil).Store(frame)
+	_, _ = wire.NewBlockWriter(&block, wire.WithBlocks, nil).Store(frame) // the same in all versions
 	return block.Bytes()
 }
 

@@ -37,6 +37,7 @@ type Budgets struct {
 	// Transit is the budget for large entries from leaders; half as much each for calls, and for
 	// reads of the log.
 	Transit   int64
+	Histories int64 // long histories for compression between nodes; 0: all are short
 	Object    int64 // an object that compaction writes
 	Receivers int64 // objects that are received from members at a time
 	Fold      int64 // a fold that this node computes
@@ -76,6 +77,7 @@ func BudgetsFor(memory int64) Budgets {
 		Indexes:      size(4, 6, 12, 16),
 		Events:       size(4, 8, 16, 64),
 		Transit:      size(24, 68, 160, 1024),
+		Histories:    mib * interpolate(memory, [...]int64{0, 0, 0, 32, 128}),
 		Object:       size(8, 16, 32, 64),
 		Receivers:    count(2, 2, 3, 4),
 		Fold:         size(4, 8, 16, 16),

@@ -119,6 +119,7 @@ func (m *member) joinCluster(ctx context.Context, o *node.Options) (err error) {
 		Log:          m.log,
 		Violations:   m.violations,
 		Uncompressed: c.Compress == config.CompressOff,
+		HistoryBytes: m.budgets.Histories,
 		ShortOfCPU:   m.env.ShortOfCPU,
 		CheckStore:   m.stores.CheckUnclaimed,
 	})

@@ -20,6 +20,7 @@ type baseConn struct {
 	socket    *socket.Conn // Conn as a socket, or nil if it is not one
 	traffic   *traffic
 	buffering bool
+	closed    func() // called by each Close; may be nil, and is set during the handshake
 
 	mu     sync.Mutex // TLS also writes from Read: alerts, and answers to key updates
 	buffer []byte
@@ -37,6 +38,14 @@ func newBaseConn(raw net.Conn) *baseConn {
 		l.Conn = l.socket // its system calls bypass the Go scheduler
 	}
 	return l
+}
+
+// Close implements net.Conn.
+func (l *baseConn) Close() error {
+	if l.closed != nil {
+		l.closed()
+	}
+	return l.Conn.Close()
 }
 
 // startBuffering makes Write append to the buffer that take drains. Call it before the connection

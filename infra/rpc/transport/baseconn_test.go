@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ursula/core/base/rpc"
+	"ursula/infra/rpc/transport/wire"
 )
 
 // recorder is a connection that keeps each write.
@@ -84,8 +85,8 @@ func TestAFrameOfYamuxIsOneWrite(t *testing.T) {
 
 func TestAStreamToAPeerOfVersionTwoHasNoBlocks(t *testing.T) {
 	r := &recorder{}
-	s := &session{opened: &opened{version: 2}}
-	if _, err := s.wrap(rpc.ServiceTails, r).Write([]byte("event")); err != nil || string(r.writes[0]) != "event" {
+	s := &session{t: &Transport{}, opened: &opened{version: 2}}
+	if _, err := s.wrap(r, s.offerFor(rpc.ServiceTails, wire.Highest)).Write([]byte("event")); err != nil || string(r.writes[0]) != "event" {
 		t.Errorf("wrote %q, %v", r.writes, err)
 	}
 }

@@ -11,8 +11,11 @@ import (
 // highest returns the highest version to offer. One without blocks keeps the peer from compressing
 // too.
 func (o *Options) highest() byte {
-	if o.Uncompressed {
+	switch {
+	case o.Uncompressed:
 		return wire.WithBlocks - 1
+	case o.HistoryBytes < wire.LongHistoryBytes:
+		return wire.WithBlocks
 	}
 	return wire.Highest
 }
@@ -55,14 +58,38 @@ type compressedStream struct {
 	reading, writing iolock.Mutex
 	reader           *wire.BlockReader
 	writer           *wire.BlockWriter
+	release          func() // see offer
 }
 
-// wrap adds compression, where it applies, and the semantics of net.Conn to a yamux stream.
-func (s *session) wrap(service rpc.Service, raw net.Conn) net.Conn {
-	if s.opened.compresses() && service.Compressed() {
-		raw = &compressedStream{Conn: raw, reader: wire.NewBlockReader(raw), writer: wire.NewBlockWriter(raw, s.t.options.ShortOfCPU)}
+// streamsChoose reports whether each stream of the session agrees on a version of its own.
+func (s *session) streamsChoose() bool { return s.opened.version >= wire.WithLongHistory }
+
+// offerFor returns the offer for a stream, up to highest.
+func (s *session) offerFor(service rpc.Service, highest byte) offer {
+	if !service.Compressed() {
+		return withoutRoom(wire.WithBlocks - 1)
+	}
+	return s.t.longHistories.offer(min(highest, s.opened.version))
+}
+
+// wrap adds compression, if the chosen version has it, and the semantics of net.Conn to a yamux
+// stream.
+func (s *session) wrap(raw net.Conn, chosen offer) net.Conn {
+	if chosen.version >= wire.WithBlocks {
+		raw = &compressedStream{
+			Conn:    raw,
+			reader:  wire.NewBlockReader(raw, chosen.version),
+			writer:  wire.NewBlockWriter(raw, chosen.version, s.t.options.ShortOfCPU),
+			release: chosen.release,
+		}
 	}
 	return newStream(raw, s.opened.peer.Node)
+}
+
+// Close implements net.Conn.
+func (s *compressedStream) Close() error {
+	s.release()
+	return s.Conn.Close()
 }
 
 // Read implements net.Conn.

@@ -21,13 +21,14 @@ const readBytes = 128 << 10
 // Conn carries requests from one node to another, and their answers back. The side that
 // dialed sends the requests.
 type Conn struct {
-	net    io.ReadWriter                 // writes are buffered in base, and never block
-	blocks *wire.BlockWriter             // writes to net; nil if the peer knows no blocks
-	secret func(rpc.Method, []byte) bool // Options.Secret
-	base   *baseConn
-	peer   PeerIdentity
-	class  Class
-	dialed bool
+	net     io.ReadWriter                 // writes are buffered in base, and never block
+	blocks  *wire.BlockWriter             // writes to net; nil if the peer knows no blocks
+	secret  func(rpc.Method, []byte) bool // Options.Secret
+	base    *baseConn
+	peer    PeerIdentity
+	class   Class
+	dialed  bool
+	version byte
 
 	pending  *pending
 	partial  assembler
@@ -56,6 +57,7 @@ func newConn(o *opened, tick time.Duration, shortOfCPU func() bool) *Conn {
 		dialed:  o.dialed,
 		peer:    o.peer,
 		class:   o.class,
+		version: o.version,
 		out:     newOutbox(),
 		pending: newPending(),
 		windows: newWindows(),
@@ -63,7 +65,7 @@ func newConn(o *opened, tick time.Duration, shortOfCPU func() bool) *Conn {
 	}
 	c.base.startBuffering()
 	if o.compresses() {
-		c.blocks = wire.NewBlockWriter(c.net, shortOfCPU)
+		c.blocks = wire.NewBlockWriter(c.net, o.version, shortOfCPU)
 	}
 	c.receive = c.receiveAnswer
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
@@ -102,7 +104,7 @@ func (c *Conn) fail(cause error) {
 func (c *Conn) read() error {
 	from := io.Reader(c.net)
 	if c.blocks != nil {
-		from = wire.NewBlockReader(from)
+		from = wire.NewBlockReader(from, c.version)
 	}
 	r := bufio.NewReaderSize(from, readBytes)
 	defer c.partial.close()

@@ -170,9 +170,9 @@ func TestVersionsSideBySide(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = wire.Hello{Lowest: 4, Highest: 5, Class: 1, From: wire.PeerIdentity{Node: "2"}}.WriteTo(raw)
+		_, _ = wire.Hello{Lowest: 5, Highest: 6, Class: 1, From: wire.PeerIdentity{Node: "2"}}.WriteTo(raw)
 		a, err := wire.ReadReply(raw)
-		if err != nil || !a.Refused || !strings.Contains(a.Reason, "speaks versions 4..5, node 1 wants 2..3") {
+		if err != nil || !a.Refused || !strings.Contains(a.Reason, "speaks versions 5..6, node 1 wants 2..3") {
 			t.Errorf("%+v, %v", a, err)
 		}
 		_ = one.Close()

@@ -91,7 +91,8 @@ func (t *Transport) greet(ctx context.Context, o *opened, node string) error {
 
 func (t *Transport) sendHello(o *opened, node string) error {
 	self := t.options.Identity()
-	hello := wire.Hello{Lowest: wire.Lowest, Highest: t.options.highest(), Class: byte(o.class), From: self}
+	offer := t.offerFor(o, wire.Highest)
+	hello := wire.Hello{Lowest: wire.Lowest, Highest: offer.version, Class: byte(o.class), From: self}
 	if _, err := hello.WriteTo(o.conn); err != nil {
 		return fmt.Errorf("send hello: %w", err)
 	}
@@ -105,6 +106,7 @@ func (t *Transport) sendHello(o *opened, node string) error {
 	if a.Version < wire.Lowest || a.Version > hello.Highest {
 		return refused(fmt.Sprintf("node %s chose version %d", a.From.Node, a.Version))
 	}
+	offer.settle(a.Version)
 	o.peer, o.version = a.From, a.Version
 	if node != "" && o.peer.Node != node {
 		return refused(fmt.Sprintf("this is node %q and not %q", o.peer.Node, node))
@@ -130,8 +132,9 @@ func (t *Transport) answer(ctx context.Context, o *opened) error {
 	}
 	self := t.options.Identity()
 	a := wire.Reply{Lowest: wire.Lowest, Highest: t.options.highest(), From: self}
-	a.Version = hello.Choose(a.Lowest, a.Highest)
-	o.peer, o.class, o.version = hello.From, Class(hello.Class), a.Version
+	o.peer, o.class = hello.From, Class(hello.Class)
+	a.Version = hello.Choose(a.Lowest, t.offerFor(o, hello.Highest).version)
+	o.version = a.Version
 	refusal := t.validateHello(self, hello, a.Version)
 	if refusal == nil && t.certificates != nil {
 		refusal = matchRole(hello.From.Node, nodetls.IsEdge(o.conn))

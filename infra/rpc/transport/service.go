@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/core/base/rpc"
+	"ursula/infra/rpc/transport/wire"
 )
 
 const (
@@ -55,11 +56,14 @@ func (t *Transport) Open(ctx context.Context, peer string, service rpc.Service) 
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	if err := request(ctx, raw, service); err != nil {
+	offer := session.offerFor(service, wire.Highest)
+	chosen, err := session.request(ctx, raw, service, offer.version)
+	if err != nil {
+		offer.release()
 		_ = raw.Close()
 		return nil, unreachable(err)
 	}
-	return session.wrap(service, raw), nil
+	return session.wrap(raw, offer.settle(chosen)), nil
 }
 
 // Dialer returns a function that opens streams to a service.
@@ -67,30 +71,54 @@ func (t *Transport) Dialer(service rpc.Service) func(ctx context.Context, peer s
 	return func(ctx context.Context, peer string) (net.Conn, error) { return t.Open(ctx, peer, service) }
 }
 
-func request(ctx context.Context, raw net.Conn, service rpc.Service) error {
+// request asks for a service, and returns the version of the stream.
+func (s *session) request(ctx context.Context, raw net.Conn, service rpc.Service, offered byte) (byte, error) {
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
-	err := ask(raw, service)
+	chosen, err := s.ask(raw, service, offered)
 	if !stop() {
-		return context.Cause(ctx)
+		return 0, context.Cause(ctx)
 	}
-	return err
+	return chosen, err
 }
 
-func ask(raw net.Conn, service rpc.Service) error {
-	if _, err := raw.Write(append([]byte{byte(len(service))}, service...)); err != nil {
-		return err
+func (s *session) ask(raw net.Conn, service rpc.Service, offered byte) (chosen byte, err error) {
+	if _, err := raw.Write(s.appendVersion(append([]byte{byte(len(service))}, service...), offered)); err != nil {
+		return 0, err
 	}
 	var answer [1]byte
 	if _, err := io.ReadFull(raw, answer[:]); err != nil {
-		return err
+		return 0, err
 	}
 	switch answer[0] {
 	case streamAccepted:
-		return nil
+		chosen, err = s.readVersion(raw, offered)
+		if err == nil && chosen > offered {
+			return 0, refused(fmt.Sprintf("node %s chose version %d for a stream", s.opened.peer.Node, chosen))
+		}
+		return chosen, err
 	case streamBusy:
-		return ErrBusy
+		return 0, ErrBusy
 	}
-	return fmt.Errorf("%w: %w", ErrRefused, errNoService)
+	return 0, fmt.Errorf("%w: %w", ErrRefused, errNoService)
+}
+
+// appendVersion adds a stream's version to the request for a service or to its answer, if the
+// session's streams choose one.
+func (s *session) appendVersion(b []byte, version byte) []byte {
+	if !s.streamsChoose() {
+		return b
+	}
+	return append(b, version)
+}
+
+// readVersion reads what appendVersion has added, or else returns implied.
+func (s *session) readVersion(raw net.Conn, implied byte) (byte, error) {
+	if !s.streamsChoose() {
+		return implied, nil
+	}
+	var version [1]byte
+	_, err := io.ReadFull(raw, version[:])
+	return version[0], err
 }
 
 // serveStream hands a stream that a peer opened to the service it names.
@@ -107,10 +135,16 @@ func (s *session) serveStream(raw net.Conn) {
 		_ = raw.Close()
 		return
 	}
+	offered, err := s.readVersion(raw, s.opened.version)
+	if err != nil {
+		_ = raw.Close()
+		return
+	}
 	if IsEdge(from) && !slices.Contains(t.options.Edges.Services, rpc.Service(service)) {
 		service = nil // no service has this name
 	}
-	t.services.deliver(rpc.Service(service), raw, s.wrap(rpc.Service(service), raw))
+	chosen := s.offerFor(rpc.Service(service), offered)
+	t.services.deliver(rpc.Service(service), raw, s.wrap(raw, chosen), s.appendVersion(nil, chosen.version))
 }
 
 // services are the listeners for streams, by name.
@@ -140,8 +174,8 @@ func (t *Transport) Service(name rpc.Service) net.Listener {
 	return l
 }
 
-// deliver replies on raw, and queues conn, which wraps it.
-func (s *services) deliver(name rpc.Service, raw, conn net.Conn) {
+// deliver replies on raw, with version after the answer, and queues conn, which wraps raw.
+func (s *services) deliver(name rpc.Service, raw, conn net.Conn, version []byte) {
 	answer := byte(streamUnknown)
 	s.mu.Lock()
 	l := s.listeners[name]
@@ -152,7 +186,7 @@ func (s *services) deliver(name rpc.Service, raw, conn net.Conn) {
 			answer = streamAccepted
 		}
 	}
-	_, err := raw.Write([]byte{answer})
+	_, err := raw.Write(append([]byte{answer}, version...))
 	_ = conn.SetDeadline(time.Time{})
 	if err != nil || answer != streamAccepted || !l.put(conn) {
 		_ = conn.Close()

@@ -107,6 +107,10 @@ type Options struct {
 	Secret func(m rpc.Method, payload []byte) bool
 	// Uncompressed turns compression off for all connections of this process, in both directions.
 	Uncompressed bool
+	// HistoryBytes bounds the memory for long histories of compression, of all peers together. Each
+	// connection or stream that has them takes wire.LongHistoryBytes, and the others have short ones.
+	// By default all do.
+	HistoryBytes int64
 	// ShortOfCPU suspends the compression of what this process sends while it returns true. It must
 	// not block, and may be nil.
 	ShortOfCPU func() bool
@@ -170,12 +174,13 @@ func refused(reason string) error { return fmt.Errorf("%w: %s", ErrRefused, reas
 // Transport is one node's connections to all its peers. Its methods may be called
 // concurrently.
 type Transport struct {
-	options      Options
-	certificates *nodetls.Certificates // nil without TLS
-	unidentified unidentified
-	inbound      *inbound
-	services     services
-	callMemory   callMemory
+	options       Options
+	certificates  *nodetls.Certificates // nil without TLS
+	unidentified  unidentified
+	inbound       *inbound
+	services      services
+	callMemory    callMemory
+	longHistories longHistories
 
 	handlers       [256]atomic.Pointer[rpc.Handler]
 	inlineHandlers [256]atomic.Pointer[InlineHandler]
@@ -199,6 +204,7 @@ func New(o Options) (*Transport, error) {
 		return nil, err
 	}
 	t := &Transport{options: o, inbound: newInbound(), peers: map[string]*peer{}, changed: make(chan struct{}), callMemory: newCallMemory(o.CallBytes)}
+	t.longHistories = newLongHistories(o.HistoryBytes)
 	if o.TLS != nil {
 		t.certificates, err = nodetls.Load(*o.TLS, o.Logger)
 		if err != nil {

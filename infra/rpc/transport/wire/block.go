@@ -18,42 +18,33 @@ const (
 	maxPackedBlock = MaxPacked + 256
 )
 
-// A BlockWriter checks its compression ratio every trialBytes. Unless they have shrunk to half,
-// plus allowance bytes per block, it sends the next bypassBytes uncompressed.
-const (
-	trialBytes  = 64 << 10
-	bypassBytes = 32 * trialBytes
-	allowance   = 8
-)
-
 // BlockWriter sends each write at once, as a block. Small ones are packed: they refer to earlier
 // packed blocks for what they repeat. After an error all writes fail, because the receiver lacks a
 // part of the history.
 type BlockWriter struct {
-	to     io.Writer
-	paused func() bool
-	packer *packer // nil until it is needed
-	block  []byte
-	err    error
-
-	tried, excess int // bytes of this trial, and by how many its blocks have missed the goal
-	bypass        int // bytes to store before the next trial
+	to      io.Writer
+	version byte
+	paused  func() bool
+	bypass  bypass
+	packer  *packer // nil until it is needed
+	block   []byte
+	err     error
 }
 
-// NewBlockWriter returns a writer of blocks to w. It packs nothing while paused returns true.
-// paused may be nil.
-func NewBlockWriter(w io.Writer, paused func() bool) *BlockWriter {
-	return &BlockWriter{to: w, paused: paused}
+// NewBlockWriter returns a writer of blocks of a version to w. It packs nothing while paused
+// returns true. paused may be nil.
+func NewBlockWriter(w io.Writer, version byte, paused func() bool) *BlockWriter {
+	return &BlockWriter{to: w, version: version, paused: paused}
 }
 
 // Write implements io.Writer. It compresses b if that is likely to be worthwhile.
 func (w *BlockWriter) Write(b []byte) (int, error) {
-	if len(b) == 0 || len(b) > MaxPacked || w.bypass > 0 || w.paused != nil && w.paused() {
-		w.bypass = max(w.bypass-len(b), 0)
+	if len(b) == 0 || len(b) > MaxPacked || w.bypass.active() || w.paused != nil && w.paused() {
+		w.bypass.stored(len(b))
 		return w.Store(b)
 	}
 	if w.packer == nil {
-		w.packer = new(packer)
+		w.packer = newPacker(w.version)
 	}
 	// The header's length is not known yet, so reserve the maximum and right-align it afterwards.
 	var header [maxBlockHeader]byte
@@ -62,23 +53,12 @@ func (w *BlockWriter) Write(b []byte) (int, error) {
 	n := binary.PutUvarint(header[:], uint64(len(w.block)-maxBlockHeader)<<1|1)
 	block = w.block[maxBlockHeader-n:]
 	copy(block, header[:n])
-	w.trackRatio(len(b), len(block))
+	w.bypass.packed(len(b), len(block))
 	w.send(block)
 	if w.err != nil {
 		return 0, w.err
 	}
 	return len(b), nil
-}
-
-func (w *BlockWriter) trackRatio(plain, packed int) {
-	w.excess += packed - plain/2 - allowance
-	w.tried += plain
-	if w.tried >= trialBytes {
-		if w.excess > 0 {
-			w.bypass = bypassBytes
-		}
-		w.tried, w.excess = 0, 0
-	}
 }
 
 // Store writes b uncompressed. It stays out of the history, so its content affects no block's size.
@@ -108,15 +88,16 @@ func (w *BlockWriter) send(b []byte) {
 // timeout, but not after a malformed block.
 type BlockReader struct {
 	from     *bufio.Reader
+	version  byte
 	history  *history // nil until it is needed
 	unpacked []byte   // the rest of a packed block
 	stored   int      // the rest of a stored block, which is still in from
 	err      error
 }
 
-// NewBlockReader returns a reader of the blocks in r.
-func NewBlockReader(r io.Reader) *BlockReader {
-	return &BlockReader{from: bufio.NewReaderSize(r, maxBlockHeader+maxPackedBlock)}
+// NewBlockReader returns a reader of the blocks of a version in r.
+func NewBlockReader(r io.Reader, version byte) *BlockReader {
+	return &BlockReader{from: bufio.NewReaderSize(r, maxBlockHeader+maxPackedBlock), version: version}
 }
 
 // Read implements io.Reader.
@@ -173,7 +154,7 @@ func (r *BlockReader) next() error {
 // an intact earlier frame.
 func (r *BlockReader) unpack(block []byte) ([]byte, error) {
 	if r.history == nil {
-		r.history = new(history)
+		r.history = newHistory(r.version)
 	}
 	content, err := r.history.unpack(block[sumSize:])
 	if err == nil && crc32.Checksum(content, castagnoli()) != binary.LittleEndian.Uint32(block) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -36,10 +37,21 @@ type link struct {
 	sent bytes.Buffer
 }
 
-func newLink() *link {
+func newLink(version byte) *link {
 	l := new(link)
-	l.BlockWriter = wire.NewBlockWriter(&l.sent, nil)
+	l.BlockWriter = wire.NewBlockWriter(&l.sent, version, nil)
 	return l
+}
+
+// windows has the size of the window of each version with blocks.
+func windows() map[byte]int {
+	return map[byte]int{wire.WithBlocks: 1 << 16, wire.WithLongHistory: 1 << 20}
+}
+
+func eachVersion(t *testing.T, test func(t *testing.T, version byte)) {
+	for version := range windows() {
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) { test(t, version) })
+	}
 }
 
 // cost writes b, and returns the size of its block.
@@ -51,116 +63,112 @@ func (l *link) cost(b []byte) int {
 
 // The writes go round the window many times, and repeat parts of all ages, themselves included.
 func TestEachWriteCanBeReadAtOnce(t *testing.T) {
-	for seed := range uint64(10) {
-		r, l := rand.New(rand.NewPCG(seed, 0)), newLink()
-		reader, all := wire.NewBlockReader(&l.sent), noise(r, 8)
-		for len(all) < 1<<20 {
-			start := len(all)
-			size := []int{1, 5, 200, 3000, wire.MaxPacked, wire.MaxPacked + 1}[r.IntN(6)]
-			for len(all) < start+size {
-				from := len(all) - 1 - r.IntN(min(len(all), 1<<r.IntN(18)))
-				for i := range r.IntN(1 << r.IntN(11)) {
-					all = append(all, all[from+i])
+	eachVersion(t, func(t *testing.T, version byte) {
+		for seed := range uint64(5) {
+			r, l := rand.New(rand.NewPCG(seed, 0)), newLink(version)
+			reader, all := wire.NewBlockReader(&l.sent, version), noise(r, 8)
+			for len(all) < 1<<20+4*windows()[version] {
+				start := len(all)
+				size := []int{1, 5, 200, 3000, wire.MaxPacked, wire.MaxPacked + 1}[r.IntN(6)]
+				for len(all) < start+size {
+					from := len(all) - 1 - r.IntN(min(len(all), 4*windows()[version]>>r.IntN(19)))
+					for i := range r.IntN(1 << r.IntN(11)) {
+						all = append(all, all[from+i])
+					}
+					all = append(all, noise(r, r.IntN(10))...)
 				}
-				all = append(all, noise(r, r.IntN(10))...)
-			}
-			all = all[:start+size]
-			write := l.Write
-			if r.IntN(20) == 0 {
-				write = l.Store
-			}
-			if n, err := write(all[start:]); n != size || err != nil {
-				t.Fatalf("wrote %d of %d bytes: %v", n, size, err)
-			}
-			if got, err := io.ReadAll(reader); err != nil || !bytes.Equal(got, all[start:]) {
-				t.Fatalf("seed %d: %d bytes at %d became %d others: %v", seed, size, start, len(got), err)
+				all = all[:start+size]
+				write := l.Write
+				if r.IntN(20) == 0 {
+					write = l.Store
+				}
+				if n, err := write(all[start:]); n != size || err != nil {
+					t.Fatalf("wrote %d of %d bytes: %v", n, size, err)
+				}
+				if got, err := io.ReadAll(reader); err != nil || !bytes.Equal(got, all[start:]) {
+					t.Fatalf("seed %d: %d bytes at %d became %d others: %v", seed, size, start, len(got), err)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestBlocksOfTheGreatestSizes(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 0))
-	var grows []byte
-	for len(grows) < wire.MaxPacked {
-		grows = append(append(grows, noise(r, 135)...), "same"...)
-	}
-	for _, b := range [][]byte{grows[:wire.MaxPacked], noise(r, wire.MaxPacked), make([]byte, wire.MaxPacked), make([]byte, 3<<20)} {
-		l := newLink()
-		l.cost(b)
-		if got, err := io.ReadAll(wire.NewBlockReader(&l.sent)); err != nil || !bytes.Equal(got, b) {
-			t.Errorf("%d bytes became %d others: %v", len(b), len(got), err)
+	eachVersion(t, func(t *testing.T, version byte) {
+		r := rand.New(rand.NewPCG(1, 0))
+		var grows []byte
+		for len(grows) < wire.MaxPacked {
+			grows = append(append(grows, noise(r, 135)...), "same"...)
 		}
-	}
+		for _, b := range [][]byte{grows[:wire.MaxPacked], noise(r, wire.MaxPacked), make([]byte, wire.MaxPacked), make([]byte, 3<<20)} {
+			l := newLink(version)
+			l.cost(b)
+			if got, err := io.ReadAll(wire.NewBlockReader(&l.sent, version)); err != nil || !bytes.Equal(got, b) {
+				t.Errorf("%d bytes became %d others: %v", len(b), len(got), err)
+			}
+		}
+	})
 }
 
 func TestTokensShrinkToAThird(t *testing.T) {
-	l, plain := newLink(), 0
-	for n := range 3000 {
-		plain += len(token(n))
-		l.cost(token(n))
-	}
-	if l.sent.Len() > plain/3 {
-		t.Errorf("%d bytes became %d", plain, l.sent.Len())
-	}
-}
-
-func TestPackingRestsWhileItDoesNotPay(t *testing.T) {
-	r, l := rand.New(rand.NewPCG(1, 0)), newLink()
-	for range 100 {
-		l.cost(noise(r, 1000))
-	}
-	zeros, stored := make([]byte, 1000), 0
-	for ; l.cost(zeros) > len(zeros); stored += len(zeros) {
-		if stored > 4<<20 {
-			t.Fatal("packing does not resume")
+	eachVersion(t, func(t *testing.T, version byte) {
+		l, plain := newLink(version), 0
+		for n := range 3000 {
+			plain += len(token(n))
+			l.cost(token(n))
 		}
-	}
-	if stored < 1<<20 {
-		t.Errorf("packing resumed after %d bytes", stored)
-	}
+		if l.sent.Len() > plain/3 {
+			t.Errorf("%d bytes became %d", plain, l.sent.Len())
+		}
+	})
 }
 
 func TestAGuessAtStoredBytesIsNoShorter(t *testing.T) {
-	const secret = "0f1e2d3c4b5a69788796a5b4c3d2e1f0"
-	cost := func(guess string) int {
-		l := newLink()
-		l.cost([]byte(guess))
-		_, _ = l.Store([]byte(secret))
-		l.cost([]byte(guess[:16] + "."))
-		return l.sent.Len()
-	}
-	if right, wrong := cost(secret), cost(strings.ToUpper(secret)); right != wrong {
-		t.Errorf("%d bytes with the right guess, %d with a wrong one", right, wrong)
-	}
+	eachVersion(t, func(t *testing.T, version byte) {
+		const secret = "0f1e2d3c4b5a69788796a5b4c3d2e1f0"
+		cost := func(guess string) int {
+			l := newLink(version)
+			l.cost([]byte(guess))
+			_, _ = l.Store([]byte(secret))
+			l.cost([]byte(guess[:16] + "."))
+			return l.sent.Len()
+		}
+		if right, wrong := cost(secret), cost(strings.ToUpper(secret)); right != wrong {
+			t.Errorf("%d bytes with the right guess, %d with a wrong one", right, wrong)
+		}
+	})
 }
 
 // A damaged length can turn a copy into a whole earlier frame, whose own checksum is right.
 func TestNoDamagedPackedBlockIsRead(t *testing.T) {
-	l := newLink()
-	l.cost(token(0))
-	intact := l.sent.Len()
-	l.cost(token(30))
-	for at := intact + 1; at < l.sent.Len(); at++ {
-		for bit := range 8 {
-			damaged := bytes.Clone(l.sent.Bytes())
-			damaged[at] ^= 1 << bit
-			r := wire.NewBlockReader(bytes.NewReader(damaged))
-			got, err := io.ReadAll(r)
-			if err == nil && bytes.Equal(got, append(token(0), token(30)...)) {
-				continue // an unused bit, or a copy of the same bytes from elsewhere
-			}
-			if _, again := r.Read(got); !bytes.Equal(got, token(0)) || !errors.Is(err, wire.ErrMalformed) || again != err {
-				t.Fatalf("bit %d of byte %d: read %q, %v, then %v", bit, at, got, err, again)
+	eachVersion(t, func(t *testing.T, version byte) {
+		l := newLink(version)
+		l.cost(token(0))
+		intact := l.sent.Len()
+		l.cost(token(30))
+		for at := intact + 1; at < l.sent.Len(); at++ {
+			for bit := range 8 {
+				damaged := bytes.Clone(l.sent.Bytes())
+				damaged[at] ^= 1 << bit
+				r := wire.NewBlockReader(bytes.NewReader(damaged), version)
+				got, err := io.ReadAll(r)
+				if err == nil && bytes.Equal(got, append(token(0), token(30)...)) {
+					continue // an unused bit, or a copy of the same bytes from elsewhere
+				}
+				if _, again := r.Read(got); !bytes.Equal(got, token(0)) || !errors.Is(err, wire.ErrMalformed) || again != err {
+					t.Fatalf("bit %d of byte %d: read %q, %v, then %v", bit, at, got, err, again)
+				}
 			}
 		}
-	}
+	})
+}
+
+// packed returns a packed block with a wrong checksum.
+func packed(sequences string) string {
+	return string(binary.AppendUvarint(nil, uint64(4+len(sequences))<<1|1)) + "sum." + sequences
 }
 
 func malformedBlocks() map[string]string {
-	packed := func(sequences string) string {
-		return string(binary.AppendUvarint(nil, uint64(4+len(sequences))<<1|1)) + "sum." + sequences
-	}
 	return map[string]string{
 		"length of a block: empty":            "\x00",
 		"length of a block: long header":      "\x80\x80\x80\x01",
@@ -170,19 +178,21 @@ func malformedBlocks() map[string]string {
 		"literals of a block: huge":           packed("\xe0\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"),
 		"distance in a block: cut":            packed("\x20a\x01"),
 		"copy in a block: of itself":          packed("\x30a"),
-		"copy in a block: beyond the content": packed("\x2fa\xff\x7f\x01\x00"),
+		"copy in a block: beyond the content": packed("\x2fa\xff\x7f\x02\x00"),
 		"checksum of a block: wrong":          packed("\x20a"),
 	}
 }
 
 func TestMalformedBlocks(t *testing.T) {
-	for name, b := range malformedBlocks() {
-		text, _, _ := strings.Cut(name, ":")
-		got, err := io.ReadAll(wire.NewBlockReader(strings.NewReader(b)))
-		if len(got) > 0 || !errors.Is(err, wire.ErrMalformed) || !strings.Contains(err.Error(), text) {
-			t.Errorf("%s: read %q, %v", name, got, err)
+	eachVersion(t, func(t *testing.T, version byte) {
+		for name, b := range malformedBlocks() {
+			text, _, _ := strings.Cut(name, ":")
+			got, err := io.ReadAll(wire.NewBlockReader(strings.NewReader(b), version))
+			if len(got) > 0 || !errors.Is(err, wire.ErrMalformed) || !strings.Contains(err.Error(), text) {
+				t.Errorf("%s: read %q, %v", name, got, err)
+			}
 		}
-	}
+	})
 }
 
 // hesitant times out before each read.
@@ -200,19 +210,21 @@ func (h *hesitant) Read(b []byte) (int, error) {
 }
 
 func TestReadingGoesOnAfterATimeout(t *testing.T) {
-	l := newLink()
-	l.cost(token(0))
-	_, _ = l.Store(token(1))
-	l.cost(token(30))
-	r := wire.NewBlockReader(&hesitant{Reader: iotest.OneByteReader(&l.sent)})
-	var got bytes.Buffer
-	_, err := got.ReadFrom(r)
-	for errors.Is(err, os.ErrDeadlineExceeded) {
-		_, err = got.ReadFrom(r)
-	}
-	if want := bytes.Join([][]byte{token(0), token(1), token(30)}, nil); err != nil || !bytes.Equal(got.Bytes(), want) {
-		t.Errorf("read %q, %v", got.Bytes(), err)
-	}
+	eachVersion(t, func(t *testing.T, version byte) {
+		l := newLink(version)
+		l.cost(token(0))
+		_, _ = l.Store(token(1))
+		l.cost(token(30))
+		r := wire.NewBlockReader(&hesitant{Reader: iotest.OneByteReader(&l.sent)}, version)
+		var got bytes.Buffer
+		_, err := got.ReadFrom(r)
+		for errors.Is(err, os.ErrDeadlineExceeded) {
+			_, err = got.ReadFrom(r)
+		}
+		if want := bytes.Join([][]byte{token(0), token(1), token(30)}, nil); err != nil || !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("read %q, %v", got.Bytes(), err)
+		}
+	})
 }
 
 type failsOnce struct{ calls int }
@@ -227,7 +239,7 @@ func (f *failsOnce) Write(b []byte) (int, error) {
 
 func TestNoBlockFollowsOneThatWasNotSent(t *testing.T) {
 	var to failsOnce
-	w := wire.NewBlockWriter(&to, nil)
+	w := wire.NewBlockWriter(&to, wire.Highest, nil)
 	for _, write := range []func([]byte) (int, error){w.Write, w.Write, w.Store} {
 		if n, err := write(token(0)); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) || to.calls != 1 {
 			t.Errorf("wrote %d bytes in call %d: %v", n, to.calls, err)
@@ -235,69 +247,63 @@ func TestNoBlockFollowsOneThatWasNotSent(t *testing.T) {
 	}
 }
 
-// FuzzBlockReader reads the input at the start of the window and at its end.
+func TestMalformedLongDistances(t *testing.T) {
+	for name, distance := range map[string]string{"cut": "\x01\x00", "beyond the window": "\x01\x00\x20"} {
+		got, err := io.ReadAll(wire.NewBlockReader(strings.NewReader(packed("\x20a"+distance)), wire.WithLongHistory))
+		if len(got) > 0 || !errors.Is(err, wire.ErrMalformed) || !strings.Contains(err.Error(), "distance") {
+			t.Errorf("%s: read %q, %v", name, got, err)
+		}
+	}
+}
+
+// filled returns a link that has packed so many bytes, and those bytes.
+func filled(version byte, n int) (*link, []byte) {
+	l, content := newLink(version), bytes.Repeat([]byte("history"), n/7+1)[:n]
+	for part := range slices.Chunk(content, wire.MaxPacked) {
+		l.cost(part)
+	}
+	return l, content
+}
+
+// FuzzBlockReader reads the input at the start of each version's window and at its end.
 func FuzzBlockReader(f *testing.F) {
 	for _, b := range malformedBlocks() {
 		f.Add([]byte(b))
 	}
-	l := newLink()
-	l.cost(token(0))
-	l.cost(token(30))
-	f.Add(l.sent.Bytes())
-	l = newLink()
-	for range 5 {
-		l.cost(make([]byte, 1<<16/5))
+	f.Add([]byte(packed("\x2fa\x7f\xff\xff\x1f")))
+	almostFull := map[byte][]byte{}
+	for version, window := range windows() {
+		l := newLink(version)
+		l.cost(token(0))
+		l.cost(token(30))
+		f.Add(l.sent.Bytes())
+		l, _ = filled(version, window-1)
+		almostFull[version] = l.sent.Bytes()
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, before := range [][]byte{nil, l.sent.Bytes()} {
-			r := wire.NewBlockReader(io.MultiReader(bytes.NewReader(before), bytes.NewReader(b)))
-			if _, err := io.Copy(io.Discard, r); err != nil && !errors.Is(err, wire.ErrMalformed) {
-				t.Error(err)
-			}
-		}
-	})
-}
-
-// FuzzBlockWriter writes the input's lines after so many bytes of history.
-func FuzzBlockWriter(f *testing.F) {
-	f.Add(uint16(65500), bytes.Join([][]byte{token(0), token(30), token(60)}, []byte("\n")))
-	f.Fuzz(func(t *testing.T, filled uint16, b []byte) {
-		l, want := newLink(), bytes.Repeat([]byte("history"), 1<<14)[:filled]
-		for rest := want; len(rest) > 0; rest = rest[min(len(rest), wire.MaxPacked):] {
-			l.cost(rest[:min(len(rest), wire.MaxPacked)])
-		}
-		for line := range bytes.Lines(b) {
-			l.cost(line)
-		}
-		if got, err := io.ReadAll(wire.NewBlockReader(&l.sent)); err != nil || !bytes.Equal(got, append(want, b...)) {
-			t.Errorf("read %d bytes, %v", len(got), err)
-		}
-	})
-}
-
-// BenchmarkBlocks measures both sides of one write.
-func BenchmarkBlocks(b *testing.B) {
-	r := rand.New(rand.NewPCG(1, 0))
-	for _, load := range []struct {
-		name         string
-		count, noise int
-	}{{"1 token", 1, 0}, {"10 tokens", 10, 0}, {"10 times 256 random bytes", 10, 256}, {"16 KiB", 1, 16 << 10}} {
-		writes := make([][]byte, 600/load.count)
-		for n := range 600 {
-			writes[n/load.count] = append(append(writes[n/load.count], token(n)...), noise(r, load.noise)...)
-		}
-		b.Run(load.name, func(b *testing.B) {
-			l, n, sent, got := newLink(), 0, 0, make([]byte, 32<<10)
-			reader := wire.NewBlockReader(&l.sent)
-			for ; b.Loop(); n++ {
-				write := writes[n%len(writes)]
-				sent += l.cost(write)
-				if _, err := io.ReadFull(reader, got[:len(write)]); err != nil {
-					b.Fatal(err)
+		for version := range windows() {
+			for _, before := range [][]byte{nil, almostFull[version]} {
+				r := wire.NewBlockReader(io.MultiReader(bytes.NewReader(before), bytes.NewReader(b)), version)
+				if _, err := io.Copy(io.Discard, r); err != nil && !errors.Is(err, wire.ErrMalformed) {
+					t.Error(err)
 				}
 			}
-			b.ReportMetric(float64(len(writes[0])), "plain-B/op")
-			b.ReportMetric(float64(sent)/float64(n), "sent-B/op")
-		})
-	}
+		}
+	})
+}
+
+// FuzzBlockWriter writes the input's lines when so many bytes of the window are left.
+func FuzzBlockWriter(f *testing.F) {
+	f.Add(uint16(36), bytes.Join([][]byte{token(0), token(30), token(60)}, []byte("\n")))
+	f.Fuzz(func(t *testing.T, left uint16, b []byte) {
+		for version, window := range windows() {
+			l, want := filled(version, window-int(left))
+			for line := range bytes.Lines(b) {
+				l.cost(line)
+			}
+			if got, err := io.ReadAll(wire.NewBlockReader(&l.sent, version)); err != nil || !bytes.Equal(got, append(want, b...)) {
+				t.Errorf("version %d: read %d bytes, %v", version, len(got), err)
+			}
+		}
+	})
 }

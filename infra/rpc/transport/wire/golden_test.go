@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -28,18 +29,39 @@ func TestBytesOfVersionTwo(t *testing.T) {
 	compare(t, "testdata/version2.golden", &lines)
 }
 
-// TestBytesOfVersionThree pins what version 3 adds. The second block has every kind of sequence.
+// TestBytesOfVersionThree reads blocks that release 0.9 wrote. The last has every kind of sequence.
+// This build may choose other copies, which the format leaves to the sender.
 func TestBytesOfVersionThree(t *testing.T) {
+	text, err := os.ReadFile("testdata/version3.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var blocks strings.Builder
+	for line := range strings.Lines(string(text)) {
+		blocks.WriteString(strings.TrimSpace(line[strings.LastIndex(line, " "):]))
+	}
+	got, err := io.ReadAll(wire.NewBlockReader(hex.NewDecoder(strings.NewReader(blocks.String())), wire.WithBlocks))
+	const want = "stream one, number 1, and a text that is long" + "secret" + "stream one, number 2, and a text that is long: aaaaaaaa."
+	if err != nil || string(got) != want {
+		t.Errorf("read %q, %v", got, err)
+	}
+}
+
+// TestBytesOfVersionFour pins the distances of version 4: one in two bytes, and one in three.
+func TestBytesOfVersionFour(t *testing.T) {
 	var lines strings.Builder
-	l := newLink()
-	line := func(name string, write func([]byte) (int, error), content string) {
-		_, _ = write([]byte(content))
+	l := newLink(wire.WithLongHistory)
+	line := func(name, content string) {
+		l.cost([]byte(content))
 		fmt.Fprintf(&lines, "%-28s %x\n", name, l.sent.Next(l.sent.Len()))
 	}
-	line("Packed", l.Write, "stream one, number 1, and a text that is long")
-	line("Stored", l.Store, "secret")
-	line("Packed with copies", l.Write, "stream one, number 2, and a text that is long: aaaaaaaa.")
-	compare(t, "testdata/version3.golden", &lines)
+	line("Packed", "stream one, number 1, and a text that is long")
+	line("Packed with near copies", "stream one, number 2, and a text that is long: aaaaaaaaaaaa.")
+	for range 5 {
+		line("Zeros", string(make([]byte, wire.MaxPacked)))
+	}
+	line("Packed with far copies", "stream one, number 3, and a text that is long")
+	compare(t, "testdata/version4.golden", &lines)
 }
 
 func compare(t *testing.T, path string, lines *strings.Builder) {

@@ -9,11 +9,14 @@ import (
 // Lowest and Highest are the versions that this build speaks.
 const (
 	Lowest  = 2
-	Highest = 3
+	Highest = 4
 )
 
-// WithBlocks is the first version that compresses: see BlockWriter.
-const WithBlocks = 3
+// The versions that changed compression: see BlockWriter.
+const (
+	WithBlocks      = 3 // has a history of 64 KiB
+	WithLongHistory = 4 // has one of 1 MiB
+)
 
 // Magic begins the first message of each side.
 const Magic = "URSN"

@@ -10,9 +10,16 @@ const (
 	// MaxPacked bounds the content of a packed block, and its sequences.
 	MaxPacked = 16 << 10
 
-	window    = 1 << 16 // number of positions at which a match can begin
-	tableBits = 13
-	minCopy   = 4
+	// LongHistoryBytes is the memory for both directions at one end, with version WithLongHistory.
+	LongHistoryBytes = 2*(longWindow+MaxPacked) + 4<<longTableBits
+
+	// A window is the number of positions at which a copy can begin.
+	shortWindow = 1 << 16
+	longWindow  = 1 << 20
+
+	minCopy = 4
+	// In a long window, a distance below nearby takes two bytes, and others take three.
+	nearby = 1 << 15
 
 	// The first byte of a sequence.
 	literalsShift = 5
@@ -25,62 +32,27 @@ const (
 // both ends. Each block follows the previous one, or starts at 0 if that has reached the end of the
 // window, so nothing is ever moved.
 type history struct {
-	bytes [window + MaxPacked]byte
-	next  int
+	bytes  []byte // the window, and room for a block that begins at its end
+	window int
+	next   int
 }
+
+func newHistory(version byte) *history {
+	window := shortWindow
+	if version >= WithLongHistory {
+		window = longWindow
+	}
+	return &history{bytes: make([]byte, window+MaxPacked), window: window}
+}
+
+// wrap returns a position or a distance modulo the window.
+func (h *history) wrap(n int) int { return n & (h.window - 1) }
 
 func (h *history) advance(end int) {
 	h.next = end
-	if end >= window {
+	if end >= h.window {
 		h.next = 0
 	}
-}
-
-// packer is the sender's history.
-type packer struct {
-	history
-	seen [1 << tableBits]uint16 // last position of each hash of four bytes
-}
-
-// pack appends the sequences for plain, which has at most MaxPacked bytes, to out.
-func (p *packer) pack(out, plain []byte) []byte {
-	le, b := binary.LittleEndian, p.bytes[:]
-	done := p.next
-	end := done + copy(b[done:], plain)
-	// The receiver does not have the bytes from at to end yet.
-	repeats := func(from, at int) bool { return (from < at || from >= end) && le.Uint32(b[from:]) == le.Uint32(b[at:]) }
-	var distance uint16
-	for at := done; at+minCopy <= end; {
-		seen := &p.seen[le.Uint32(b[at:])*0x9e3779b1>>(32-tableBits)]
-		from, same := int(*seen), int(uint16(at)-distance)
-		*seen = uint16(at)
-		n := 0
-		if repeats(from, at) {
-			n = common(b[from:], b[at:end])
-		}
-		if same != from && repeats(same, at) {
-			if m := common(b[same:], b[at:end]); m+2 >= n { // it needs no distance
-				from, n = same, m
-			}
-		}
-		if n == 0 {
-			at += 1 + (at-done)>>4 // skip faster through incompressible data
-			continue
-		}
-		for at > done && from > 0 && from != end && b[from-1] == b[at-1] {
-			at, from, n = at-1, from-1, n+1
-		}
-		last := distance
-		distance = uint16(at - from)
-		out = appendSequence(out, b[done:at], n, distance, distance == last)
-		at += n
-		done = at
-	}
-	if done < end {
-		out = appendLiterals(out, 0, b[done:end])
-	}
-	p.advance(end)
-	return out
 }
 
 // common returns the length of the prefix that a and b share.
@@ -97,7 +69,7 @@ func common(a, b []byte) (n int) {
 	return n
 }
 
-func appendSequence(out, literals []byte, n int, distance uint16, same bool) []byte {
+func (h *history) appendSequence(out, literals []byte, n, distance int, same bool) []byte {
 	first := byte(min(n-minCopy, longCopy))
 	if same {
 		first |= sameDistance
@@ -107,9 +79,38 @@ func appendSequence(out, literals []byte, n int, distance uint16, same bool) []b
 		out = binary.AppendUvarint(out, uint64(n-minCopy-longCopy))
 	}
 	if !same {
-		out = binary.LittleEndian.AppendUint16(out, distance)
+		out = h.appendDistance(out, distance)
 	}
 	return out
+}
+
+// appendDistance appends two bytes in a short window. In a long one it appends twice the distance in
+// two bytes, or that plus one in three: 5 is 0a 00, and 0x12345 is 8b 46 02.
+func (h *history) appendDistance(out []byte, distance int) []byte {
+	switch {
+	case h.window == shortWindow:
+		return append(out, byte(distance), byte(distance>>8))
+	case distance < nearby:
+		return append(out, byte(distance<<1), byte(distance>>7))
+	}
+	return append(out, byte(distance<<1|1), byte(distance>>7), byte(distance>>15))
+}
+
+// distance decodes what appendDistance has appended. size is 0 if that is cut off or too large.
+func (h *history) distance(in []byte) (distance, size int) {
+	if len(in) < 2 {
+		return 0, 0
+	}
+	low := int(binary.LittleEndian.Uint16(in))
+	switch {
+	case h.window == shortWindow:
+		return low, 2
+	case low&1 == 0:
+		return low >> 1, 2
+	case len(in) < 3 || int(in[2])*nearby >= longWindow:
+		return 0, 0
+	}
+	return low>>1 + int(in[2])*nearby, 3
 }
 
 func appendLiterals(out []byte, first byte, literals []byte) []byte {
@@ -122,9 +123,9 @@ func appendLiterals(out []byte, first byte, literals []byte) []byte {
 
 // unpack returns the content of a packed block, which is valid until the next call.
 func (h *history) unpack(in []byte) ([]byte, error) {
-	b, start := h.bytes[:], h.next
+	b, start := h.bytes, h.next
 	at, limit := start, start+MaxPacked
-	var distance uint16
+	var distance int
 	for len(in) > 0 {
 		first := in[0]
 		var n int
@@ -139,12 +140,14 @@ func (h *history) unpack(in []byte) ([]byte, error) {
 		}
 		n, in = length(int(first&longCopy), longCopy, in)
 		if first&sameDistance == 0 {
-			if len(in) < 2 {
+			var size int
+			distance, size = h.distance(in)
+			if size == 0 {
 				return nil, fmt.Errorf("%w: distance in a block", ErrMalformed)
 			}
-			distance, in = binary.LittleEndian.Uint16(in), in[2:]
+			in = in[size:]
 		}
-		from := int(uint16(at) - distance)
+		from := h.wrap(at - distance)
 		n += minCopy
 		if n > min(limit-at, len(b)-from) || from == at {
 			return nil, fmt.Errorf("%w: copy in a block", ErrMalformed)
