@@ -139,7 +139,7 @@ func (f *framing) store(frame []byte) []byte {
 		return frame
 	}
 	var block bytes.Buffer
-	_, _ = wire.NewBlockWriter(&block, wire.WithBlocks, nil).Store(frame) // the same in all versions
+	_, _ = wire.NewBlockWriter(&block, wire.WithBlocks, nil).Store(frame) // as in all versions
 	return block.Bytes()
 }
 

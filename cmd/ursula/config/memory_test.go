@@ -84,6 +84,14 @@ func TestLimitsOfClientsFollowTheSystemsMemory(t *testing.T) {
 	}
 }
 
+func TestOnlyLargerNodesHaveLongHistories(t *testing.T) {
+	for memory, want := range map[int64]int64{config.MinMemory: 0, 512 << 20: 0, 1 << 30: 32 << 20, 64 << 30: 128 << 20} {
+		if got := config.BudgetsFor(memory).Histories; got != want {
+			t.Errorf("%d MiB have %d bytes for histories, want %d", memory>>20, got, want)
+		}
+	}
+}
+
 // Only the journal's limit, 16 segments for each shard, bounds the number of entries in the Raft
 // logs. A node whose entries exceed its memory is killed, and then refuses to start.
 func TestTheLogsOfTheMostShardsFitIntoMemory(t *testing.T) {

@@ -14,8 +14,8 @@ func newLongHistories(bytes int64) longHistories {
 	return make(longHistories, bytes/wire.LongHistoryBytes)
 }
 
-// offer is the highest version that one end can afford for a connection or a stream. That version is
-// also all that the peer can make it hold.
+// offer is the highest version that one end can afford for a connection or a stream. That version
+// is also all that the peer can make it hold.
 type offer struct {
 	version byte
 	release func() // gives the room back; it may be called repeatedly

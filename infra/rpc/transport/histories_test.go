@@ -20,8 +20,8 @@ func rooms(byNode map[string]int64) transporttest.Option {
 	return func(o *transport.Options) { o.HistoryBytes = byNode[o.Identity().Node] * wire.LongHistoryBytes }
 }
 
-// remembers sends a name, more than a short history, and the name again. It reports whether the name
-// was still known in both directions. echo returns when its bytes have come back.
+// remembers sends a name, more than a short history, and the name again. It reports whether the
+// name was still known in both directions. echo returns when its bytes have come back.
 func remembers(t *testing.T, n *transporttest.Node, class transport.Class, echo func([]byte) ([]byte, error)) bool {
 	t.Helper()
 	name := make([]byte, 1000)

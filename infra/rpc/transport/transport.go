@@ -108,8 +108,8 @@ type Options struct {
 	// Uncompressed turns compression off for all connections of this process, in both directions.
 	Uncompressed bool
 	// HistoryBytes bounds the memory for long histories of compression, of all peers together. Each
-	// connection or stream that has them takes wire.LongHistoryBytes, and the others have short ones.
-	// By default all do.
+	// connection or stream that has them takes wire.LongHistoryBytes, and the others have short
+	// ones. By default all do.
 	HistoryBytes int64
 	// ShortOfCPU suspends the compression of what this process sends while it returns true. It must
 	// not block, and may be nil.

@@ -7,9 +7,9 @@ const (
 )
 
 // bypass saves the time for packing data that hardly shrinks. A trial fails unless its trialBytes
-// shrink by a quarter. A rest follows, in which blocks are stored. It doubles with each failure in a
-// row: 0, 16, 32 KiB and so on, up to maxRest. So a burst of new names costs few bytes, and of random
-// data about one byte in 100 is packed.
+// shrink by a quarter. A rest follows, in which blocks are stored. It doubles with each failure in
+// a row: 0, 16, 32 KiB and so on, up to maxRest. So a burst of new names costs few bytes, and of
+// random data about one byte in 100 is packed.
 type bypass struct {
 	tried, excess int // bytes of this trial, and by how many its blocks have missed the goal
 	rest          int // bytes to store before the next trial

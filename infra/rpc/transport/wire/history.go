@@ -84,8 +84,8 @@ func (h *history) appendSequence(out, literals []byte, n, distance int, same boo
 	return out
 }
 
-// appendDistance appends two bytes in a short window. In a long one it appends twice the distance in
-// two bytes, or that plus one in three: 5 is 0a 00, and 0x12345 is 8b 46 02.
+// appendDistance appends two bytes in a short window. In a long one it appends twice the distance
+// in two bytes, or that plus one in three: 5 is 0a 00, and 0x12345 is 8b 46 02.
 func (h *history) appendDistance(out []byte, distance int) []byte {
 	switch {
 	case h.window == shortWindow:

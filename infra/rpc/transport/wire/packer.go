@@ -19,7 +19,8 @@ type packer struct {
 	end int // of the block that is being packed
 
 	// seen has the last position of each hash in its low bits, and further bits of that hash above
-	// them. Those rule out most wrong positions without a look at the history, which is a cache miss.
+	// them. Those rule out most wrong positions without a look at the history, which is a cache
+	// miss.
 	seen      []uint32
 	tableBits uint8
 }
@@ -67,8 +68,9 @@ func (p *packer) repeats(from, at int) bool {
 	return (from < at || from >= p.end) && le.Uint32(p.bytes[from:]) == le.Uint32(p.bytes[at:])
 }
 
-// resume looks for a copy with the last distance, at most maxGap bytes after start. An append differs
-// from an earlier one in short fields, such as a number or a word, so most copies need no search.
+// resume looks for a copy with the last distance, at most maxGap bytes after start. An append
+// differs from an earlier one in short fields, such as a number or a word, so most copies need no
+// search.
 func (p *packer) resume(start, distance int) (from, at int, found bool) {
 	next := p.bytes[start:min(start+maxGap+minCopy, p.end)]
 	earlier := p.bytes[p.wrap(start-distance):][:len(next)]
@@ -87,8 +89,8 @@ func (p *packer) resume(start, distance int) (from, at int, found bool) {
 	return 0, 0, false
 }
 
-// search looks for a copy from anywhere, at every other position from start on. Its steps grow in data
-// that does not repeat.
+// search looks for a copy from anywhere, at every other position from start on. Its steps grow in
+// data that does not repeat.
 func (p *packer) search(start, distance int) (from, at int, found bool) {
 	for at = start; at+wordBytes <= p.end; at += 2 + (at-start)>>4 {
 		from = p.remember(at)
@@ -107,8 +109,8 @@ func (p *packer) search(start, distance int) (from, at int, found bool) {
 	return 0, 0, false
 }
 
-// remember notes a position. It returns the last one that probably has the same hashedBytes, or else
-// at itself.
+// remember notes a position. It returns the last one that probably has the same hashedBytes, or
+// else at itself.
 func (p *packer) remember(at int) int {
 	word := binary.LittleEndian.Uint64(p.bytes[at:]) << (8 * (wordBytes - hashedBytes))
 	hash := word * 0x9e3779b97f4a7c15

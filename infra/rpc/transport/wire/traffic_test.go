@@ -10,8 +10,8 @@ import (
 	"ursula/infra/rpc/transport/wire"
 )
 
-// chats returns frames with so many appends each, which go to the streams in about the same order in
-// each round. The names, producers and chunks are like those of the SDK's chatHandler.
+// chats returns frames with so many appends each, which go to the streams in about the same order
+// in each round. The names, producers and chunks are like those of the SDK's chatHandler.
 func chats(streams, rounds, perFrame int) (frames [][]byte) {
 	r := rand.New(rand.NewPCG(1, 0))
 	letters := func(n int) []byte {
