@@ -62,7 +62,7 @@ func (p *Progress) Status() Status {
 		s.Done, s.Total = p.Done.Load()-p.objects, p.Total.Load()-p.objects
 	}
 	s.Done = min(s.Done, s.Total)
-	if s.Done <= 0 {
+	if !s.showsPace() {
 		return s
 	}
 	elapsed := time.Since(p.began)
@@ -73,6 +73,15 @@ func (p *Progress) Status() Status {
 	}
 	s.Left = whole - elapsed + later
 	return s
+}
+
+// showsPace reports whether enough is done for an estimate. Copies begin together and end in
+// bursts, so the time until the first ones end was also spent on up to objectsAtOnce others.
+func (s Status) showsPace() bool {
+	if s.Step == Copying && s.Done < min(2*objectsAtOnce, s.Total/2) {
+		return false
+	}
+	return s.Done > 0
 }
 
 // begin starts a step that passes over a number of streams.

@@ -36,7 +36,12 @@ func TestTheTimeLeftFollowsThePaceOfEachStep(t *testing.T) {
 		p.begin(Copying, 0)
 		p.Done.Add(10)
 		p.Total.Add(40)
-		after(time.Minute, Status{Copying, 10, 40, 5 * time.Minute})
+		after(time.Minute, Status{Copying, 10, 40, 0}) // the others may be about to end
+		p.Done.Add(10)
+		after(time.Minute, Status{Copying, 20, 40, 4 * time.Minute})
+		p.Done.Add(492)
+		p.Total.Add(2008)
+		after(time.Minute, Status{Copying, 512, 2048, 11 * time.Minute})
 
 		p.begin(Writing, 1000)
 		p.pass(1, 500)
