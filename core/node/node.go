@@ -87,7 +87,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	directory, err := claimStandalone(&o, false)
+	directory, err := claimStandalone(&o, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -115,20 +115,20 @@ func OpenEdge(o Options) (*Node, error) {
 }
 
 // claimStandalone returns the directory that the caller has claimed, or claims it for a standalone
-// node.
-func claimStandalone(o *Options, seeding bool) (*datadir.Directory, error) {
+// node. seed is nil except in a restore.
+func claimStandalone(o *Options, seed *datadir.Seed) (*datadir.Directory, error) {
 	if o.Directory != nil {
 		return o.Directory, nil
 	}
 	id := cmp.Or(o.NodeID, DefaultNodeID)
 	d, err := Claim(datadir.Options{
-		FS:      o.FS,
-		Dir:     o.Dir,
-		NodeID:  id,
-		Engine:  o.Engine,
-		Groups:  o.Groups,
-		Logger:  o.Logger,
-		Seeding: seeding,
+		FS:     o.FS,
+		Dir:    o.Dir,
+		NodeID: id,
+		Engine: o.Engine,
+		Groups: o.Groups,
+		Logger: o.Logger,
+		Seed:   seed,
 	})
 	if err != nil || d.Formed() {
 		return d, err

@@ -19,9 +19,9 @@ import (
 
 // Seed creates the data directory of a standalone node from the states of its groups, by number.
 // Options.Groups is the number that the store began with. The first leader of each group has a
-// later term than the given one. No node can open the directory before datadir.FinishSeed. claimed
+// later term than the given one. No node can open the directory before seed.Finish. claimed
 // is called once the directory may get other files, and may still change the groups.
-func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64, claimed func() error) (err error) {
+func Seed(ctx context.Context, o Options, seed *datadir.Seed, groups []*stream.Machine, term uint64, claimed func() error) (err error) {
 	o.Engine, o.CheckpointEvery = RaftWAL, 0
 	// Whether streams expire or are trimmed is up to the node that opens the directory.
 	o.Drill = true
@@ -32,7 +32,7 @@ func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64,
 		objects, err := open()
 		return disabledStore{objects}, err
 	}
-	o.Directory, err = claimStandalone(&o, true)
+	o.Directory, err = claimStandalone(&o, seed)
 	if err != nil {
 		return err
 	}

@@ -126,7 +126,7 @@ func (p *Plan) refresh(ctx context.Context) error {
 		next.objects.copied = p.objects.copied
 	}
 	next.Copied, next.Refreshed = p.Copied, true
-	next.Replaces = p.Replaces // the claim that next has found is this plan's
+	next.target, next.Replaces = p.target, p.Replaces // next has found this plan's claim, or a rival's
 	p.Close()
 	*p = *next
 	return nil

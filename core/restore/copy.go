@@ -58,17 +58,25 @@ func onlyCopied(ctx context.Context, b objstore.Conditional) (bool, error) {
 }
 
 // claimTarget gives the store of Options.To the identity of the new cluster, before any object is
-// copied there.
+// copied there. It replaces only the plan's own claim, or the one that Report.Replaces announced.
 func (p *Plan) claimTarget(ctx context.Context) error {
 	to := p.options.To
 	left, err := unclaimed(ctx, to)
 	switch {
 	case err != nil:
 		return err
+	case left != p.target:
+		return errRival
 	case left.Store != "":
-		return manifest.ReplaceIdentity(ctx, to, left, p.Store)
+		err = manifest.ReplaceIdentity(ctx, to, left, p.Store)
+	default:
+		err = manifest.Claim(ctx, to, p.Store)
 	}
-	return manifest.Claim(ctx, to, p.Store)
+	if errors.Is(err, manifest.ErrForeign) {
+		return errRival
+	}
+	p.target = p.Store
+	return err
 }
 
 // copyToTarget fills the store of Options.To. It moves on to newer roots if objects disappear

@@ -15,6 +15,7 @@ import (
 	"ursula/core/cold/search"
 	"ursula/core/node/datadir"
 	"ursula/core/objstore"
+	"ursula/core/storage/vfs"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )
@@ -34,6 +35,9 @@ type Plan struct {
 	term    uint64                 // the newest that is known of the old cluster
 	damage  []error                // the losses other than bytes in missing objects
 	kept    manifest.BackupID      // see Report.Kept
+
+	// target is the identity that the plan last saw in Options.To, or gave it; zero if it has none.
+	target manifest.StoreIdentity
 
 	histories []*search.Origin // by group
 	// findable holds the positions in lost objects that other objects have, until they are rebuilt.
@@ -79,11 +83,8 @@ func prepareLive(ctx context.Context, live *liveStore, o Options) (p *Plan, err 
 }
 
 func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scratch) (*Plan, error) {
-	switch names, err := namesBesideScratch(o.Node.FS, o.Node.Dir); {
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	if err := checkEmpty(o.Node.FS, o.Node.Dir); err != nil {
 		return nil, err
-	case !datadir.FitForSeed(o.Node.FS, o.Node.Dir, names):
-		return nil, fmt.Errorf("%s %w: choose a new one", o.Node.Dir, ErrNotEmpty)
 	}
 	p := &Plan{options: o, began: time.Now(), scratch: s, store: &source{index: s.index}, objects: newObjects(), truncated: make(map[uint32]bool)}
 	if from != nil {
@@ -98,7 +99,7 @@ func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scrat
 		if err != nil {
 			return nil, err
 		}
-		p.Replaces = left.Store != ""
+		p.target, p.Replaces = left, left.Store != ""
 	}
 	p.TakesOver = p.store.backend != nil && p.options.To == nil
 	if p.TakesOver && o.Directory {
@@ -138,6 +139,17 @@ func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scrat
 		p.Repaired = append(p.Repaired, p.corrected.repaired()...)
 	}
 	return p, nil
+}
+
+// checkEmpty returns ErrNotEmpty if a directory has more than an interrupted restore leaves.
+func checkEmpty(files vfs.FS, dir string) error {
+	switch names, err := namesBesideScratch(files, dir); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	case !datadir.FitForSeed(files, dir, names):
+		return fmt.Errorf("%s %w: choose a new one", dir, ErrNotEmpty)
+	}
+	return nil
 }
 
 // Close frees the files and the memory that hold the entries of idle streams.

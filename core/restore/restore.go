@@ -9,6 +9,8 @@
 //
 // Invariants:
 //   - Surviving directories are never changed.
+//   - Execute locks the new directory before it changes anything, and until it ends.
+//   - Execute fails if another restore has claimed the new cluster's store since Prepare.
 //   - The takeover is the last step, and no node starts on a directory before it.
 //   - State in the store that the new cluster does not continue is kept as a named backup.
 //   - A directory with the traces of a member is not taken over.
@@ -185,30 +187,64 @@ func (p *Plan) checkStopped(ctx context.Context) error {
 }
 
 // Execute checks the plan and creates the data directory of a standalone node. After an error the
-// directory is empty, and the restore can be repeated. The store is then unchanged, apart from
-// copied and corrected objects, unless the takeover itself failed.
+// directory is empty, unless another process has used it, and the restore can be repeated. The
+// store is then unchanged, apart from copied and corrected objects, unless the takeover had begun.
 func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
 	if err := p.Check(ctx); err != nil {
 		return nil, err
 	}
 	o := &p.options.Node
+	seed, err := datadir.LockSeed(o.FS, o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer seed.Close()
+	if err := checkEmpty(o.FS, o.Dir); err != nil { // it was not locked during Prepare
+		return nil, err
+	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, datadir.DiscardSeed(o.FS, o.Dir))
+			err = errors.Join(err, seed.Discard())
 		}
 	}()
 	if err := p.supply(ctx); err != nil {
 		return nil, err
 	}
-	if err := p.fill(ctx); err != nil {
+	if err := p.fill(ctx, seed); err != nil {
 		return nil, err
 	}
 	if p.TakesOver {
-		if p, err = p.takeOver(ctx); err != nil {
+		if p, err = p.takeOver(ctx, seed); err != nil {
 			return nil, fmt.Errorf("take the store over: %w; nothing is restored into %s", err, o.Dir)
 		}
 	}
-	return &p.Report, datadir.FinishSeed(o.FS, o.Dir)
+	if err := p.confirmClaim(ctx); err != nil {
+		return nil, fmt.Errorf("%w; nothing is restored into %s", err, o.Dir)
+	}
+	return &p.Report, seed.Finish()
+}
+
+// errRival says that two restores into one store have overlapped.
+var errRival = fmt.Errorf("%w: another restore has claimed the new cluster's store meanwhile", objstore.ErrConflict)
+
+// confirmClaim returns errRival if the new cluster's store no longer has the plan's identity. No
+// node could start on the directory then.
+func (p *Plan) confirmClaim(ctx context.Context) error {
+	store := p.options.To
+	if p.TakesOver {
+		store = p.store.backend
+	}
+	if store == nil {
+		return nil
+	}
+	id, err := manifest.ReadIdentity(ctx, store)
+	if err != nil {
+		return fmt.Errorf("confirm the claim of the store: %w", err)
+	}
+	if id != p.Store {
+		return errRival
+	}
+	return nil
 }
 
 // supply gives the new cluster's store the objects that it lacks. It comes before fill, because the
@@ -232,9 +268,9 @@ func (p *Plan) supply(ctx context.Context) error {
 
 // fill writes the plan's groups to the data directory, and also their objects if the new cluster
 // has no other store.
-func (p *Plan) fill(ctx context.Context) error {
+func (p *Plan) fill(ctx context.Context, seed *datadir.Seed) error {
 	o, now := p.options.Node, time.Now().UnixMilli()
-	if err := datadir.DiscardSeed(o.FS, o.Dir); err != nil {
+	if err := seed.Discard(); err != nil {
 		return err
 	}
 	progress := progressOf(ctx)
@@ -256,7 +292,7 @@ func (p *Plan) fill(ctx context.Context) error {
 	o.Groups = p.Store.Groups
 	var unsupplied error
 	supply := func() error { unsupplied = p.supplyLocally(ctx); return unsupplied }
-	if err := node.Seed(ctx, o, p.groups, p.term+spareTerms, supply); err != nil && unsupplied == nil {
+	if err := node.Seed(ctx, o, seed, p.groups, p.term+spareTerms, supply); err != nil && unsupplied == nil {
 		return fmt.Errorf("make the data directory: %w", err)
 	}
 	return unsupplied

@@ -11,6 +11,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -18,7 +19,7 @@ import (
 // takeOver starts the new epoch in the store. If the old cluster wrote a checkpoint, a backup or a
 // heartbeat after the plan was prepared, it fills the directory again. It returns the plan that
 // counts.
-func (p *Plan) takeOver(ctx context.Context) (*Plan, error) {
+func (p *Plan) takeOver(ctx context.Context, seed *datadir.Seed) (*Plan, error) {
 	s := p.store
 	if err := p.Check(ctx); err != nil { // filling the directory took time
 		return nil, err
@@ -57,7 +58,7 @@ func (p *Plan) takeOver(ctx context.Context) (*Plan, error) {
 	if err := again.keepPresent(ctx); err != nil {
 		return nil, err
 	}
-	return again, again.fill(ctx)
+	return again, again.fill(ctx, seed)
 }
 
 // claimRoots fences the old leaders, and reports whether any root is newer than the plan.

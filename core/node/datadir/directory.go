@@ -65,8 +65,9 @@ type Options struct {
 
 	Logger *slog.Logger // logs the progress of a migration
 
-	// Seeding marks a new directory as incomplete. No node can claim it before FinishSeed.
-	Seeding bool
+	// Seed is set by the restore that has locked the directory. Claim then marks it as incomplete,
+	// and no node can claim it before Seed.Finish.
+	Seed *Seed
 }
 
 // Directory is a data directory that this process has locked. Its methods may be called
@@ -85,15 +86,9 @@ type Directory struct {
 // migrates a directory of release 0.1. ErrInUse, ErrMismatch, ErrDamaged and ErrRefused say why a
 // directory cannot be used.
 func Claim(o Options) (*Directory, error) {
-	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	lock, err := o.FS.Lock(path.Join(o.Dir, lockFile))
-	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%w: %s", ErrInUse, o.Dir)
-	}
+	lock, err := o.lock()
 	if err != nil {
-		return nil, fmt.Errorf("lock data directory: %w", err)
+		return nil, err
 	}
 	d := &Directory{files: o.FS, dir: o.Dir, lock: lock}
 	if err = d.syncExisting(); err == nil {
@@ -103,6 +98,28 @@ func Claim(o Options) (*Directory, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return d, nil
+}
+
+func (o *Options) lock() (io.Closer, error) {
+	if o.Seed != nil {
+		return borrowedLock{}, nil
+	}
+	return lockDirectory(o.FS, o.Dir)
+}
+
+// lockDirectory creates a data directory if necessary, and locks it.
+func lockDirectory(files vfs.FS, dir string) (io.Closer, error) {
+	if err := files.MkdirAll(dir); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	lock, err := files.Lock(path.Join(dir, lockFile))
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("%w: %s", ErrInUse, dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lock data directory: %w", err)
+	}
+	return lock, nil
 }
 
 // syncExisting makes the directory's existing entries durable. An earlier process may have renamed
@@ -119,7 +136,7 @@ func (d *Directory) syncExisting() error {
 }
 
 func (d *Directory) identify(o *Options) error {
-	if o.Seeding {
+	if o.Seed != nil {
 		if err := d.beginSeed(); err != nil {
 			return err
 		}
@@ -132,7 +149,7 @@ func (d *Directory) identify(o *Options) error {
 	id, err := Inspect(d.files, d.dir)
 	d.id.Store(&id)
 	switch {
-	case err == nil && o.Seeding && id.unused(): // it gets a new identity
+	case err == nil && o.Seed != nil && id.unused(): // it gets a new identity
 	case err == nil:
 		if err := id.checkOptions(o); err != nil {
 			return err

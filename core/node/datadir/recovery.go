@@ -6,97 +6,11 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"syscall"
 
 	"ursula/core/node/migrate"
 	"ursula/core/storage/vfs"
 )
-
-// seedingFile exists while a restore fills the directory (Options.Seeding).
-const seedingFile = "INCOMPLETE"
-
-// beginSeed marks the locked directory as incomplete, which lets DiscardSeed empty it. A node or
-// another restore may have used it since the caller asked FitForSeed.
-func (d *Directory) beginSeed() error {
-	switch id, err := Inspect(d.files, d.dir); {
-	case errors.Is(err, fs.ErrNotExist) || UnfinishedSeed(d.files, d.dir):
-	case err != nil:
-		return err
-	case !id.unused():
-		return fmt.Errorf("%s has been used in the meantime: choose a new directory", d.dir)
-	}
-	return d.Save(seedingFile, nil)
-}
-
-// FinishSeed lets nodes claim a directory that was claimed with Options.Seeding.
-func FinishSeed(files vfs.FS, dir string) error {
-	return errors.Join(files.Remove(path.Join(dir, seedingFile)), files.SyncDir(dir))
-}
-
-// UnfinishedSeed reports whether a directory was seeded without FinishSeed. No node has ever served
-// from it.
-func UnfinishedSeed(files vfs.FS, dir string) bool {
-	_, err := files.Stat(path.Join(dir, seedingFile))
-	return err == nil
-}
-
-// FitForSeed reports whether a directory with these files may be seeded. It may have what a failed
-// seeding leaves, and the identity of a node that has neither served nor found a cluster.
-func FitForSeed(files vfs.FS, dir string, names []string) bool {
-	return UnfinishedSeed(files, dir) || !slices.ContainsFunc(names, func(name string) bool {
-		if name == identityFile {
-			id, err := Inspect(files, dir)
-			return err != nil || !id.unused()
-		}
-		return name != lockFile && name != seedingFile+".tmp"
-	})
-}
-
-// DiscardSeed empties a directory whose seeding is unfinished. The marker is removed last.
-func DiscardSeed(files vfs.FS, dir string) error {
-	if !UnfinishedSeed(files, dir) {
-		return nil
-	}
-	lock, err := files.Lock(path.Join(dir, lockFile))
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrInUse, dir, err)
-	}
-	defer lock.Close()
-	if err := removeContent(files, dir, seedingFile); err != nil {
-		return err
-	}
-	if err := files.SyncDir(dir); err != nil {
-		return err
-	}
-	return FinishSeed(files, dir)
-}
-
-// removeContent removes everything in a directory but one name.
-func removeContent(files vfs.FS, dir, keep string) error {
-	names, err := files.List(dir)
-	for _, name := range names {
-		inner := path.Join(dir, name)
-		if name == keep || files.Remove(inner) == nil {
-			continue
-		}
-		if err := errors.Join(removeContent(files, inner, ""), files.Remove(inner)); err != nil {
-			return err
-		}
-	}
-	return err
-}
-
-// checkSeeded refuses a directory whose seeding was interrupted.
-func checkSeeded(files vfs.FS, dir string) error {
-	switch _, err := files.Stat(path.Join(dir, seedingFile)); {
-	case err == nil:
-		return fmt.Errorf("%w: a restore into %s was interrupted: repeat the command", ErrDamaged, dir)
-	case !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("data directory: %w", err)
-	}
-	return nil
-}
 
 // Survivor is the data directory of a stopped node, locked for recovery. Nothing in it is changed,
 // and no node can start on it until Close.

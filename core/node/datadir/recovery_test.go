@@ -20,12 +20,15 @@ func TestADirectoryThatWasUsedMeanwhileIsNotSeeded(t *testing.T) {
 	if err := errors.Join(d.Form("c", 3, nil), d.Close()); err != nil {
 		t.Fatal(err)
 	}
-	o.Seeding = true
+	if o.Seed, err = datadir.LockSeed(o.FS, o.Dir); err != nil {
+		t.Fatal(err)
+	}
+	defer o.Seed.Close()
 	if d, err = datadir.Claim(o); err == nil {
 		t.Error("the directory is claimed for a seed")
 		d.Close()
 	}
-	if err := datadir.DiscardSeed(o.FS, o.Dir); err != nil { // as after any failed restore
+	if err := o.Seed.Discard(); err != nil { // as after any failed restore
 		t.Fatal(err)
 	}
 	if id, err := datadir.Inspect(o.FS, o.Dir); err != nil || id.Cluster != "c" {
