@@ -41,6 +41,17 @@ part_groups() {
     appends groups "$(target default 1)" "$(target ursula 2)"
 }
 
+# A cluster that takes a million streams a day has split into 48 groups after a year.
+part_split_groups() {
+    warmup=500ms duration=2s
+    cluster '1 2 3' --groups 3
+    cluster '4 5 6' --groups 48
+    local load=("$(target 3-groups 1 2 3)" "$(target 48-groups 4 5 6)" append "${realistic[@]}")
+    show steady-3000 "${load[@]}" --streams 500 --rate 3000
+    show append-50 "${load[@]}" --streams 50
+    show append-500 "${load[@]}" --streams 500
+}
+
 # The two nodes get different loads, so the turns are taken here.
 part_production() {
     token=$("$binary" token new --file "$work/tokens.toml" --subject bench 2>/dev/null)
