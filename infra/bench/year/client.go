@@ -30,8 +30,12 @@ func newClient(t bench.Target, node int) *client {
 	return &client{roots: strings.Split(t.URL, ","), node: node}
 }
 
-// do repeats a request until it succeeds, or gets an error that is not temporary. Each line of
-// headers ends in CRLF.
+// stalledLog is part of the response to a write whose group has applied nothing for ten seconds.
+const stalledLog = "the log has made no progress"
+
+// do repeats a request until it succeeds, or gets an error that is not temporary. A stalled log is
+// temporary, but is the fault that these benchmarks look for, so it counts as an error. Each line
+// of headers ends in CRLF.
 func (c *client) do(method, path, headers, body string) (r *http.Response, content []byte, err error) {
 	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		r, content, err = c.exchange(method, path, headers, body, deadline)
@@ -41,7 +45,8 @@ func (c *client) do(method, path, headers, body string) (r *http.Response, conte
 		if err == nil {
 			return r, content, nil
 		}
-		if r != nil && r.StatusCode < 500 && r.StatusCode != http.StatusTooManyRequests || time.Now().After(deadline) {
+		refused := r != nil && r.StatusCode < 500 && r.StatusCode != http.StatusTooManyRequests
+		if refused || strings.Contains(err.Error(), stalledLog) || time.Now().After(deadline) {
 			return r, content, fmt.Errorf("%s %s: %w", method, path, err)
 		}
 		c.close()
