@@ -30,7 +30,8 @@ func LockSeed(files vfs.FS, dir string) (*Seed, error) {
 		return nil, err
 	}
 	if _, err := files.Stat(path.Join(dir, lockFile)); errors.Is(err, fs.ErrNotExist) {
-		// A failed restore has removed the file after it was opened here, so the lock excludes nobody.
+		// A failed restore has removed the file after it was opened here, so the lock excludes
+		// nobody.
 		return nil, errors.Join(fmt.Errorf("%w: %s", ErrInUse, dir), lock.Close())
 	}
 	return &Seed{files: files, dir: dir, lock: lock}, nil
@@ -82,8 +83,8 @@ func (d *Directory) beginSeed() error {
 	return d.Save(seedingFile, nil)
 }
 
-// unfinishedSeed reports whether a directory was seeded without Seed.Finish. No node has ever served
-// from it.
+// unfinishedSeed reports whether a directory was seeded without Seed.Finish. No node has ever
+// served from it.
 func unfinishedSeed(files vfs.FS, dir string) bool {
 	_, err := files.Stat(path.Join(dir, seedingFile))
 	return err == nil
