@@ -126,7 +126,8 @@ func (p *Plan) refresh(ctx context.Context) error {
 		next.objects.copied = p.objects.copied
 	}
 	next.Copied, next.Refreshed = p.Copied, true
-	next.target, next.Replaces = p.target, p.Replaces // next has found this plan's claim, or a rival's
+	// next has found this plan's claim, or a rival's.
+	next.target, next.Replaces = p.target, p.Replaces
 	p.Close()
 	*p = *next
 	return nil
