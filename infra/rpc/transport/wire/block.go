@@ -14,7 +14,8 @@ const (
 	maxBlockHeader = 3
 	maxStored      = 1<<(7*maxBlockHeader-1) - 1
 	sumSize        = 4
-	// Content can grow by one byte in 139, beside the checksum and the start of the last sequence.
+	// Content grows by the checksum and the start of a sequence, and by one byte in 139 if releases
+	// 0.6 to 0.9 pack it.
 	maxPackedBlock = MaxPacked + 256
 )
 

@@ -110,6 +110,37 @@ func TestBlocksOfTheGreatestSizes(t *testing.T) {
 	})
 }
 
+// A copy of four bytes from far away costs more than it saves. The packer finds such copies where
+// the next round of the window has changed only the end of a name.
+func TestABlockOfCostlyCopiesCanBeRead(t *testing.T) {
+	eachVersion(t, func(t *testing.T, version byte) {
+		const name, names = 8, wire.MaxPacked / 16
+		r, l := rand.New(rand.NewPCG(1, 0)), newLink(version)
+		var want []byte
+		write := func(b []byte, size int) {
+			for part := range slices.Chunk(b, size) {
+				l.cost(part)
+			}
+			want = append(want, b...)
+		}
+		first := noise(r, names*name)
+		second, costly := bytes.Clone(first), []byte(nil)
+		for at := 0; at < len(first); at += name {
+			second[at+4]++
+			costly = slices.Concat(costly, first[at:at+name], noise(r, name))
+		}
+		write(first, name)
+		write(make([]byte, windows()[version]-len(first)), wire.MaxPacked)
+		write(second, name)
+		write(make([]byte, 2*wire.MaxPacked), wire.MaxPacked)
+		write(costly, wire.MaxPacked)
+		write(costly[:100], wire.MaxPacked) // both ends still have the same history
+		if got, err := io.ReadAll(wire.NewBlockReader(&l.sent, version)); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("read %d of %d bytes: %v", len(got), len(want), err)
+		}
+	})
+}
+
 func TestTokensShrinkToAThird(t *testing.T) {
 	eachVersion(t, func(t *testing.T, version byte) {
 		l, plain := newLink(version), 0

@@ -34,8 +34,19 @@ func newPacker(version byte) *packer {
 	return p
 }
 
-// pack appends the sequences for plain, which has at most MaxPacked bytes, to out.
+// pack appends the sequences for plain, which has at most MaxPacked bytes, to out. They exceed it
+// by at most the start of one sequence.
 func (p *packer) pack(out, plain []byte) []byte {
+	packed := p.appendSequences(out, plain)
+	if len(packed)-len(out) > len(plain) {
+		// Short copies from far away cost more than they save, and can exceed maxPackedBlock.
+		return appendLiterals(packed[:len(out)], 0, plain)
+	}
+	return packed
+}
+
+// appendSequences adds plain to the history, and appends a sequence for each copy that it finds.
+func (p *packer) appendSequences(out, plain []byte) []byte {
 	b, done, distance := p.bytes, p.next, 0
 	p.end = done + copy(b[done:], plain)
 	for {
