@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"ursula/core/storage/vfs"
 )
@@ -98,8 +99,14 @@ func FitForSeed(files vfs.FS, dir string, names []string) bool {
 			id, err := Inspect(files, dir)
 			return err != nil || !id.unused()
 		}
-		return name != lockFile && name != seedingFile+".tmp"
+		return name != lockFile && name != seedingFile+".tmp" && !isUnlinked(name)
 	})
+}
+
+// isUnlinked reports whether a name is one under which NFS or FUSE lists a removed file until it is
+// closed. A restore has such files in the directory that it fills.
+func isUnlinked(name string) bool {
+	return strings.HasPrefix(name, ".nfs") || strings.HasPrefix(name, ".fuse_hidden")
 }
 
 // removeContent removes everything in a directory but some names.
@@ -107,7 +114,7 @@ func removeContent(files vfs.FS, dir string, keep ...string) error {
 	names, err := files.List(dir)
 	for _, name := range names {
 		inner := path.Join(dir, name)
-		if slices.Contains(keep, name) || files.Remove(inner) == nil {
+		if slices.Contains(keep, name) || isUnlinked(name) || files.Remove(inner) == nil {
 			continue
 		}
 		if err := errors.Join(removeContent(files, inner), files.Remove(inner)); err != nil {
