@@ -207,6 +207,11 @@ func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
 			err = errors.Join(err, seed.Discard())
 		}
 	}()
+	if p.TakesOver {
+		if err := p.store.checkNotTakenOver(ctx); err != nil {
+			return nil, fmt.Errorf("%w; nothing is restored into %s", err, o.Dir)
+		}
+	}
 	if err := p.supply(ctx); err != nil {
 		return nil, err
 	}

@@ -114,15 +114,48 @@ func TestARestoreReplacesNoClaimThatItsPlanDidNotKnow(t *testing.T) {
 	})
 }
 
-// lastClaim is a store that calls a function after a takeover has claimed the last root.
-type lastClaim struct {
+// The loser would save the state that it meant to replace, as a backup whose objects the winner's
+// cluster does not keep. The winner comes before the loser executes, or while it fills its
+// directory.
+func TestALateTakeoverLeavesNoBackupInTheWinnersStore(t *testing.T) {
+	for _, whileFilling := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := filled(t)
+			r, loser := rivalry{from: on(t, d.store)}, faultfs.New()
+			rival := sync.OnceFunc(func() {
+				if _, err := restore.Restore(t.Context(), r.from, restore.Options{Node: r.from.options(t, d.node)}); err != nil {
+					t.Errorf("the winner: %v", err)
+				}
+			})
+			began := false
+			late := r.plan(t, hookedDisk{loser, "INCOMPLETE", func() { began = true; rival() }})
+			if late.Kept == "" {
+				t.Fatal("the plan saves no backup")
+			}
+			if !whileFilling {
+				rival()
+			}
+			expectLoss(t, late, loser)
+			if began != whileFilling {
+				t.Errorf("while filling: %t: the loser has begun to write: %t", whileFilling, began)
+			}
+			if backups, err := manifest.Backups(t.Context(), r.from, 1); err != nil || len(backups) != 1 {
+				t.Errorf("while filling: %t: the store has the backups %v: %v", whileFilling, backups, err)
+			}
+		})
+	}
+}
+
+// hookedStore is a store that calls a function after each replacement of a key.
+type hookedStore struct {
 	objstore.Conditional
+	key  string
 	call func()
 }
 
-func (c lastClaim) Replace(ctx context.Context, key string, old objstore.Version, data ...[]byte) (objstore.Version, error) {
+func (c hookedStore) Replace(ctx context.Context, key string, old objstore.Version, data ...[]byte) (objstore.Version, error) {
 	version, err := c.Conditional.Replace(ctx, key, old, data...)
-	if key == manifest.RootKey(2) {
+	if key == c.key {
 		c.call()
 	}
 	return version, err
@@ -139,9 +172,35 @@ func TestARestoreWhoseClaimIsReplacedFails(t *testing.T) {
 		if r.to != nil {
 			expectLoss(t, r.plan(t, hookedDisk{loser, "INCOMPLETE", rival}), loser)
 		} else {
-			expectLoss(t, rivalry{from: shared{lastClaim{r.from, rival}}}.plan(t, loser), loser)
+			lastClaim := hookedStore{r.from, manifest.RootKey(2), rival}
+			expectLoss(t, rivalry{from: shared{lastClaim}}.plan(t, loser), loser)
 		}
 		checkAndClose(t, open(t, r.into(t, winner).Node))
+	})
+}
+
+// The loser has found a root damaged, and stalls after it has replaced the identity.
+func TestALoserDoesNotSetTheWinnersRootAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, loser := rivalry{from: on(t, filled(t).store)}, faultfs.New()
+		if err := r.from.Put(t.Context(), manifest.RootKey(0), []byte("damaged")); err != nil {
+			t.Fatal(err)
+		}
+		var won *manifest.Root
+		rival := func() {
+			_, err := r.plan(t, faultfs.New()).Execute(t.Context())
+			if err == nil {
+				won, err = manifest.ReadRoot(t.Context(), r.from, 0)
+			}
+			if err != nil {
+				t.Fatalf("the winner: %v", err)
+			}
+		}
+		stalling := hookedStore{r.from, manifest.IdentityKey, rival}
+		expectLoss(t, rivalry{from: shared{stalling}}.plan(t, loser), loser)
+		if root, err := manifest.ReadRoot(t.Context(), r.from, 0); err != nil || root.Nonce != won.Nonce {
+			t.Errorf("the winner's root of epoch %d has become %+v: %v", won.Epoch, root, err)
+		}
 	})
 }
 

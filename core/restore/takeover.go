@@ -24,6 +24,9 @@ func (p *Plan) takeOver(ctx context.Context, seed *datadir.Seed) (*Plan, error) 
 	if err := p.Check(ctx); err != nil { // filling the directory took time
 		return nil, err
 	}
+	if err := s.checkNotTakenOver(ctx); err != nil {
+		return nil, err
+	}
 	if err := p.keepPresent(ctx); err != nil {
 		return nil, err
 	}
@@ -61,10 +64,27 @@ func (p *Plan) takeOver(ctx context.Context, seed *datadir.Seed) (*Plan, error) 
 	return again, again.fill(ctx, seed)
 }
 
+// checkNotTakenOver returns errRival if the store has another identity than s.id. It precedes the
+// writes of a takeover that are not conditional, such as those of objects and backups.
+func (s *source) checkNotTakenOver(ctx context.Context) error {
+	switch id, err := manifest.ReadIdentity(ctx, s.backend); {
+	case manifest.IsLost(err): // see repairIdentity
+	case err != nil:
+		return fmt.Errorf("read the store's identity: %w", err)
+	case id != s.id:
+		return errRival
+	}
+	return nil
+}
+
 // claimRoots fences the old leaders, and reports whether any root is newer than the plan.
 func (p *Plan) claimRoots(ctx context.Context) (changed bool, err error) {
 	listed := &source{backend: p.store.backend, id: p.Store}
 	if err := listed.list(ctx); err != nil { // groups may have split until now
+		return false, err
+	}
+	// Listing takes time, and setAside would remove a rival's root in place of a damaged one.
+	if err := listed.checkNotTakenOver(ctx); err != nil {
 		return false, err
 	}
 	for g := range uint32(max(listed.found, len(p.groups))) {
