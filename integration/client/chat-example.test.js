@@ -342,6 +342,10 @@ test("on a phone, the keyboard renames and deletes a chat, whose title is text",
   await expectRows(other, conversation("Which title?"));
   await expect.poll(() => titles(other), patiently).toContain(markup);
 
+  // The deletion pauses after it has closed the log, so the other tab reads a list that still has the chat.
+  const listedTooEarly = other.waitForResponse(async (response) =>
+    response.url().endsWith("/api/chats") && (await other.locator("#status").textContent()).includes("Unavailable"));
+  intercept = (_, forward) => listedTooEarly.then(forward);
   await button(page, `Delete ${markup}`).press("Enter");
   await button(page, "Delete").press("Enter");
   await page.getByText("Ask anything").waitFor();

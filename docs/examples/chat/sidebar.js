@@ -41,13 +41,15 @@ export class Sidebar {
   #refreshes = 0;
   #openId;
   #client;
+  #otherTabs = new BroadcastChannel("chats");
 
   /** @param {string} openId the chat that the page shows @param {ChatClient} client */
   constructor(openId, client) {
     this.#openId = openId;
     this.#client = client;
     byId("more").addEventListener("click", () => this.#showMore());
-    addEventListener("focus", () => this.refresh()); // another tab may have changed the list
+    addEventListener("focus", () => this.refresh()); // another tab or device may have changed the list
+    this.#otherTabs.addEventListener("message", () => this.refresh());
     for (const button of document.querySelectorAll(".cancel")) {
       button.addEventListener("click", () => button.closest("dialog")?.close());
     }
@@ -123,6 +125,7 @@ export class Sidebar {
     setText(byId("delete-title"), title);
     if (!(await confirmed("delete"))) return;
     await this.#client.delete(id);
+    this.#otherTabs.postMessage("deleted"); // a tab that shows the chat has read the list before the row was removed
     if (id === this.#openId) location.replace("./");
     else byId("new-chat").focus();
   }
