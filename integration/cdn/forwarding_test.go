@@ -163,7 +163,7 @@ func TestTheDurableProxyGetsItsBucket(t *testing.T) {
 	testtier.In(t, testtier.Proxies)
 	harness.Parallel(t)
 	keys := guarded.New(t)
-	server := harness.Start(t, harness.Config{Args: keys.Flags()}).URL()
+	server := harness.Start(t, harness.Config{Args: append(keys.Flags(), "--compress-sse")}).URL()
 	proxy := front.TokenNginx(t, harness.Address(t, "127.0.0.1"), strings.TrimPrefix(server, "http://"), keys.Token)
 	application, operator := newVisitor(t, false), newVisitor(t, false)
 	operator.bearer = keys.Token
@@ -174,6 +174,14 @@ func TestTheDurableProxyGetsItsBucket(t *testing.T) {
 	}
 	if reply := operator.expect(http.StatusOK, "GET", server+"/responses/a", ""); string(reply.Body) != "["+large+"]" {
 		t.Errorf("the bucket has %v", reply)
+	}
+	events := application.compressedEvents(url + "?offset=now&live=sse")
+	application.expect(http.StatusNoContent, "POST", url, "1")
+	for line := ""; line != "data:[1]\n"; {
+		var err error
+		if line, err = events.ReadString('\n'); err != nil {
+			t.Fatalf("the compressed events end before the message: %v", err)
+		}
 	}
 	for _, path := range []string{"/responses/a", "/v1/streams/../stream/a", "/v1/streams/..%2F..%2F..%2Fstream/a"} {
 		if reply := application.send(application.request("GET", proxy+path, "")); isFromServer(reply) {

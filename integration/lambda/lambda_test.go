@@ -28,7 +28,7 @@ func TestLambda(t *testing.T) {
 	s3, keys := s3server.Start(t), credentials.New(t)
 	store, large, c := s3.NewStore(t, s3.URL), largeContent(), client{t, keys.Token}
 	node := harness.Start(t, harness.Config{
-		Args: store.Serve(append(keys.Flags(), "--cold-interval", "1s", "--long-poll-timeout", "100ms")...), Env: store.Env,
+		Args: store.Serve(append(keys.Flags(), "--cold-interval", "1s", "--long-poll-timeout", "100ms", "--compress-sse")...), Env: store.Env,
 	})
 	c.put(node.URL(), "large", "application/octet-stream", large[:30<<20])
 	for _, part := range [][]byte{large[:30<<20], large[:4<<20]} {
@@ -54,6 +54,7 @@ func TestLambda(t *testing.T) {
 		awake := start(t, program, append(settings, "URSULA_S3_ENDPOINT="+s3.URL, "URSULA_FORWARD=http://127.0.0.1:1,"+node.URL())...)
 		answersLikeANode(client{t, keys.Token}, awake, node.URL())
 		passesOnASignedURL(client{t, keys.Token}, awake, signed)
+		passesEventsUncompressed(client{t, keys.Token}, awake, node.URL())
 	})
 	t.Run("records traces", func(t *testing.T) { recordsTraces(t, program, s3) })
 	t.Run("applies the settings of buckets", func(t *testing.T) { appliesBucketSettings(t, program, s3) })
