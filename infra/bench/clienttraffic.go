@@ -34,7 +34,7 @@ func ClientTraffic(ctx context.Context, t Target, shape TokenShape, appends int)
 		}
 		context.AfterFunc(ctx, conns[i].close)
 	}
-	c, err := newLockstep(newAnswer(t, tokens, shape.batch()), conns)
+	c, err := newLockstep(newAnswer(t, tokens, shape), conns)
 	if err != nil {
 		return traffic.Load{}, err
 	}
@@ -87,12 +87,7 @@ func (c *lockstep) step(ctx context.Context, pause time.Duration) error {
 		return err
 	}
 	sleep(ctx, pause)
-	post := request("POST", c.writer.host, c.path, c.blank(),
-		contentType(mediaJSON), field{"Producer-Id", c.producer}, field{"Producer-Epoch", "0"}, field{seqHeader, strconv.Itoa(c.sent)},
-		// What fetch adds in Node.
-		field{"Connection", "keep-alive"}, field{"Accept", "*/*"}, field{"Accept-Language", "*"}, field{"Sec-Fetch-Mode", "cors"},
-		field{"User-Agent", "node"}, field{"Accept-Encoding", "gzip, deflate"})
-	c.fill(post, c.sent)
+	post := c.post()
 	if err := expect(c.writer, post); err != nil {
 		return err
 	}
@@ -106,6 +101,14 @@ func (c *lockstep) step(ctx context.Context, pause time.Duration) error {
 		return fmt.Errorf("long-poll: %w", err)
 	}
 	return nil
+}
+
+// post returns the next append, as a backend in Node sends it.
+func (c *lockstep) post() []byte {
+	fields := []field{contentType(mediaJSON), {"Producer-Id", c.producer}, {"Producer-Epoch", "0"}, {seqHeader, strconv.Itoa(c.sent)}}
+	post := request("POST", c.writer.host, c.path, c.blank(), append(fields, fetchFields()...)...)
+	c.fill(post, c.sent)
+	return post
 }
 
 // readEvent reads the last append, and the control event after it.

@@ -76,7 +76,7 @@ func (w Reopen) prepare(ctx context.Context, t Target, run string) error {
 	}
 	snapshot := make([]byte, w.Snapshot)
 	for s := range w.Streams {
-		a := newAnswer(t, messages, w.Messages)
+		a := newAnswer(t, messages, TokenShape{Batch: w.Messages})
 		a.path = t.streamPath(run, s)
 		snapshots.fill(snapshot)
 		if err := writeHalves(ctx, t.serving(a.path), a, snapshot); err != nil {

@@ -22,7 +22,7 @@ type tokenLoop struct {
 	nats    bool
 	name    string // the run's name
 	tokens  *payloads
-	batch   int
+	shape   TokenShape
 	poller  *poller
 	streams []*tokenStream
 	sockets []*tokenSocket // by their keys in the poller
@@ -47,6 +47,7 @@ type tokenSocket struct {
 	stream       *tokenStream
 	reader       bool
 	chunks       *unchunker // nil if the bytes are not chunked
+	gzip         *inflater  // nil if the bytes are not compressed
 	rest, unsent []byte
 }
 
@@ -61,7 +62,7 @@ func newTokenLoop(ctx context.Context, t Target, shape TokenShape) (*tokenLoop, 
 	if err != nil {
 		return nil, err
 	}
-	l := &tokenLoop{target: t, nats: t.nodes[0].nats, name: runName(), tokens: tokens, batch: shape.batch(), epoch: time.Now(), input: make([]byte, tokenInput)}
+	l := &tokenLoop{target: t, nats: t.nodes[0].nats, name: runName(), tokens: tokens, shape: shape, epoch: time.Now(), input: make([]byte, tokenInput)}
 	l.poller, err = newPoller()
 	if err != nil {
 		return nil, err
@@ -77,6 +78,11 @@ func newTokenLoop(ctx context.Context, t Target, shape TokenShape) (*tokenLoop, 
 
 func (l *tokenLoop) close(ctx context.Context) {
 	l.poller.close()
+	for _, socket := range l.sockets {
+		if socket.gzip != nil {
+			socket.gzip.stop()
+		}
+	}
 	if l.nats {
 		deleteJetStreams(ctx, l.target, l.name)
 	}
@@ -91,7 +97,7 @@ func (l *tokenLoop) grow(ctx context.Context, n int) error {
 	var group errgroup.Group
 	group.SetLimit(setupConnections)
 	for i := range answers {
-		answers[i] = newAnswer(l.target, l.tokens, l.batch)
+		answers[i] = newAnswer(l.target, l.tokens, l.shape)
 		defer func() { clients[i].close() }()
 		group.Go(func() error {
 			if l.nats {
@@ -115,7 +121,7 @@ func (l *tokenLoop) grow(ctx context.Context, n int) error {
 func (l *tokenLoop) adopt(a answer, c tokenClients) error {
 	s := &tokenStream{checker: tokenChecker{answer: a}, call: c.call}
 	reader := &tokenSocket{stream: s, reader: true}
-	if c.chunked {
+	if c.events.chunked {
 		reader.chunks = &unchunker{}
 	}
 	add := func(socket *tokenSocket, c *conn) (err error) {
@@ -131,6 +137,9 @@ func (l *tokenLoop) adopt(a answer, c tokenClients) error {
 	}
 	if err := add(reader, c.reader); err != nil {
 		return err
+	}
+	if c.events.gzip {
+		reader.gzip = newInflater()
 	}
 	l.streams = append(l.streams, s)
 	early, _ := c.reader.in.Peek(c.reader.in.Buffered())
@@ -278,6 +287,11 @@ func (l *tokenLoop) receive(from *tokenSocket) error {
 func (l *tokenLoop) deliver(from *tokenSocket, data []byte) (err error) {
 	if from.chunks != nil {
 		if data, err = from.chunks.decode(data); err != nil {
+			return err
+		}
+	}
+	if from.gzip != nil {
+		if data, err = from.gzip.decode(data); err != nil {
 			return err
 		}
 	}

@@ -26,6 +26,8 @@ type TokenShape struct {
 	Size  int // bytes of a token, which is a message of JSON
 	Batch int // tokens in one append; 0 for one
 	Pace  int // appends per second; 0 for 40
+	// Chat gives the appends the names, chunks and headers of the SDK's chatHandler. See ChatShape.
+	Chat bool
 }
 
 func (s TokenShape) batch() int { return cmp.Or(s.Batch, 1) }

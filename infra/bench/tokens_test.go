@@ -25,7 +25,7 @@ func testAnswer(t *testing.T, batch int) answer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newAnswer(Target{}, tokens, batch)
+	return newAnswer(Target{}, tokens, TokenShape{Batch: batch})
 }
 
 // events returns the SSE events of the appends with these numbers.

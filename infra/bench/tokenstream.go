@@ -16,26 +16,44 @@ import (
 type answer struct {
 	tokens *payloads
 	batch  int
-	start  int // position of the first token
+	chat   bool // see TokenShape.Chat
+	start  int  // position of the first token
 
 	// Names are as long and as random as an application's, because they are a large part of a
 	// token's traffic.
 	path, producer string
 }
 
-func newAnswer(t Target, tokens *payloads, batch int) answer {
+func newAnswer(t Target, tokens *payloads, shape TokenShape) answer {
+	a := answer{tokens: tokens, batch: shape.batch(), chat: shape.Chat, start: mrand.IntN(poolSize)}
+	name, producer := plainNames()
+	if shape.Chat {
+		name, producer = chatNames()
+	}
+	a.path, a.producer = t.path+"/"+name, producer
+	return a
+}
+
+// plainNames returns the name of a new stream and the id of its producer. The name has no slash,
+// because some servers allow none within a bucket.
+func plainNames() (stream, producer string) {
 	var id [32]byte
 	_, _ = rand.Read(id[:])
-	// The name has no slash, because some servers allow none within a bucket.
-	path := fmt.Sprintf("%s/chats-%x-%x-%x-%x-%x", t.path, id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
-	return answer{tokens: tokens, batch: batch, start: mrand.IntN(poolSize), path: path, producer: fmt.Sprintf("%x", id[16:])}
+	return "chats-" + formatUUID(id[:16]), fmt.Sprintf("%x", id[16:])
+}
+
+func formatUUID(id []byte) string {
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
 }
 
 const mediaJSON = "application/json"
 
+// inArray reports whether the body of an append is an array of tokens.
+func (a answer) inArray() bool { return a.batch > 1 || a.chat }
+
 // blank returns the body of an append without its tokens.
 func (a answer) blank() []byte {
-	if a.batch == 1 {
+	if !a.inArray() {
 		return make([]byte, a.tokens.size)
 	}
 	body := bytes.Repeat([]byte(","), a.batch*(a.tokens.size+1)+1)
@@ -46,7 +64,7 @@ func (a answer) blank() []byte {
 // fill writes the tokens of append number n into the blank body with which request ends.
 func (a answer) fill(request []byte, n int) {
 	at := len(request) - a.tokens.size
-	if a.batch > 1 {
+	if a.inArray() {
 		at = len(request) - a.batch*(a.tokens.size+1)
 	}
 	for i := range a.batch {
@@ -54,7 +72,12 @@ func (a answer) fill(request []byte, n int) {
 	}
 }
 
-func (a answer) token(into []byte, n int) { a.tokens.put(into, a.start+n*a.tokens.size) }
+func (a answer) token(into []byte, n int) {
+	a.tokens.put(into, a.start+n*a.tokens.size)
+	if a.chat {
+		numberChunk(into[:a.tokens.size], a.start+n) // answers begin at different times
+	}
+}
 
 func (a answer) create(c *conn) error {
 	return expect(c, request("PUT", c.host, a.path, nil, contentType(mediaJSON)))
@@ -154,10 +177,10 @@ func countAcks(data []byte, nats bool) (acks int, rest []byte, err error) {
 
 // tokenClients are the connections of one stream's writer and reader.
 type tokenClients struct {
-	writer  link
-	call    *call // one request for each of the writer's connections
-	reader  *conn
-	chunked bool // the reader's response
+	writer link
+	call   *call // one request for each of the writer's connections
+	reader *conn
+	events head // head of the reader's response
 }
 
 func (c tokenClients) close() {
@@ -182,6 +205,9 @@ func (c *tokenClients) openHTTP(ctx context.Context, t Target, a answer, i int) 
 	}
 	t = t.serving(a.path)
 	fields := append(producerFields(a.producer), contentType(mediaJSON), field{"X-Forwarded-For", "192.0.2.7"}, field{"X-Forwarded-Proto", "https"})
+	if a.chat {
+		fields = append(fields, fetchFields()...)
+	}
 	c.call = newCall(t, "POST", a.path, a.blank(), fields...).numbered()
 	c.writer, err = t.link(ctx)
 	if err != nil {
@@ -191,8 +217,7 @@ func (c *tokenClients) openHTTP(ctx context.Context, t Target, a answer, i int) 
 	if err != nil {
 		return err
 	}
-	h, err := c.reader.requestEvents(a.path, "-1")
-	c.chunked = h.chunked
+	c.events, err = c.reader.requestEvents(a.path, "-1")
 	return err
 }
 
