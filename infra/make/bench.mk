@@ -15,7 +15,7 @@ needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
 bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream floor,bin/nats-server) \
     $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(SERVERS_DIR)/node_modules/.package-lock.json) \
     $(call needed,default documents replay floor,$(SDK)/dist/index.js) $(call needed,year% forks%,bin/year) $(call needed,year%,bin/age) $(call needed,replay,bin/ursula-lambda) \
-    $(call needed,tonbo,$(TONBO)) $(call needed,floor,bin/floor helm-tools)
+    $(call needed,tonbo,$(TONBO)) $(call needed,floor,bin/floor helm-tools) $(call needed,traffic,bin/ursula-spare-cpu)
 bench: ## compare with other servers and the goals, or run only PARTS (integration/bench/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
@@ -33,13 +33,15 @@ bench-edge: build s3-server $(ELECTRIC) ## measure edges beside nodes, Electric'
 bench-turns: build bin/tokens ## compare this build with OLD, the path of another one, in turns of a second
 	@OLD=$(or $(OLD),$(error OLD is the path of the other build)) $(BENCH) turns
 
-.PHONY: bin/floor bin/soak bin/tokens bin/year bin/age bin/ursula-lambda
+.PHONY: bin/floor bin/soak bin/tokens bin/year bin/age bin/ursula-lambda bin/ursula-spare-cpu
 bin/floor bin/soak bin/tokens bin/year:
 	$(GO) build -o $@ ./infra/bench/$(@F)
 bin/age:
 	$(GO) build -o $@ ./integration/sim/age
 bin/ursula-lambda:
 	$(GO) build -tags lambda.norpc -o $@ ./cmd/ursula-lambda
+bin/ursula-spare-cpu:
+	$(GO) build -overlay integration/bench/testdata/spare-cpu.json -ldflags '-w $(LINK_VERSION)' -o $@ ./cmd/ursula
 
 bin/nats-server: go.mod
 	go build -o $@ github.com/nats-io/nats-server/v2

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The part that streams tokens. The servers of all variants stay up, and take turns.
+# The parts that stream tokens. The servers of all variants stay up, and take turns.
 source integration/bench/helpers.sh
 
 # start_variant NAME N starts servers with the numbers N to N+3. It sets $peers to the variant's target, or leaves it empty.
@@ -33,14 +33,18 @@ start_variant() {
     esac
 }
 
+create_token() {
+    URSULA_TOKEN=$("$binary" token new --file "$work/tokens.toml" --subject bench 2>/dev/null)
+    export URSULA_TOKEN
+}
+
 # figures_of VARIANT prints those of $figures that it has.
 figures_of() {
     local figure
     for figure in $figures; do
         case $figure:$1 in
-        traffic:direct) echo "$figure" ;;
-        traffic:* | peak:*single | peak:electric) ;;
-        bytes:* | browser:*) if [[ $1 == *direct || $1 == *edge ]]; then echo "$figure"; fi ;;
+        peak:*single | peak:electric) ;;
+        bytes:* | browser:* | chat-*) if [[ $1 == *direct || $1 == *edge ]]; then echo "$figure"; fi ;;
         *) echo "$figure" ;;
         esac
     done
@@ -54,11 +58,10 @@ variant_turn() {
 
 # The peak comes last, because it leaves the servers with background work.
 part_tokens() {
-    rounds=9 warmup=1200ms duration=2s remote_s3=1 figures=${BENCH_FIGURES:-rate-400 rate-2000 bytes browser peak traffic}
+    rounds=9 warmup=1200ms duration=2s remote_s3=1 figures=${BENCH_FIGURES:-rate-400 rate-2000 bytes browser peak}
     local variants=() peak_targets=()
     local -A targets first_ids
-    URSULA_TOKEN=$("$binary" token new --file "$work/tokens.toml" --subject bench 2>/dev/null)
-    export URSULA_TOKEN
+    create_token
     for variant in ${BENCH_VARIANTS:-old-direct direct jetstream jetstream-synced edge old-edge single electric}; do
         if [[ $variant == old-* && ! ${OLD:-} || ! $(figures_of "$variant") ]]; then continue; fi
         first_ids[$variant]=$((1 + 4 * ${#variants[@]}))
@@ -70,16 +73,25 @@ part_tokens() {
     done
     for round in $(each_round); do
         for variant in $(in_turn "$round" "${variants[@]}"); do
-            mapfile -t selected < <(figures_of "$variant" | grep -vx -e peak -e traffic)
+            mapfile -t selected < <(figures_of "$variant" | grep -vx peak)
             if ((${#selected[@]} == 0)); then continue; fi
             echo "round $round, at $SECONDS s: $variant"
             variant_turn "$variant" measure -round "$round" "${selected[@]}"
         done
     done
-    if [[ $figures == *traffic* && ${targets[direct]:-} ]]; then variant_turn direct traffic -version "$("$binary" version | head -n 1)"; fi
     if ((${#peak_targets[@]} > 0)); then
         echo "peaks, at $SECONDS s"
         run_tokens peak peak -rounds "${BENCH_ROUNDS:-$rounds}" "${peak_targets[@]}"
     fi
     if ((${#variants[@]} > 0)); then bin/tokens summary "$results"; fi
+}
+
+# The warm-up fills the histories of compression between the nodes, and a window is long enough for uploads to S3.
+part_traffic() {
+    warmup=5s duration=10s remote_s3=1 binary=${BENCH_BINARY:-$PWD/bin/ursula-spare-cpu}
+    local -A targets first_ids=([direct]=1)
+    create_token
+    start_variant direct 1
+    targets[direct]=${peers[0]}
+    variant_turn direct traffic -version "$("$binary" version | head -n 1)"
 }

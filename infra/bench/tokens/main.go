@@ -153,8 +153,8 @@ const (
 	countedToken = 50  // for bytes
 )
 
-// measure takes one of rate-N, bytes, browser, readers-N, gzip-readers-N, fanout-N, append-N,
-// 16KiB, replay, bootstrap and idle.
+// measure takes one of rate-N, chat-N, bytes, browser, readers-N, gzip-readers-N, fanout-N,
+// append-N, 16KiB, replay, bootstrap and idle.
 func (s settings) measure(ctx context.Context, figure string) (bench.Result, error) {
 	half := s.opts
 	half.Duration /= 2
@@ -163,6 +163,8 @@ func (s settings) measure(ctx context.Context, figure string) (bench.Result, err
 	switch {
 	case kind == "rate-" && n > 0:
 		return bench.Tokens{TokenShape: bench.TokenShape{Size: timedToken}, Rate: n}.Run(ctx, s.target, s.opts)
+	case kind == "chat-" && n > 0:
+		return s.loadCluster(ctx, bench.ChatShape(3), n)
 	case figure == "bytes":
 		return bench.Tokens{TokenShape: bench.TokenShape{Size: countedToken}, Rate: 1000, ClusterPorts: s.clusterPorts}.Run(ctx, s.target, half)
 	case figure == "browser":

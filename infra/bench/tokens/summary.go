@@ -18,6 +18,8 @@ func summarize(w io.Writer, runs goals.Runs) error {
 		switch {
 		case strings.HasPrefix(run, "rate-"):
 			table(&b, run, runs[run], "server CPU", "delivery p50", "delivery p99", "acknowledgement p50", "acknowledgement p99", "generator CPU", bench.StolenCPU)
+		case strings.HasPrefix(run, "chat-"):
+			table(&b, run, runs[run], bench.BytesBetween, bench.PacketsBetween, "server CPU", "delivery p50", "delivery p99", "idle CPU", bench.StolenCPU)
 		case run == "peak":
 			table(&b, run, runs[run], "peak", "delivery p50", "server CPU", "generator CPU", "idle CPU", bench.StolenCPU)
 		case run == "bytes":

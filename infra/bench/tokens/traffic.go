@@ -15,7 +15,8 @@ import (
 	"ursula/infra/bench/traffic"
 )
 
-// writeTraffic measures what the manual's prices need.
+// writeTraffic measures what the manual's prices need. The highest rates of three and six tokens
+// are those of 1,000 streams.
 func (s settings) writeTraffic(ctx context.Context) error {
 	report := traffic.Report{Version: s.version}
 	for _, size := range []struct {
@@ -23,9 +24,10 @@ func (s settings) writeTraffic(ctx context.Context) error {
 		shape bench.TokenShape
 		rates []int
 	}{
-		{traffic.Token, bench.TokenShape{Size: countedToken}, []int{100, 1000, 4000}},
-		{traffic.ThreeTokens, bench.TokenShape{Size: countedToken, Batch: 3, Pace: 10}, []int{100, 1000, 4000}},
-		{traffic.Small, bench.TokenShape{Size: 256}, []int{100, 1000, 4000}},
+		{traffic.Token, bench.ChatShape(1), []int{100, 10_000}},
+		{traffic.ThreeTokens, bench.ChatShape(3), []int{100, 10_000}},
+		{traffic.SixTokens, bench.ChatShape(6), []int{5000}},
+		{traffic.Small, bench.TokenShape{Size: 256}, []int{100, 3000, 10_000}},
 		{traffic.Large, bench.TokenShape{Size: 16 << 10, Pace: 10}, []int{100, 500}},
 	} {
 		load, err := s.measureTraffic(ctx, size.shape, size.rates)
@@ -45,25 +47,49 @@ func (s settings) measureTraffic(ctx context.Context, shape bench.TokenShape, ra
 		return load, err
 	}
 	for _, rate := range rates {
-		w := bench.Tokens{TokenShape: shape, Rate: rate, ClusterPorts: s.clusterPorts}
-		if rate < 1000 {
-			w.Pace = 4 // with few streams, it would be chance how many readers are at their leaders
-		}
-		r, err := w.Run(ctx, s.target, s.opts)
+		r, err := s.loadCluster(ctx, shape, rate)
 		if err != nil {
 			return load, err
 		}
-		bytes, found := r.Figure(bench.BytesBetween)
-		if !found {
-			return load, errors.New("the cluster ports had no traffic")
+		measured, err := between(r, rate)
+		if err != nil {
+			return load, err
 		}
-		packets, _ := r.Figure(bench.PacketsBetween)
-		cpu, _ := r.Figure("server CPU")
-		load.Between = append(load.Between, traffic.Between{
-			Rate: rate, Bytes: math.Round(bytes.Value), Packets: math.Round(100*packets.Value) / 100, CPU: math.Round(cpu.Value),
-		})
+		load.Between = append(load.Between, measured)
 	}
 	return load, nil
+}
+
+// slowestDelivery is two ticks, in milliseconds. Above that median, appends queue and share larger
+// batches, so the traffic and CPU time of each would come out too low.
+const slowestDelivery = 10
+
+// between returns the figures of a run of loadCluster, if the nodes have kept up with its rate.
+func between(r bench.Result, rate int) (traffic.Between, error) {
+	bytes, found := r.Figure(bench.BytesBetween)
+	if !found {
+		return traffic.Between{}, errors.New("the cluster ports had no traffic")
+	}
+	if delivery, _ := r.Figure("delivery p50"); delivery.Value > slowestDelivery {
+		return traffic.Between{}, fmt.Errorf("this machine is too slow for %d appends a second: the median delivery took %.1f ms, and may take %d",
+			rate, delivery.Value, slowestDelivery)
+	}
+	packets, _ := r.Figure(bench.PacketsBetween)
+	cpu, _ := r.Figure("server CPU")
+	return traffic.Between{Rate: rate, Bytes: math.Round(bytes.Value), Packets: math.Round(100*packets.Value) / 100, CPU: math.Round(cpu.Value)}, nil
+}
+
+// loadCluster measures the traffic between the nodes, and their CPU time, at a rate of appends.
+func (s settings) loadCluster(ctx context.Context, shape bench.TokenShape, rate int) (bench.Result, error) {
+	w := bench.Tokens{TokenShape: shape, Rate: rate, ClusterPorts: s.clusterPorts}
+	if rate < 1000 {
+		w.Pace = 4 // with few streams, it would be chance how many readers are at their leaders
+	}
+	target := s.target
+	if shape.Chat {
+		target = target.AsBrowser() // so that the CPU time includes the compression of events
+	}
+	return w.Run(ctx, target, s.opts)
 }
 
 func printTraffic(w io.Writer, report traffic.Report) error {

@@ -4,8 +4,9 @@ package traffic
 
 // Names of the loads in a Report.
 const (
-	Token       = "token"        // one message of 50 B
-	ThreeTokens = "three tokens" // an array of three such messages
+	Token       = "token"        // an append of the SDK's chatHandler with gatherMs: 0
+	ThreeTokens = "three tokens" // the same with the default of 100
+	SixTokens   = "six tokens"   // the same with 200
 	Small       = "256 B"
 	Large       = "16 KiB"
 )
