@@ -3,8 +3,8 @@
 // in the manual current, and `make docs` rewrites them. docs/reference/sizing.md states the
 // assumptions. The package starts no server.
 //
-// To update the measurements, replace traffic.json with the one that `make bench PARTS=tokens`
-// writes.
+// To update the measurements, replace traffic.json with the one that `make bench PARTS=traffic`
+// writes, and check coreFactor.
 package cost
 
 import (
@@ -72,7 +72,7 @@ func ReadTraffic(path string) (map[string]traffic.Load, error) {
 	for _, load := range report.Loads {
 		loads[load.Name] = load
 	}
-	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.Small, traffic.Large} {
+	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.SixTokens, traffic.Small, traffic.Large} {
 		if !complete(loads[name]) {
 			return nil, fmt.Errorf("%s lacks bytes, packets or CPU of the load %q", path, name)
 		}

@@ -64,6 +64,14 @@ func TestDocumentListsCurrentPrices(t *testing.T) {
 	}
 }
 
+// The manual's prose names this cluster, and make docs does not rewrite it.
+func TestAThousandStreamsFitThreeNodesWithTwoCores(t *testing.T) {
+	m := manual{must(ReadPrices(pricesFile))(t), must(ReadTraffic("traffic.json"))(t)}
+	if got := m.Month(m.tokens(1_000)).Cluster; got.Type != "c7gd.large" {
+		t.Errorf("they need %v: rewrite the example and the advice in docs/operate/sizing.md", got)
+	}
+}
+
 // pages returns the README, the examples' variables, and the Markdown files of the manual and of
 // the Terraform modules.
 func pages(t *testing.T) []string {
@@ -93,11 +101,11 @@ type manual struct {
 	loads map[string]traffic.Load
 }
 
-// tokens returns streams of 30 tokens a second with all savings but compressed SSE, which is off by
-// default.
+// tokens returns streams of 30 tokens a second with all savings that add no delay to chatHandler's
+// defaults.
 func (m manual) tokens(streams float64) Workload {
 	return Workload{Load: m.loads[traffic.ThreeTokens], Appends: 10 * streams, Deliveries: 10 * streams, Connections: streams,
-		Stored: 0.2, Internal: true, TraceLimit: true}
+		Stored: 0.2, Gzip: true, Internal: true, TraceLimit: true}
 }
 
 func (m manual) messages(appends, deliveries, connections float64) Workload {
@@ -105,19 +113,31 @@ func (m manual) messages(appends, deliveries, connections float64) Workload {
 }
 
 func (m manual) readme() []passage {
-	return []passage{phrase("the smallest cluster costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "c7gd.medium"})))}
+	streams := m.tokens(1_000)
+	return []passage{
+		phrase("the smallest cluster costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "c7gd.medium"}))),
+		phrase("at a time cost # a month** with traffic and S3, or # without", dollars(m.Month(streams).Total()), dollars(m.Month(uncompressed(streams)).Total())),
+	}
 }
 
 func (m manual) sizing() []passage {
 	const streams, sideTokens = 1_000, 50e6
 	side := m.tokens(sideTokens / m.Seconds() / 30)
 	bill, tokens := m.Month(m.tokens(streams)).Total(), streams*30*m.Seconds()
+	larger := Cluster{Nodes: zones, Type: "c7gd.xlarge", Internal: true}
+	slower := m.tokens(streams)
+	slower.Load, slower.Appends, slower.Deliveries = m.loads[traffic.SixTokens], slower.Appends/2, slower.Deliveries/2
 	return []passage{
 		phrase("**Appends:** # a second per core", about(20_000/m.Month(m.messages(20_000, 20_000, 0)).Cores)),
 		phrase("**Token streams:** # per core", about(streams/m.Month(m.tokens(streams)).Cores)),
 		phrase("**Further readers:** # deliveries", whole(deliveriesPerCore)),
+		phrase("at 3,000 a second, a core takes # appends", about(3_000/m.Month(m.messages(3_000, 3_000, 0)).Cores)),
+		phrase("need # cores, so three", cores(m.Month(m.tokens(streams)))),
+		phrase("Three `c7gd.xlarge` cost # more", dollars(m.Fixed(larger)-m.Month(m.tokens(streams)).Fixed)),
 		phrase("A million AI tokens cost # cents", fmt.Sprintf("%.1f", 100*bill/(tokens/1e6))),
 		phrase("That is # billion tokens for # a month", whole(tokens/1e9), dollars(bill)),
+		phrase("or # without compressed events", dollars(m.Month(uncompressed(m.tokens(streams))).Total())),
+		phrase("lowers the bill for 1,000 streams to #", dollars(m.Month(slower).Total())),
 		phrase("pays # for a million", cents(m.Month(side).Total()/(sideTokens/1e6))),
 		m.bills([]string{"token streams", "side project: 50 million tokens", "1,000 streams", "20,000 streams"},
 			side, m.tokens(streams), m.tokens(20_000)),
@@ -127,11 +147,11 @@ func (m manual) sizing() []passage {
 func (m manual) sizingReference() []passage {
 	return []passage{
 		m.savings(),
-		m.compressedSSE(),
 		m.bills([]string{"messages of 256 B", "small", "medium", "large"},
 			m.messages(100, 100, 1_000), m.messages(3_000, 6_000, 10_000), m.messages(20_000, 100_000, 100_000)),
 		m.clientTraffic(),
 		m.costByRate(),
+		phrase("multiply the CPU times above by #", whole(coreFactor)),
 		phrase("A month has # hours", whole(m.Hours)),
 		phrase("adds # B for the headers", whole(packetOverhead)),
 	}
@@ -146,9 +166,9 @@ func (m manual) bills(header []string, workloads ...Workload) passage {
 		}
 		return cells
 	}
-	return table(header,
+	rows := [][]string{
 		row("appends; deliveries a second", func(w Workload, _ Bill) string { return whole(w.Appends) + "; " + whole(w.Deliveries) }),
-		row("cores needed", func(_ Workload, b Bill) string { return fmt.Sprintf("%.1f", math.Ceil(10*b.Cores)/10) }),
+		row("cores needed", func(_ Workload, b Bill) string { return cores(b) }),
 		row("nodes", func(_ Workload, b Bill) string { return fmt.Sprintf("%d `%s`", b.Cluster.Nodes, b.Cluster.Type) }),
 		row("machines and fixed costs", func(_ Workload, b Bill) string { return dollars(b.Fixed) }),
 		row("further load balancer units", func(_ Workload, b Bill) string { return dollars(b.Units) }),
@@ -158,7 +178,18 @@ func (m manual) bills(header []string, workloads ...Workload) passage {
 		row("X-Ray", func(_ Workload, b Bill) string { return dollars(b.Traces) }),
 		row("S3", func(_ Workload, b Bill) string { return dollars(b.S3) }),
 		row("**a month**", func(_ Workload, b Bill) string { return "**" + dollars(b.Total()) + "**" }),
-	)
+	}
+	if workloads[0].Gzip {
+		rows = append(rows, row("without compressed events", func(w Workload, _ Bill) string { return dollars(m.Month(uncompressed(w)).Total()) }))
+	}
+	return table(header, rows...)
+}
+
+func cores(b Bill) string { return fmt.Sprintf("%.1f", math.Ceil(10*b.Cores)/10) }
+
+func uncompressed(w Workload) Workload {
+	w.Gzip = false
+	return w
 }
 
 func (m manual) savings() passage {
@@ -174,25 +205,26 @@ func (m manual) savings() passage {
 	gather := func(w *Workload) {
 		w.Load, w.Appends, w.Deliveries = m.loads[traffic.Token], 3*w.Appends, 3*w.Deliveries
 	}
+	compress := func(w *Workload) { w.Gzip = false }
 	limit := func(w *Workload) { w.TraceLimit = false }
 	internal := func(w *Workload) { w.Internal = false }
 	return table([]string{"1,000 streams without", "a month", "more"},
 		without("three tokens to an append", gather),
+		without("compressed events", compress),
 		without("the limit on traces, with `--trace-sample 0.01`", limit),
 		without("the internal load balancer", internal),
-		without("all three", gather, limit, internal),
+		without("all four", gather, compress, limit, internal),
 	)
 }
 
 func (m manual) compressedSSE() passage {
-	plain, compressed := m.tokens(1_000), m.tokens(1_000)
-	compressed.Gzip = true
+	plain, compressed := uncompressed(m.tokens(1_000)), m.tokens(1_000)
 	return phrase("saves # a month at 1,000", dollars(m.Month(plain).Total()-m.Month(compressed).Total()))
 }
 
 func (m manual) clientTraffic() passage {
 	var rows [][]string
-	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.Small} {
+	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.SixTokens, traffic.Small} {
 		load := m.loads[name]
 		rows = append(rows, []string{name, whole(load.Append.Up.Bytes + load.Append.Down.Bytes), whole(load.SSE.Down.Bytes), whole(load.SSEGzip.Down.Bytes)})
 	}
@@ -201,7 +233,7 @@ func (m manual) clientTraffic() passage {
 
 func (m manual) costByRate() passage {
 	var rows [][]string
-	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.Small} {
+	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.SixTokens, traffic.Small} {
 		for _, between := range m.loads[name].Between {
 			rows = append(rows, []string{name, whole(float64(between.Rate)), whole(between.Bytes), whole(between.CPU)})
 		}

@@ -9,6 +9,11 @@ const (
 	// The load balancer adds a TLS record to each packet that the benchmark counted.
 	packetOverhead = traffic.PacketHeader + 22
 
+	// coreFactor multiplies the CPU times of traffic.json, which are from a fast EPYC machine.
+	// Graviton is unmeasured, so the estimates assume the slower Xeon cores of the other
+	// benchmarks.
+	coreFactor = 2
+
 	utilization        = 0.5    // busy share of cores; the rest is for peaks and a node's loss
 	deliveriesPerCore  = 20_000 // a second, beyond the one that an append's CPU includes
 	connectionsPerUnit = 3_000  // connections in one capacity unit of a load balancer
@@ -52,7 +57,7 @@ func (b Bill) Total() float64 {
 // Month sizes a cluster for the workload, and returns its bill.
 func (p Prices) Month(w Workload) Bill {
 	measured := At(w.Load, w.Appends)
-	b := Bill{Cores: w.Appends*measured.CPU/1e6/utilization + max(w.Deliveries-w.Appends, 0)/deliveriesPerCore}
+	b := Bill{Cores: w.Appends*measured.CPU*coreFactor/1e6/utilization + max(w.Deliveries-w.Appends, 0)/deliveriesPerCore}
 	b.Cluster = clusterFor(b.Cores)
 	b.Cluster.Internal = w.Internal
 	b.Fixed = p.Fixed(b.Cluster)

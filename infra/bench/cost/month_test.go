@@ -37,7 +37,7 @@ func release05(streams float64) (Prices, Workload) {
 	}
 	packet := func(bytes float64) traffic.Flow { return traffic.Flow{Bytes: bytes, Packets: 1} }
 	// The plan was 3,000 appends or 20,000 deliveries for a half-busy core.
-	const cpu = (1e6/3_000.0 + 1e6/20_000.0) / 2
+	const cpu = (1e6/3_000.0 + 1e6/20_000.0) / 2 / coreFactor
 	load := traffic.Load{
 		Payload: 50,
 		Append:  traffic.Exchange{Up: packet(485), Down: packet(361)},
