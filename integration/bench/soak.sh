@@ -75,19 +75,23 @@ part_soak_replay() {
 # trial FLAGS... runs a short load whose figures choose a rate. Refusals do not matter here.
 trial() { "$generator" bench append --streams 500 --producer --warmup 500ms "$@" >"$results/trial.txt" 2>"$results/trial.log" || true; }
 
-# sustain SIZE BYTES loads one node, with the store on its disk, at 60% of its peak rate.
+# seconds_that_fit BYTES prints how long the store can take that many bytes a second: ten minutes, or until it has half of the free memory.
+seconds_that_fit() { awk -v rate="$1" '$1 == "MemAvailable:" { fit = int($2 * 1024 / 2 / rate); print (fit < 600 ? fit : 600) }' /proc/meminfo; }
+
+# sustain SIZE BYTES loads one node at 60% of its peak rate. The store's files must not be on the node's disk:
+# the S3 server never syncs, so the kernel would write them in bursts that block the journal's syncs.
 sustain() {
     local peak rate=${BENCH_RATE:-}
     if [[ ! $rate ]]; then
-        with_s3 soak standalone 1
+        start_nodes 1
         trial --url "$(url 1)" --payload "$2" --duration 5s
         peak=$(figure trial throughput)
         rate=$((${peak%%[. ]*} * 60 / 100))
         row "peak rate with $1, with $(figure trial 'stolen CPU') of the CPU stolen" "$peak"
         reset
     fi
-    with_s3 soak standalone 1
-    soak_nodes "soak-$1" 10m 1 -rate "$rate" -payload "$2" -content-type application/octet-stream
+    start_nodes 1
+    soak_nodes "soak-$1" "$(seconds_that_fit $((rate * $2)))s" 1 -rate "$rate" -payload "$2" -content-type application/octet-stream
 }
 part_soak_256B() { sustain 256B 256; }
 part_soak_16KiB() { sustain 16KiB 16384; }
