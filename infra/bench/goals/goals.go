@@ -241,7 +241,7 @@ func Year() []Goal {
 		ratio("CPU for a create", "creates", "server CPU", 0),
 		ratio("p99 of appends", "steady", "latency p99", 1.5),
 		ratio("memory beyond the caches", "memory", "value", 1.5),
-		ratio("a split's pause", "splitting", "latency max", 2),
+		ratio("a split's pause", "splitting", "latency max", 1.5),
 		ratio("a subscription's takeover", "takeover", "value", 2),
 		ratio("CPU for that takeover", "takeover-cpu", "value", 0),
 		ratio("replacing a node", "replacement", "value", 12),
