@@ -15,7 +15,7 @@ import (
 // seedingFile exists while a restore fills the directory (Options.Seed).
 const seedingFile = "INCOMPLETE"
 
-// Seed is a restore's hold on the directory that it fills. Until Close, only a Claim with
+// Seed is a restore's lock on the directory that it fills. Until Close, only a Claim with
 // Options.Seed can use the directory.
 type Seed struct {
 	files vfs.FS
