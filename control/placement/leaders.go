@@ -16,7 +16,7 @@ func (p *movePlanner) evacuate() {
 		if !p.wants(g, from) && !p.lacksVoter(g) && !g.splitting() {
 			worst |= barred
 		}
-		if worst == 0 || g.Hold == HoldSlow && worst < storeFailing {
+		if worst == 0 || g.Deferral == DeferSlow && worst < storeFailing {
 			continue
 		}
 		to, best := "", worst
@@ -116,7 +116,7 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	}
 	led := p.led()
 	for i, g := range led {
-		if g.Hold != HoldNone || g.splitting() {
+		if g.Deferral != DeferNone || g.splitting() {
 			continue
 		}
 		from, counted := position[g.Leader]

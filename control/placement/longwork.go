@@ -3,23 +3,23 @@ package placement
 import "time"
 
 const (
-	// longestHold is how long a leader's long work may delay transfers. It may be stuck, or never
-	// run out.
-	longestHold = 2 * time.Hour
+	// longestDeferral is how long a leader's long work may delay transfers. It may be stuck, or
+	// never run out.
+	longestDeferral = 2 * time.Hour
 	// workGap is how long a group's leader must report no long work until that counts as finished.
 	// A successor does not start it again at once.
 	workGap = 5 * time.Minute
 )
 
-// Hold says which leadership transfers wait for the long work of a group's leader (Load.Busy).
-type Hold int
+// Deferral says which leadership transfers wait for the long work of a group's leader (Load.Busy).
+type Deferral int
 
-// Each hold includes the earlier ones. None delays a transfer for a handicap that is worse than
+// Each deferral includes the earlier ones. None delays a transfer for a handicap that is worse than
 // slow.
 const (
-	HoldNone    Hold = iota
-	HoldBalance      // transfers that only even out the leaderships
-	HoldSlow         // transfers away from a slow or unreliable leader
+	DeferNone    Deferral = iota
+	DeferBalance          // transfers that only even out the leaderships
+	DeferSlow             // transfers away from a slow or unreliable leader
 )
 
 // LongWork follows the long work of each group across its leaders, because each new one has to
@@ -38,7 +38,7 @@ type work struct {
 	lost   time.Duration // the attempts of earlier leaders
 }
 
-// Observe records the groups of a poll, and sets their Hold.
+// Observe records the groups of a poll, and sets their Deferral.
 func (l *LongWork) Observe(groups []Group, now time.Time) {
 	if l.groups == nil {
 		l.groups = map[uint32]work{}
@@ -56,11 +56,11 @@ func (l *LongWork) Observe(groups []Group, now time.Time) {
 			if now.Sub(w.paused) >= workGap {
 				delete(l.groups, g.ID)
 			}
-		case worked >= longestHold:
+		case worked >= longestDeferral:
 		case worked < 2*w.lost:
-			groups[i].Hold = HoldSlow
+			groups[i].Deferral = DeferSlow
 		default:
-			groups[i].Hold = HoldBalance
+			groups[i].Deferral = DeferBalance
 		}
 	}
 }

@@ -35,7 +35,7 @@ func newWorkStage(groups int) *workStage {
 func (s *workStage) round() int {
 	s.now = s.now.Add(workPoll)
 	for i := range s.view.Groups {
-		s.view.Groups[i].Hold = placement.HoldNone
+		s.view.Groups[i].Deferral = placement.DeferNone
 	}
 	s.work.Observe(s.view.Groups, s.now)
 	moves := placement.Moves(s.view, placement.DefaultLimits())

@@ -50,7 +50,7 @@ type Group struct {
 	Stored   Stored   // checkpoint progress as reported by the leader
 	Slots    int      // number of slots that the group owns; 0 if it holds no streams
 	Into     uint32   // the child group of a split in progress, 0 for none
-	Hold     Hold     // set by LongWork.Observe
+	Deferral Deferral // set by LongWork.Observe
 	// LeaderReported is true if the member in the Leader field has itself reported that it leads
 	// the group.
 	LeaderReported bool
