@@ -1,20 +1,23 @@
 // What the checks of a provider do behind relays and caches, and beside other tabs.
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { base64, kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
-import { disguise, rollBack } from "./model-rollback.js";
+import { Gate, Link } from "./model-faults.js";
+import { disguise, rollBack, storedSize } from "./model-rollback.js";
 import { create, fresh, json, until } from "./setup.js";
 
-const { yjs } = kinds;
+const { loro, yjs } = kinds;
 const open = (t, stream, options) => openDocument(t, yjs, stream, { snapshotEvery: Infinity, ...options });
 const append = (stream, message) => stream.append(`[${message}]`, { contentType: json });
 const isCatchUp = (url) => url.includes("offset=") && !url.includes("live=");
 
 // Returns one message for each letter.
-function typed(clientID, letters) {
-  const [doc, messages] = [Object.assign(yjs.create(), { clientID }), []];
-  yjs.record(doc, (update) => messages.push(base64(update)));
-  for (const letter of letters) yjs.type(doc, letter);
+function typed(clientID, letters, kind = yjs) {
+  const [doc, messages] = [Object.assign(kind.create(), { clientID }), []];
+  kind.record(doc, (update) => messages.push(base64(update)));
+  for (const letter of letters) kind.type(doc, letter);
   return messages;
 }
 
@@ -49,6 +52,78 @@ for (const [name, front] of Object.entries(fronts)) {
     assert.deepEqual([await visit(t, stream, options), await readAnew(t, yjs, stream)], ["ab", "ab"]);
   });
 }
+
+// Opens a writer whose first snapshot is due, but fails until `replaceLastMessage` has rolled the stream back.
+async function openBeforeRollback(t, stream, kind = yjs) {
+  const [gate, shown] = [new Gate(), await stream.head()];
+  const network = { link: new Link(gate, "none"), failing: ["PUT"], holdsNextHead: false };
+  const intercept = async (url, init) => {
+    if (init.method === "POST") await network.beforeAppend?.();
+    if (init.method === "HEAD" && network.holdsNextHead) {
+      network.holdsNextHead = false;
+      return once(init.signal, "abort").then(() => init.signal.throwIfAborted());
+    }
+    return network.failing.includes(init.method) ? new Response(null, { status: 503 }) : network.link.fetch(url, init);
+  };
+  const { doc, provider } = openDocument(t, kind, stream, { snapshotEvery: 1, intercept });
+  await until(() => provider.status.synced);
+
+  // The new message ends at the same offset, and the live read ends without a failure.
+  const replaceLastMessage = (message) => gate.alone(async () => {
+    network.link.end();
+    const [lost] = await rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+    await append(stream, JSON.stringify(JSON.parse(message).padEnd(storedSize([lost]) - storedSize([""]))));
+    gate.send = disguise(await stream.head(), shown);
+    await pause(2100); // providers assume that a rollback takes over 2 s
+    network.failing = [];
+  });
+  return { doc, network, replaceLastMessage };
+}
+
+async function readAfterSnapshot(t, stream, kind = yjs) {
+  await until(async () => (await stream.head()).snapshotOffset !== undefined);
+  return readAnew(t, kind, stream);
+}
+
+test("a snapshot hides no edit that a rollback has put in the place of a large message", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  const { doc, replaceLastMessage } = await openBeforeRollback(t, stream);
+  yjs.type(doc, "w".repeat(2000));
+  await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  await replaceLastMessage(typed(2, "n")[0]);
+  assert.match(await readAfterSnapshot(t, stream), /n/);
+});
+
+test("a snapshot hides no edit after a rollback that leaves an earlier, unfinished check valid", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream);
+  network.holdsNextHead = true;
+  network.link.end();
+  await until(() => !network.holdsNextHead);
+  network.failing.push("HEAD");
+  yjs.type(doc, "w");
+  await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  await append(stream, typed(2, "o"));
+  await until(() => read(doc).includes("o"));
+  await replaceLastMessage(typed(3, "n")[0]);
+  assert.match(await readAfterSnapshot(t, stream), /n/);
+});
+
+// Loro's snapshots lack the updates that wait for others, so the provider first appends those again.
+test("a snapshot hides no edit after a rollback during the append of waiting updates", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a", loro)}]`);
+  const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream, loro);
+  loro.type(doc, "w");
+  await until(async () => (await readAnew(t, loro, stream)).includes("w"));
+  network.beforeAppend = () => {
+    network.beforeAppend = undefined;
+    network.holdsNextHead = true; // the check of the new live read would otherwise race with the snapshot
+    return replaceLastMessage(typed(3, "n", loro)[0]);
+  };
+  const [, orphan] = typed(2, ["x", "y".repeat(20)], loro);
+  await append(stream, orphan);
+  assert.match(await readAfterSnapshot(t, stream, loro), /n/);
+});
 
 test("a relay that drops max_bytes causes no download", async (t) => {
   const [[first, second], storage, urls] = [typed(1, "ab"), memoryStorage(), []];

@@ -116,6 +116,12 @@ export class Mirror implements Position {
     return this.unverified ?? this.#here();
   }
 
+  /** All that a snapshot at the mirror's offset relies on: the places in doubt, and that offset. Oldest first. */
+  get anchors(): Anchor[] {
+    const anchors = [this.unverified, this.#nextDoubt, this.#here()].filter((anchor) => anchor !== undefined);
+    return anchors.filter(({ offset }, at) => offset !== anchors[at - 1]?.offset);
+  }
+
   /** Notes that the next messages come from another response, and so perhaps from another history. */
   doubt(): void {
     if (this.unverified) this.#nextDoubt = this.#here();

@@ -212,14 +212,24 @@ export class Snapshots {
   }
 
   /**
-   * Reports whether the stream has the mirror's snapshot and last messages. Otherwise a new snapshot could hide
-   * updates.
+   * Reports whether the stream has the mirror's snapshot, and its messages before each anchor. Otherwise a new snapshot
+   * could hide updates. Large messages are compared too, which costs about as much as the snapshot that includes them.
    */
   async #isCurrent({ mirror, signal }: Target): Promise<boolean> {
-    const [{ anchor }, head] = [mirror, await this.stream.head({ signal })];
-    const known = await this.note(mirror, head, signal);
-    if (known) await this.verifier(signal).checkAnchor(mirror, anchor, head, false);
-    return known && !mirror.stale;
+    const { anchors } = mirror;
+    const head = await this.stream.head({ signal });
+    if (!(await this.note(mirror, head, signal))) return false;
+    for (const anchor of anchors) {
+      await this.verifier(signal).checkAnchor(mirror, anchor, head, true);
+      if (mirror.stale) return false;
+    }
+    return true;
+  }
+
+  /** Ends an attempt because the stream has lost updates, or another client was first. */
+  #abandon(mirror: Mirror): void {
+    if (mirror.stale) this.onStale();
+    else this.#responsible = true; // the other snapshot may be older than this client's updates
   }
 
   async #publish(target: Target, measure: boolean): Promise<void> {
@@ -228,12 +238,8 @@ export class Snapshots {
     if (!this.#due(mirror)) return;
     this.#responsible = false;
     const began = now();
-    let current = await this.#isCurrent(target);
-    if (current && now() - began > freshMs) current = await this.#isCurrent(target); // the page may have been frozen
-    if (!current) {
-      // another client was first, or the stream has lost updates
-      if (mirror.stale) this.onStale();
-      else this.#responsible = true; // its snapshot may be older than this client's updates
+    if (!(await this.#isCurrent(target))) {
+      this.#abandon(mirror);
       return;
     }
     if (mirror.snapshot.gap || mirror.lacksHistory) return;
@@ -245,6 +251,12 @@ export class Snapshots {
       await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the missing updates download this snapshot, and upload what it lacks.
     const contentType = before.truncatedAt === undefined && !target.incomplete() ? snapshotType(mirror.base) : binary;
+    // The page may have been frozen, or a request may have waited through a rollback.
+    const checkIsOld = now() - began > freshMs;
+    if (checkIsOld && !(await this.#isCurrent(target))) {
+      this.#abandon(mirror);
+      return;
+    }
     const digest = await this.stream.publishSnapshot(offset, state, { contentType, signal });
     mirror.base = baseOf({ offset, contentType, digest, data: state });
     const { updates } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
