@@ -115,14 +115,30 @@ test("a snapshot hides no edit after a rollback during the append of waiting upd
   const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream, loro);
   loro.type(doc, "w");
   await until(async () => (await readAnew(t, loro, stream)).includes("w"));
-  network.beforeAppend = () => {
-    network.beforeAppend = undefined;
-    network.holdsNextHead = true; // the check of the new live read would otherwise race with the snapshot
-    return replaceLastMessage(typed(3, "n", loro)[0]);
-  };
+  let rollback;
+  network.beforeAppend = () => (rollback ??= replaceLastMessage(typed(3, "n", loro)[0]));
   const [, orphan] = typed(2, ["x", "y".repeat(20)], loro);
   await append(stream, orphan);
+  await until(() => rollback !== undefined);
+  await rollback;
+  loro.type(doc, "z"); // another snapshot is due, if the first is abandoned
   assert.match(await readAfterSnapshot(t, stream, loro), /n/);
+});
+
+test("a snapshot leaves out a message that arrives during its check", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  let [late, published] = [undefined, undefined];
+  const intercept = async (url, { method }) => {
+    if (method === "PUT") published ??= new URL(url).searchParams.get("offset");
+    if (!isCatchUp(url) || method === "PUT" || late) return;
+    late = append(stream, typed(2, "o"));
+    await until(() => read(doc).includes("o"));
+  };
+  const { doc, provider } = open(t, stream, { snapshotEvery: 1, intercept });
+  await until(() => provider.status.synced);
+  yjs.type(doc, "w");
+  await until(() => published);
+  assert.ok(published < (await late).offset, published);
 });
 
 test("a relay that drops max_bytes causes no download", async (t) => {

@@ -35,8 +35,10 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  * - An open but idle document renews its stream's TTL only when its live read reconnects, about once a minute.
  * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks
  *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
- *   during the check. The check passes wrongly if the stream has the same bytes there again, and a snapshot that is
- *   being uploaded during the rollback can hide edits.
+ *   during the check. The check passes wrongly if the stream has the same bytes there again. If reconnects follow each
+ *   other before their checks end, only the first and the last are checked, and after a reload only the first.
+ * - A snapshot that is being checked or uploaded during a rollback can hide edits. So can one that is published before
+ *   the live read has reconnected, if the last message is no update or a relay refuses catch-up reads.
  * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
  *
  * Browsers run a hidden tab's timers once a minute, so the provider also runs overdue timers at each network event.

@@ -8,7 +8,7 @@ import { extensionUrl } from "../urls.js";
 import { sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
-import { baseOf, type Mirror, snapshotType } from "./mirror.js";
+import { type Anchor, baseOf, type Mirror, snapshotType } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 import { freshMs, type Verifier } from "./verify.js";
 
@@ -211,19 +211,30 @@ export class Snapshots {
     return bytes > 0 && bytes + shrunk >= this.#share * allowance(size) + 2 * this.#repeatedBytes;
   }
 
-  /**
-   * Reports whether the stream has the mirror's snapshot, and its messages before each anchor. Otherwise a new snapshot
-   * could hide updates. Large messages are compared too, which costs about as much as the snapshot that includes them.
-   */
-  async #isCurrent({ mirror, signal }: Target): Promise<boolean> {
-    const { anchors } = mirror;
+  /** Returns the stream's HEAD, unless that shows a snapshot which the mirror did not know. */
+  async #headIfKnown({ mirror, signal }: Target): Promise<Head | undefined> {
     const head = await this.stream.head({ signal });
-    if (!(await this.note(mirror, head, signal))) return false;
+    return (await this.note(mirror, head, signal)) ? head : undefined;
+  }
+
+  async #matches({ mirror, signal }: Target, anchors: Anchor[], head: Head, thorough: boolean): Promise<boolean> {
     for (const anchor of anchors) {
-      await this.verifier(signal).checkAnchor(mirror, anchor, head, true);
+      await this.verifier(signal).checkAnchor(mirror, anchor, head, thorough);
       if (mirror.stale) return false;
     }
     return true;
+  }
+
+  /**
+   * Reports whether the stream has the mirror's messages before each anchor. Otherwise a snapshot could hide updates.
+   * `head` was requested at the time `began`.
+   */
+  async #isCurrent(target: Target, anchors: Anchor[], head: Head, began: number): Promise<boolean> {
+    if (!(await this.#matches(target, anchors, head, true))) return false;
+    if (now() - began <= freshMs) return true;
+    // The page may have been frozen. The delay may also be the download of a large message, which is not repeated.
+    const newHead = await this.#headIfKnown(target);
+    return newHead !== undefined && this.#matches(target, anchors, newHead, false);
   }
 
   /** Ends an attempt because the stream has lost updates, or another client was first. */
@@ -238,25 +249,29 @@ export class Snapshots {
     if (!this.#due(mirror)) return;
     this.#responsible = false;
     const began = now();
-    if (!(await this.#isCurrent(target))) {
+    const head = await this.#headIfKnown(target);
+    if (!head || mirror.stale) {
       this.#abandon(mirror);
       return;
     }
     if (mirror.snapshot.gap || mirror.lacksHistory) return;
+
+    // The mirror reads on during the next requests, so the state and its anchors are taken together.
+    const { offset, anchors } = mirror;
+    const { state, waiting } = mirror.measure();
+    const before = { ...mirror.snapshot };
     const unread = target.unread();
-    const [offset, before, { state, waiting }] = [mirror.offset, { ...mirror.snapshot }, mirror.measure()];
     const repeated = format.encode(waiting);
     // The state lacks these updates, so they must follow it in the stream.
     if (waiting.length > 0)
       await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the missing updates download this snapshot, and upload what it lacks.
     const contentType = before.truncatedAt === undefined && !target.incomplete() ? snapshotType(mirror.base) : binary;
-    // The page may have been frozen, or a request may have waited through a rollback.
-    const checkIsOld = now() - began > freshMs;
-    if (checkIsOld && !(await this.#isCurrent(target))) {
+    if (!(await this.#isCurrent(target, anchors, head, began))) {
       this.#abandon(mirror);
       return;
     }
+
     const digest = await this.stream.publishSnapshot(offset, state, { contentType, signal });
     mirror.base = baseOf({ offset, contentType, digest, data: state });
     const { updates } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
