@@ -54,7 +54,7 @@ for (const [name, front] of Object.entries(fronts)) {
 }
 
 // Opens a writer whose first snapshot is due, but fails until `replaceLastMessage` has rolled the stream back.
-async function openBeforeRollback(t, stream, kind = yjs) {
+async function openBeforeRollback(t, stream, kind = yjs, snapshotEvery = 1) {
   const [gate, shown] = [new Gate(), await stream.head()];
   const network = { link: new Link(gate, "none"), failing: ["PUT"], holdsNextHead: false };
   const intercept = async (url, init) => {
@@ -65,7 +65,7 @@ async function openBeforeRollback(t, stream, kind = yjs) {
     }
     return network.failing.includes(init.method) ? new Response(null, { status: 503 }) : network.link.fetch(url, init);
   };
-  const { doc, provider } = openDocument(t, kind, stream, { snapshotEvery: 1, intercept });
+  const { doc, provider } = openDocument(t, kind, stream, { snapshotEvery, intercept });
   await until(() => provider.status.synced);
 
   // The new message ends at the same offset, and the live read ends without a failure.
@@ -77,7 +77,7 @@ async function openBeforeRollback(t, stream, kind = yjs) {
     await pause(2100); // providers assume that a rollback takes over 2 s
     network.failing = [];
   });
-  return { doc, network, replaceLastMessage };
+  return { doc, provider, network, replaceLastMessage };
 }
 
 async function readAfterSnapshot(t, stream, kind = yjs) {
@@ -123,6 +123,20 @@ test("a snapshot hides no edit after a rollback during the append of waiting upd
   await rollback;
   loro.type(doc, "z"); // another snapshot is due, if the first is abandoned
   assert.match(await readAfterSnapshot(t, stream, loro), /n/);
+});
+
+test("flush uploads a large edit again that a rollback has replaced", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  const { doc, provider, network, replaceLastMessage } = await openBeforeRollback(t, stream, yjs, Infinity);
+  yjs.type(doc, "w".repeat(2000));
+  await provider.flush();
+  await replaceLastMessage(typed(2, "n")[0]);
+  // The new live read causes a probe, which leaves the large message unchecked.
+  network.holdsNextHead = true;
+  await until(() => !network.holdsNextHead || read(doc).includes("n"));
+  network.holdsNextHead = false;
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /w/);
 });
 
 test("a snapshot leaves out a message that arrives during its check", async (t) => {

@@ -37,6 +37,7 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
  *   during the check. The check passes wrongly if the stream has the same bytes there again. If reconnects follow each
  *   other before their checks end, only the first and the last are checked, and after a reload only the first.
+ *   Until the live read has noticed a lost connection, `flush` does not compare a last message of more than 1 KiB.
  * - A snapshot that is being checked or uploaded during a rollback can hide edits. So can one that is published before
  *   the live read has reconnected, if the last message is no update or a relay refuses catch-up reads.
  * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
@@ -227,7 +228,7 @@ export class Provider<Doc extends object = object> {
     let [probing, probed] = [false, false];
     const probe = async (): Promise<void> => {
       probing = true;
-      probed = await session.probe();
+      probed = await session.probe({ settlesDoubts: true });
       probing = false;
       faults.changed.notify();
     };

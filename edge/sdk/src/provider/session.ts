@@ -62,6 +62,7 @@ export class Session {
   #format: Format = jsonFormat;
   #probeTimer: Timer | undefined;
   #verifiedIn: AbortSignal | undefined; // the last attempt whose mirror has matched the stream
+  #interrupted = false; // the live read is between two responses, and the next will put the mirror in doubt
   #probedAt = 0;
   #verifyAt = 0; // when a silent stream in doubt is due for a probe
 
@@ -122,17 +123,22 @@ export class Session {
   /**
    * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it
    * is silent, that the stream is still there. If the answer is no, the session connects again.
+   *
+   * An idle client's probe leaves a doubt about a large message open. With `settlesDoubts`, it downloads the message.
    */
-  async probe(): Promise<boolean> {
+  async probe({ settlesDoubts = false } = {}): Promise<boolean> {
     const [attempt, { mirror }] = [this.#attempt, this.ledger];
     this.#probeTimer?.cancel();
     [this.#probeTimer, this.#probedAt, this.#verifyAt] = [undefined, now(), Infinity];
     try {
-      const [before, anchor] = [mirror?.offset ?? "", mirror?.anchor];
+      const before = mirror?.offset ?? "";
+      const settles = settlesDoubts && (this.#interrupted || mirror?.unverified !== undefined);
+      const anchors = mirror && (settles ? mirror.anchors : [mirror.anchor]);
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
-      if (!mirror || !anchor || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      await this.#verifier(attempt.signal).checkAnchor(mirror, anchor, head, this.#verifiedIn !== attempt.signal);
+      if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
+      const thorough = settles || this.#verifiedIn !== attempt.signal;
+      await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, thorough);
       await this.#snapshots.note(mirror, head, attempt.signal);
       if (mirror.stale) throw new Reconnect();
       if (sameIncarnation(head.offset, before) || hasPassed(mirror.offset, head.offset)) return !attempt.signal.aborted;
@@ -245,7 +251,11 @@ export class Session {
     const receive = (batch: Batch): void => {
       this.#receive(mirror, batch, decode(batch));
     };
+    const interrupted = (): void => {
+      this.#interrupted = true;
+    };
     const resumed = (streams: number): void => {
+      this.#interrupted = false;
       if (now() > trustedUntil) mirror.doubt();
       else this.#probedAt = now();
       [trustedUntil, this.#verifyAt] = [-Infinity, this.#probedAt + (streams - 1) * quietMs];
@@ -255,6 +265,7 @@ export class Session {
       contentType: format.contentType,
       offset: mirror.offset,
       receive,
+      interrupted,
       resumed,
       channel: this.presence,
     };

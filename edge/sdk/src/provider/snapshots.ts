@@ -218,11 +218,8 @@ export class Snapshots {
   }
 
   async #matches({ mirror, signal }: Target, anchors: Anchor[], head: Head, thorough: boolean): Promise<boolean> {
-    for (const anchor of anchors) {
-      await this.verifier(signal).checkAnchor(mirror, anchor, head, thorough);
-      if (mirror.stale) return false;
-    }
-    return true;
+    await this.verifier(signal).checkAnchors(mirror, anchors, head, thorough);
+    return !mirror.stale;
   }
 
   /**

@@ -28,12 +28,19 @@ export class Verifier {
     private readonly signal: AbortSignal,
   ) {}
 
+  /** Checks each anchor, until the mirror is stale. */
+  async checkAnchors(mirror: Mirror, anchors: readonly Anchor[], head: Head, thorough: boolean): Promise<void> {
+    for (const anchor of anchors) {
+      if (!mirror.stale) await this.#checkAnchor(mirror, anchor, head, thorough);
+    }
+  }
+
   /**
    * Compares the messages before an anchor that was taken before the HEAD. Unless it is `thorough`, it reads a large
    * message only when a mirror in doubt is about to build on it, so that an idle client does not download it again and
    * again.
    */
-  async checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, thorough: boolean): Promise<void> {
+  async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, thorough: boolean): Promise<void> {
     const { offset, digest, bytes } = anchor;
     const verified = anchor === mirror.unverified ? mirror.verifying() : undefined;
     const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
