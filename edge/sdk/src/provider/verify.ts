@@ -36,9 +36,8 @@ export class Verifier {
   }
 
   /**
-   * Compares the messages before an anchor that was taken before the HEAD. Unless it is `thorough`, it reads a large
-   * message only when a mirror in doubt is about to build on it, so that an idle client does not download it again and
-   * again.
+   * Compares the messages before an anchor. Unless it is `thorough`, it reads a large message only when a mirror in
+   * doubt is about to build on it, so that an idle client does not download it again and again.
    */
   async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, thorough: boolean): Promise<void> {
     const { offset, digest, bytes } = anchor;
