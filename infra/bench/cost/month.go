@@ -10,8 +10,8 @@ const (
 	packetOverhead = traffic.PacketHeader + 22
 
 	// coreFactor multiplies the CPU times of traffic.json, which are from a fast EPYC machine.
-	// Graviton is unmeasured, so the estimates assume the slower Xeon cores of the other
-	// benchmarks.
+	// Graviton is unmeasured, so the estimates assume Xeon cores of 2.0 GHz, which take twice
+	// as long.
 	coreFactor = 2
 
 	utilization        = 0.5    // busy share of cores; the rest is for peaks and a node's loss
