@@ -39,8 +39,6 @@ export interface Followed {
    * restarted since the last.
    */
   resumed?: (streams: number) => void;
-  /** Called after the end of each response. */
-  interrupted?: () => void;
   channel?: Channel;
 }
 
@@ -140,7 +138,6 @@ export class Follower {
       // pause.
       const pause = scope.signal.aborted ? 0 : soonest - now();
       scope.abort();
-      for (const reader of readers) reader.interrupted?.();
       if (group.size > 0 && pause > 0) await sleep(pause);
     }
     this.#groups.delete(group);

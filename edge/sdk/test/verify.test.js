@@ -94,6 +94,16 @@ test("a snapshot hides no edit that a rollback has put in the place of a large m
   assert.match(await readAfterSnapshot(t, stream), /n/);
 });
 
+test("a snapshot's check compares a message of any size that is in doubt", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
+  const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream);
+  yjs.type(doc, "w".repeat(40_000));
+  await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  await replaceLastMessage(typed(2, "n")[0]);
+  network.failing = ["PUT"]; // the live read may not have reconnected yet
+  await until(() => read(doc).includes("n"));
+});
+
 test("a snapshot hides no edit after a rollback that leaves an earlier, unfinished check valid", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
   const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream);
@@ -125,6 +135,25 @@ test("a snapshot hides no edit after a rollback during the append of waiting upd
   assert.match(await readAfterSnapshot(t, stream, loro), /n/);
 });
 
+// After a rollback, the append of a waiting update can put the lost bytes back at their old offset.
+test("a snapshot's check precedes the append of waiting updates", async (t) => {
+  const [, orphan] = typed(2, ["x", "y"], loro);
+  const [stream, requests] = [await create(fresh(), json, `[${typed(1, "a", loro)}]`), []];
+  const intercept = (url, { method = "GET", body }) => {
+    if (method === "POST" && Buffer.from(body).toString() === `[${orphan}]`) requests.push("append");
+    else if (method === "GET" && isCatchUp(url)) requests.push("compare");
+    else requests.push(method);
+  };
+  const { doc, provider } = openDocument(t, loro, stream, { intercept });
+  await until(() => provider.status.synced);
+  await append(stream, orphan);
+  await until(() => !provider.status.synced);
+  requests.length = 0;
+  loro.type(doc, "w");
+  await until(() => requests.includes("append"));
+  assert.ok(requests.slice(0, requests.indexOf("append")).includes("compare"), requests.join());
+});
+
 test("flush uploads a large edit again that a rollback has replaced", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
   const { doc, provider, network, replaceLastMessage } = await openBeforeRollback(t, stream, yjs, Infinity);
@@ -153,6 +182,66 @@ test("a snapshot leaves out a message that arrives during its check", async (t) 
   yjs.type(doc, "w");
   await until(() => published);
   assert.ok(published < (await late).offset, published);
+});
+
+// Opens a document whose live read `renew` ends in the regular way, which puts the last message in doubt.
+async function openRenewable(t, stream, front = (send) => send) {
+  const [link, requests] = [new Link(new Gate(), "none"), []];
+  const send = front(link.fetch);
+  const opened = open(t, stream, { intercept: (url, init) => (requests.push({ url, method: init.method }), send(url, init)) });
+  await until(() => opened.provider.status.synced);
+  async function renew() {
+    requests.length = 0;
+    link.end();
+    await until(() => requests.some(({ method }) => method === "HEAD"));
+  }
+  const count = (matches) => requests.filter(({ url }) => matches(url)).length;
+  return { ...opened, renew, count };
+}
+
+const isDownload = (url) => url.includes("bootstrap");
+
+// On a slow link, a second download would exceed the time that flush and destroy have needed for the edit itself.
+test("the first snapshot of an import does not download the import again", async (t) => {
+  const [stream, urls] = [await create(fresh(), json), []];
+  const intercept = (url, { method }) => void (method === "PUT" || urls.push(url));
+  const { doc, provider } = openDocument(t, yjs, stream, { intercept });
+  await until(() => provider.status.synced);
+  yjs.type(doc, "w".repeat(40_000));
+  await until(async () => (await stream.head()).snapshotOffset !== undefined);
+  assert.deepEqual(urls.filter(isCatchUp), []);
+});
+
+test("flush does not download a last message of more than 16 KiB", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+  const { provider, renew, count } = await openRenewable(t, stream);
+  await renew();
+  await provider.flush();
+  assert.equal(count(isCatchUp), 0);
+});
+
+test("flush does not download the document because a relay refuses to read a large message", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(2000)])}]`);
+  const { provider, renew, count } = await openRenewable(t, stream, fronts["refuses catch-up reads"]);
+  await renew();
+  await provider.flush();
+  assert.deepEqual([count(isCatchUp), count(isDownload)], [1, 0]);
+});
+
+test("flush does not download the document because a large message in doubt was trimmed", async (t) => {
+  const stream = await create(fresh(), json);
+  const writer = openDocument(t, yjs, stream);
+  yjs.type(writer.doc, "w".repeat(40_000));
+  await until(async () => (await stream.head()).snapshotOffset !== undefined);
+  await writer.provider.destroy();
+  const { doc, provider, renew, count } = await openRenewable(t, stream);
+  const { offset } = await append(stream, typed(2, ["x".repeat(2000)]));
+  await until(() => read(doc).includes("x"));
+  await renew();
+  await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
+  await stream.trim(offset);
+  await provider.flush();
+  assert.equal(count(isDownload), 0);
 });
 
 test("a relay that drops max_bytes causes no download", async (t) => {

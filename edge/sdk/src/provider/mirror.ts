@@ -122,6 +122,11 @@ export class Mirror implements Position {
     return anchors.filter(({ offset }, at) => offset !== anchors[at - 1]?.offset);
   }
 
+  /** Whether reading was resumed at the mirror's offset, and the messages before it have not been compared since. */
+  get endsInDoubt(): boolean {
+    return this.unverified?.offset === this.offset || this.#nextDoubt?.offset === this.offset;
+  }
+
   /** Notes that the next messages come from another response, and so perhaps from another history. */
   doubt(): void {
     if (this.unverified) this.#nextDoubt = this.#here();

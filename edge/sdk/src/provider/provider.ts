@@ -35,11 +35,13 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  * - An open but idle document renews its stream's TTL only when its live read reconnects, about once a minute.
  * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks
  *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
- *   during the check. The check passes wrongly if the stream has the same bytes there again. If reconnects follow each
- *   other before their checks end, only the first and the last are checked, and after a reload only the first.
- *   Until the live read has noticed a lost connection, `flush` does not compare a last message of more than 1 KiB.
- * - A snapshot that is being checked or uploaded during a rollback can hide edits. So can one that is published before
- *   the live read has reconnected, if the last message is no update or a relay refuses catch-up reads.
+ *   during the check. The check passes wrongly if the stream has the same bytes there again, or if the provider has
+ *   seen another client's new snapshot of 12 KiB or more at that very offset. If reconnects follow each other before
+ *   their checks end, only the first and the last are checked, and after a reload only the first. If no request has
+ *   failed and the stream ends at the same offset again, `flush` compares at most 16 KiB.
+ * - After an unnoticed rollback, the provider's next snapshot can hide other clients' edits. So can a snapshot that is
+ *   being checked or uploaded during a rollback. Before the live read has reconnected, a snapshot's check misses a
+ *   rollback if the last message exceeds 16 KiB or is no update, or if a relay refuses catch-up reads.
  * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
  *
  * Browsers run a hidden tab's timers once a minute, so the provider also runs overdue timers at each network event.
@@ -228,7 +230,7 @@ export class Provider<Doc extends object = object> {
     let [probing, probed] = [false, false];
     const probe = async (): Promise<void> => {
       probing = true;
-      probed = await session.probe({ settlesDoubts: true });
+      probed = await session.probe("careful");
       probing = false;
       faults.changed.notify();
     };

@@ -15,7 +15,7 @@ import type { Mirror } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 import { Snapshots } from "./snapshots.js";
 import { Uploader } from "./uploader.js";
-import { freshMs, Verifier } from "./verify.js";
+import { type Depth, freshMs, Verifier } from "./verify.js";
 
 /**
  * - `loading`: reads the storage, which knows the document's identity.
@@ -62,7 +62,6 @@ export class Session {
   #format: Format = jsonFormat;
   #probeTimer: Timer | undefined;
   #verifiedIn: AbortSignal | undefined; // the last attempt whose mirror has matched the stream
-  #interrupted = false; // the live read is between two responses, and the next will put the mirror in doubt
   #probedAt = 0;
   #verifyAt = 0; // when a silent stream in doubt is due for a probe
 
@@ -124,21 +123,20 @@ export class Session {
    * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it
    * is silent, that the stream is still there. If the answer is no, the session connects again.
    *
-   * An idle client's probe leaves a doubt about a large message open. With `settlesDoubts`, it downloads the message.
+   * An `idle` probe checks only the oldest anchor. The first probe of an attempt is thorough.
    */
-  async probe({ settlesDoubts = false } = {}): Promise<boolean> {
+  async probe(depth: Depth = "idle"): Promise<boolean> {
     const [attempt, { mirror }] = [this.#attempt, this.ledger];
     this.#probeTimer?.cancel();
     [this.#probeTimer, this.#probedAt, this.#verifyAt] = [undefined, now(), Infinity];
     try {
       const before = mirror?.offset ?? "";
-      const settles = settlesDoubts && (this.#interrupted || mirror?.unverified !== undefined);
-      const anchors = mirror && (settles ? mirror.anchors : [mirror.anchor]);
+      const anchors = mirror && (depth === "idle" ? [mirror.anchor] : mirror.anchors);
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
       if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      const thorough = settles || this.#verifiedIn !== attempt.signal;
-      await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, thorough);
+      const first = this.#verifiedIn !== attempt.signal;
+      await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
       await this.#snapshots.note(mirror, head, attempt.signal);
       if (mirror.stale) throw new Reconnect();
       if (sameIncarnation(head.offset, before) || hasPassed(mirror.offset, head.offset)) return !attempt.signal.aborted;
@@ -251,11 +249,7 @@ export class Session {
     const receive = (batch: Batch): void => {
       this.#receive(mirror, batch, decode(batch));
     };
-    const interrupted = (): void => {
-      this.#interrupted = true;
-    };
     const resumed = (streams: number): void => {
-      this.#interrupted = false;
       if (now() > trustedUntil) mirror.doubt();
       else this.#probedAt = now();
       [trustedUntil, this.#verifyAt] = [-Infinity, this.#probedAt + (streams - 1) * quietMs];
@@ -265,7 +259,6 @@ export class Session {
       contentType: format.contentType,
       offset: mirror.offset,
       receive,
-      interrupted,
       resumed,
       channel: this.presence,
     };

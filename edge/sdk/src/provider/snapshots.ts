@@ -10,7 +10,7 @@ import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
 import { type Anchor, baseOf, type Mirror, snapshotType } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
-import { freshMs, type Verifier } from "./verify.js";
+import { type Depth, freshMs, type Verifier } from "./verify.js";
 
 /** What a new client may always download in excess of the document. */
 const minBytes = 12 << 10;
@@ -217,21 +217,19 @@ export class Snapshots {
     return (await this.note(mirror, head, signal)) ? head : undefined;
   }
 
-  async #matches({ mirror, signal }: Target, anchors: Anchor[], head: Head, thorough: boolean): Promise<boolean> {
-    await this.verifier(signal).checkAnchors(mirror, anchors, head, thorough);
+  async #matches({ mirror, signal }: Target, anchors: Anchor[], head: Head, depth: Depth): Promise<boolean> {
+    await this.verifier(signal).checkAnchors(mirror, anchors, head, depth);
     return !mirror.stale;
   }
 
   /**
-   * Reports whether the stream has the mirror's messages before each anchor. Otherwise a snapshot could hide updates.
-   * `head` was requested at the time `began`.
+   * Checks the anchors again if more than `freshMs` have passed since their check `began`, because the page may have
+   * been frozen. The delay may also be the download of a large message, which is not repeated.
    */
-  async #isCurrent(target: Target, anchors: Anchor[], head: Head, began: number): Promise<boolean> {
-    if (!(await this.#matches(target, anchors, head, true))) return false;
+  async #stillMatches(target: Target, anchors: Anchor[], began: number): Promise<boolean> {
     if (now() - began <= freshMs) return true;
-    // The page may have been frozen. The delay may also be the download of a large message, which is not repeated.
-    const newHead = await this.#headIfKnown(target);
-    return newHead !== undefined && this.#matches(target, anchors, newHead, false);
+    const head = await this.#headIfKnown(target);
+    return head !== undefined && this.#matches(target, anchors, head, "careful");
   }
 
   /** Ends an attempt because the stream has lost updates, or another client was first. */
@@ -254,17 +252,24 @@ export class Snapshots {
     if (mirror.snapshot.gap || mirror.lacksHistory) return;
 
     // The mirror reads on during the next requests, so the state and its anchors are taken together.
-    const { offset, anchors } = mirror;
+    const { offset, anchors, endsInDoubt } = mirror;
     const { state, waiting } = mirror.measure();
     const before = { ...mirror.snapshot };
     const unread = target.unread();
-    const repeated = format.encode(waiting);
-    // The state lacks these updates, so they must follow it in the stream.
-    if (waiting.length > 0)
-      await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the missing updates download this snapshot, and upload what it lacks.
     const contentType = before.truncatedAt === undefined && !target.incomplete() ? snapshotType(mirror.base) : binary;
-    if (!(await this.#isCurrent(target, anchors, head, began))) {
+
+    // A snapshot hides the updates before its offset that the mirror has not read.
+    if (!(await this.#matches(target, anchors, head, endsInDoubt ? "thorough" : "careful"))) {
+      this.#abandon(mirror);
+      return;
+    }
+    // The state lacks the waiting updates, so they must follow it in the stream. Before the check, this append could
+    // put back the very bytes that a rollback has lost.
+    const repeated = format.encode(waiting);
+    if (waiting.length > 0)
+      await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
+    if (!(await this.#stillMatches(target, anchors, began))) {
       this.#abandon(mirror);
       return;
     }

@@ -16,8 +16,17 @@ import { extend, matches, type Step } from "./trail.js";
 /** For how long after its start a download or a check vouches for the next request. A rollback takes longer. */
 export const freshMs = 2000;
 
-/** What any probe may read. */
+/**
+ * How much a check reads to compare the last messages. Only a whole message can be compared.
+ *
+ * - `idle`: up to `cheapBytes`, so that an idle client does not download a large message at each reconnect.
+ * - `careful`: up to `carefulBytes`, which does not hold up `flush` or `destroy` on a slow link.
+ * - `thorough`: any size.
+ */
+export type Depth = "idle" | "careful" | "thorough";
+
 const cheapBytes = 1 << 10;
+const carefulBytes = 16 << 10;
 
 /** Compares mirrors with one stream. It makes a mirror stale if they differ, and throws if a request fails. */
 export class Verifier {
@@ -29,32 +38,38 @@ export class Verifier {
   ) {}
 
   /** Checks each anchor, until the mirror is stale. */
-  async checkAnchors(mirror: Mirror, anchors: readonly Anchor[], head: Head, thorough: boolean): Promise<void> {
+  async checkAnchors(mirror: Mirror, anchors: readonly Anchor[], head: Head, depth: Depth): Promise<void> {
     for (const anchor of anchors) {
-      if (!mirror.stale) await this.#checkAnchor(mirror, anchor, head, thorough);
+      if (!mirror.stale) await this.#checkAnchor(mirror, anchor, head, depth);
     }
   }
 
   /**
-   * Compares the messages before an anchor. Unless it is `thorough`, it reads a large message only when a mirror in
-   * doubt is about to build on it, so that an idle client does not download it again and again.
+   * Compares the messages before an anchor. If a mirror in doubt is about to build on them, the check is thorough at
+   * any `depth`. A doubt stays open if its messages were not compared.
    */
-  async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, thorough: boolean): Promise<void> {
+  async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, depth: Depth): Promise<void> {
     const { offset, digest, bytes } = anchor;
     const verified = anchor === mirror.unverified ? mirror.verifying() : undefined;
-    const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
+    const isRetained = (start: string): boolean => distance(head.retainedOffset ?? start, start) >= 0;
+    const trail = anchor.trail.filter(([start]) => isRetained(start));
     const from =
       trail[0]?.[0] ?? (digest === undefined ? head.retainedOffset : undefined) ?? rewind(offset, Math.max(bytes, 0));
-    const limit = thorough || (verified && head.offset !== offset) ? Infinity : cheapBytes;
+    const size = distance(from, offset);
+    const buildsOnDoubt = verified !== undefined && head.offset !== offset;
+    // Only a required comparison may lead to a download of the document because the messages cannot be read.
+    const required = depth === "thorough" || buildsOnDoubt || size <= cheapBytes;
+    const affordable = depth === "careful" && size <= carefulBytes && isRetained(from);
     if (digest !== undefined && head.snapshotDigest === undefined) {
       mirror.stale = true;
     } else if (digest === head.snapshotDigest && head.snapshotOffset === offset) {
       // The digest covers all messages.
-    } else if (distance(from, offset) > limit || (!verified && trail.length === 0)) {
+    } else if (!(required || affordable) || (!verified && trail.length === 0)) {
       return;
     } else {
       const messages = from === offset && digest !== undefined ? undefined : await this.#read(from, offset, trail);
       if (messages === "refused") {
+        if (!required) return;
         if (verified) await this.checkWhole(mirror);
       } else {
         // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the
