@@ -168,6 +168,32 @@ test("flush uploads a large edit again that a rollback has replaced", async (t) 
   assert.match(await readAnew(t, yjs, stream), /w/);
 });
 
+test("flush notices a rollback by another snapshot at the offset of the known one", async (t) => {
+  const stream = await create(fresh(), json);
+  const shown = await stream.head();
+  const write = async (clientID, letter) => {
+    const doc = Object.assign(yjs.create(), { clientID });
+    yjs.type(doc, letter.repeat(40_000));
+    const { offset } = await append(stream, base64(yjs.encode(doc)));
+    await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
+  };
+  const gate = new Gate();
+  const link = new Link(gate, "none");
+  const { doc, provider } = open(t, stream, { intercept: link.fetch });
+  await until(() => provider.status.synced);
+  await write(1, "w");
+  await until(() => read(doc).includes("w"));
+  await provider.flush(); // the provider learns of the snapshot
+  await gate.alone(async () => {
+    link.end();
+    await rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+    await write(2, "n");
+    gate.send = disguise(await stream.head(), shown);
+  });
+  await provider.flush();
+  assert.deepEqual([...new Set(await readAnew(t, yjs, stream))].sort(), ["n", "w"]);
+});
+
 test("a snapshot leaves out a message that arrives during its check", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
   let [late, published] = [undefined, undefined];

@@ -108,6 +108,11 @@ export class Snapshots {
       return false;
     }
     if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
+    // The server accepts one snapshot at an offset, so a second one there proves a rollback.
+    if (mirror.snapshot.digest !== undefined && distance(snapshotOffset, mirror.offset) === mirror.snapshot.bytes) {
+      mirror.stale = true;
+      return false;
+    }
     const url = extensionUrl(placeOf(this.stream), "snapshot", snapshotOffset);
     const response = await clientOf(this.stream)
       .connection.once(url, { method: "HEAD", signal, cache: "no-store" })
