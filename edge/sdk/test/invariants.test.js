@@ -5,6 +5,7 @@ import { Bucket, indexedDbStorage, signUrl } from "@ursula/sdk";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
 import { base64, kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
+import { Gate, Link } from "./model-faults.js";
 import { randomBytes } from "./random.js";
 import { backoff, bucket, create, fresh, json, secret, server, token, until } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
@@ -301,6 +302,25 @@ for (const [name, kind] of Object.entries(kinds)) {
     await until(() => provider.status.localLoaded || provider.status.storageError);
     assert.equal(read(doc), "text");
   });
+
+  for (const refused of [false, true]) {
+    test(`${name}: destroy ${refused ? "reports" : "uploads"} the edits that it finds the stream has lost`, async (t) => {
+      const stream = await create(fresh(), json);
+      const [{ identity }, link] = [await stream.head(), new Link(new Gate(), "none")];
+      const { doc, provider, errors } = open(t, stream, { snapshotEvery: Infinity, intercept: link.fetch });
+      kind.type(doc, noise(6000));
+      await provider.flush();
+      link.fault = "offline";
+      await until(() => provider.status.connection === "offline");
+      await stream.handle().delete();
+      await stream.create({ contentType: json, identity });
+      kind.type(doc, "!"); // it depends on the lost edit, which exceeds the size limit
+      link.fault = refused ? "size limit" : "none";
+      await provider.destroy();
+      if (refused) assert.match(errors.at(-1).message, /1 update.* neither uploaded nor stored/);
+      else assert.deepEqual([await readAnew(t, kind, stream), errors], [read(doc), []]);
+    });
+  }
 
   test(`${name}: destroy reports edits that it can neither store nor upload`, async (t) => {
     const { doc, provider, errors } = open(t, bucket.stream(fresh()), { intercept: offline });

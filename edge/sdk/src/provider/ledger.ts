@@ -176,8 +176,23 @@ export class Ledger {
 
   /** Replaces the mirror with a downloaded one, which has these updates. */
   reset(mirror: Mirror, updates: readonly Uint8Array[]): void {
+    const old = this.mirror;
     this.onReceive(mirror.received);
     this.#replace(mirror, updates);
+    if (this.detached && old) this.#auditMirror(old);
+  }
+
+  /**
+   * Adds what only an old mirror has to the outbox. It stands in for `audit` after `detach`, because the last edits may
+   * depend on operations that the stream has lost.
+   */
+  #auditMirror(old: Mirror): void {
+    this.mirror?.refresh();
+    const missing = this.#unaccounted(old.received);
+    if (missing.empty) return;
+    for (const update of old.replica.export(missing))
+      this.outbox.add(update, this.local.inspect(update), this.identity);
+    this.faults.changed.notify();
   }
 
   /** What only the old mirror had goes to the outbox. */
