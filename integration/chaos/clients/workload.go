@@ -55,6 +55,8 @@ type Options struct {
 	// Outdated says that members may lack sequence ranges, which are then left out, and conditional
 	// writes, which get 503.
 	Outdated bool
+	// NoIdentities says that members may lack Stream-Identity, which is then left out.
+	NoIdentities bool
 	// SmallPages says that ordinary streams exceed the servers' limit on a catch-up read.
 	SmallPages bool
 	// Forks adds forks of the streams of all clients, and initial content to the Yjs document.
@@ -91,7 +93,7 @@ func NewWith(o Options) *Workload {
 		return baseClient{id: ids, world: c.world, random: random, idle: []int{1, 1, 3, 8}[random.IntN(4)]}
 	}
 	c.world.edges, c.world.slowest, c.world.outdated = o.Edges, o.Slowest, o.Outdated
-	c.world.smallPages = o.SmallPages
+	c.world.smallPages, c.world.identities = o.SmallPages, !o.NoIdentities
 	if o.Forks {
 		c.world.tips = &tips{last: map[int]tip{}}
 	}
