@@ -307,7 +307,9 @@ for (const [name, kind] of Object.entries(kinds)) {
     test(`${name}: destroy ${refused ? "reports" : "uploads"} the edits that it finds the stream has lost`, async (t) => {
       const stream = await create(fresh(), json);
       const [{ identity }, link] = [await stream.head(), new Link(new Gate(), "none")];
-      const { doc, provider, errors } = open(t, stream, { snapshotEvery: Infinity, intercept: link.fetch });
+      const uploads = [];
+      const intercept = (url, init) => (init.method === "POST" && uploads.push(init.body.length), link.fetch(url, init));
+      const { doc, provider, errors } = open(t, stream, { snapshotEvery: Infinity, intercept });
       kind.type(doc, noise(6000));
       await provider.flush();
       link.fault = "offline";
@@ -315,10 +317,11 @@ for (const [name, kind] of Object.entries(kinds)) {
       await stream.handle().delete();
       await stream.create({ contentType: json, identity });
       kind.type(doc, "!"); // it depends on the lost edit, which exceeds the size limit
-      link.fault = refused ? "size limit" : "none";
+      [link.fault, uploads.length] = [refused ? "size limit" : "none", 0];
       await provider.destroy();
       if (refused) assert.match(errors.at(-1).message, /1 update.* neither uploaded nor stored/);
       else assert.deepEqual([await readAnew(t, kind, stream), errors], [read(doc), []]);
+      assert.ok(uploads[0] < 1000, "the last edit goes first, and alone");
     });
   }
 

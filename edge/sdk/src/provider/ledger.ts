@@ -190,6 +190,7 @@ export class Ledger {
     this.mirror?.refresh();
     const missing = this.#unaccounted(old.received);
     if (missing.empty) return;
+    this.outbox.changeProducer(); // the time may suffice only for the last edits, which no other client has
     for (const update of old.replica.export(missing))
       this.outbox.add(update, this.local.inspect(update), this.identity);
     this.faults.changed.notify();

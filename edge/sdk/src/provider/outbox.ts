@@ -128,6 +128,11 @@ export class Outbox {
     return entry;
   }
 
+  /** Gives later entries another producer, so that they share no request with earlier ones. */
+  changeProducer(): void {
+    this.#next = undefined;
+  }
+
   /** Adds an entry that is uploaded before all others, also by another tab. */
   addFirst(update: Uint8Array, contents: Contents, identity: string | undefined): void {
     const entry: Entry = { producer: newProducerId(identity, "", 0), seq: 0, update, ...contents, stored: "no" };
@@ -143,7 +148,7 @@ export class Outbox {
   adopt(entries: readonly Entry[]): void {
     for (const entry of entries) this.#insert(entry);
     this.#arrange(this.entries.sort(byDependence));
-    if (entries.some((entry) => !entry.received)) this.#next = undefined;
+    if (entries.some((entry) => !entry.received)) this.changeProducer();
   }
 
   /** It also takes an entry that has left. To take back an acknowledgement, use `requeue`. */
