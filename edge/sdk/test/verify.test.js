@@ -210,9 +210,28 @@ test("a snapshot leaves out a message that arrives during its check", async (t) 
   assert.ok(published < (await late).offset, published);
 });
 
+// Is `fetch`, but joins the responses of a live read. The server ends one every 2 s, which would cause a check at a random step.
+async function withoutRenewals(url, init) {
+  const first = await fetch(url, init);
+  const next = new URL(url);
+  if (!next.searchParams.has("live")) return first;
+  async function* join() {
+    for (let response = first; ; response = await fetch(next, init)) {
+      const chunks = [];
+      for await (const chunk of response.body) {
+        chunks.push(chunk);
+        yield chunk;
+      }
+      const offsets = [...Buffer.concat(chunks).toString().matchAll(/"streamNextOffset":"([^"]+)"/g)];
+      next.searchParams.set("offset", offsets.at(-1)[1]);
+    }
+  }
+  return new Response(join(), first);
+}
+
 // Opens a document whose live read `renew` ends in the regular way, which puts the last message in doubt.
 async function openRenewable(t, stream, front = (send) => send) {
-  const [link, requests] = [new Link(new Gate(), "none"), []];
+  const [link, requests] = [new Link(Object.assign(new Gate(), { send: withoutRenewals }), "none"), []];
   const send = front(link.fetch);
   const opened = open(t, stream, { intercept: (url, init) => (requests.push({ url, method: init.method }), send(url, init)) });
   await until(() => opened.provider.status.synced);
@@ -230,7 +249,7 @@ const isDownload = (url) => url.includes("bootstrap");
 // On a slow link, a second download would exceed the time that flush and destroy have needed for the edit itself.
 test("the first snapshot of an import does not download the import again", async (t) => {
   const [stream, urls] = [await create(fresh(), json), []];
-  const intercept = (url, { method }) => void (method === "PUT" || urls.push(url));
+  const intercept = (url, init) => (init.method === "PUT" || urls.push(url), withoutRenewals(url, init));
   const { doc, provider } = openDocument(t, yjs, stream, { intercept });
   await until(() => provider.status.synced);
   yjs.type(doc, "w".repeat(40_000));
@@ -268,6 +287,50 @@ test("flush does not download the document because a large message in doubt was 
   await stream.trim(offset);
   await provider.flush();
   assert.equal(count(isDownload), 0);
+});
+
+// Opens a writer with a large snapshot, and a last message that only flush compares. `during` delays the next comparison.
+async function openAfterPaste(t) {
+  const [stream, urls] = [await create(fresh(), json), []];
+  let work;
+  const intercept = async (url, init) => {
+    urls.push(url);
+    if (work && url.includes("max_bytes")) {
+      const started = work;
+      work = undefined;
+      await started();
+    }
+    return withoutRenewals(url, init);
+  };
+  const opened = openDocument(t, yjs, stream, { intercept });
+  const paste = async () => {
+    const { snapshotOffset } = await stream.head();
+    yjs.type(opened.doc, "w".repeat(40_000));
+    await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
+  };
+  await paste();
+  yjs.type(opened.doc, "x".repeat(2000));
+  await opened.provider.flush();
+  urls.length = 0;
+  return { ...opened, stream, urls, paste, during: (next) => (work = next) };
+}
+
+test("flush does not download the document because its message is trimmed during the check", async (t) => {
+  const { doc, provider, stream, urls, during } = await openAfterPaste(t);
+  during(async () => {
+    const { offset } = await stream.head();
+    await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
+    await stream.trim(offset);
+  });
+  await provider.flush();
+  assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
+});
+
+test("flush does not download the document because the provider publishes a snapshot during the check", async (t) => {
+  const { provider, urls, paste, during } = await openAfterPaste(t);
+  during(paste);
+  await provider.flush();
+  assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
 });
 
 test("a relay that drops max_bytes causes no download", async (t) => {

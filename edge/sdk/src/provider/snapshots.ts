@@ -109,7 +109,7 @@ export class Snapshots {
     }
     if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
     // The server accepts one snapshot at an offset, so a second one there proves a rollback.
-    if (mirror.snapshot.digest !== undefined && distance(snapshotOffset, mirror.offset) === mirror.snapshot.bytes) {
+    if (mirror.snapshot.size > 0 && distance(snapshotOffset, mirror.offset) === mirror.snapshot.bytes) {
       mirror.stale = true;
       return false;
     }

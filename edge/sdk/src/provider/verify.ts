@@ -51,15 +51,14 @@ export class Verifier {
   async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, depth: Depth): Promise<void> {
     const { offset, digest, bytes } = anchor;
     const verified = anchor === mirror.unverified ? mirror.verifying() : undefined;
-    const isRetained = (start: string): boolean => distance(head.retainedOffset ?? start, start) >= 0;
-    const trail = anchor.trail.filter(([start]) => isRetained(start));
+    const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
     const from =
       trail[0]?.[0] ?? (digest === undefined ? head.retainedOffset : undefined) ?? rewind(offset, Math.max(bytes, 0));
     const size = distance(from, offset);
     const buildsOnDoubt = verified !== undefined && head.offset !== offset;
     // Only a required comparison may lead to a download of the document because the messages cannot be read.
     const required = depth === "thorough" || buildsOnDoubt || size <= cheapBytes;
-    const affordable = depth === "careful" && size <= carefulBytes && isRetained(from);
+    const affordable = depth === "careful" && size <= carefulBytes;
     if (digest !== undefined && head.snapshotDigest === undefined) {
       mirror.stale = true;
     } else if (digest === head.snapshotDigest && head.snapshotOffset === offset) {
@@ -68,8 +67,10 @@ export class Verifier {
       return;
     } else {
       const messages = from === offset && digest !== undefined ? undefined : await this.#read(from, offset, trail);
-      if (messages === "refused") {
-        if (!required) return;
+      if (!required && (messages === "refused" || messages === "trimmed")) return;
+      if (messages === "trimmed") {
+        mirror.stale = true;
+      } else if (messages === "refused") {
         if (verified) await this.checkWhole(mirror);
       } else {
         // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the
@@ -108,7 +109,11 @@ export class Verifier {
    * Returns the messages between two offsets, if the stream has both. A relay may refuse such reads, or drop their
    * limit.
    */
-  async #read(from: string, to: string, trail: readonly Step[]): Promise<unknown[] | "refused" | undefined> {
+  async #read(
+    from: string,
+    to: string,
+    trail: readonly Step[],
+  ): Promise<unknown[] | "refused" | "trimmed" | undefined> {
     const { stream, signal } = this;
     const pages: Batch[] = [];
     let offset = from;
@@ -124,7 +129,8 @@ export class Verifier {
         ({ offset } = page);
       }
     } catch (error) {
-      if (hasStatus(error, 400, 410) && !isErrorPage(error)) return undefined;
+      if (hasStatus(error, 400) && !isErrorPage(error)) return undefined;
+      if (hasStatus(error, 410) && !isErrorPage(error)) return "trimmed";
       if (hasStatus(error, 403, 405) || (hasStatus(error, 400, 404) && isErrorPage(error))) return "refused";
       throw error;
     }
