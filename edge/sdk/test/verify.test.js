@@ -289,18 +289,16 @@ test("flush does not download the document because a large message in doubt was 
   assert.equal(count(isDownload), 0);
 });
 
-// Opens a writer with a large snapshot, and a last message that only flush compares. `during` delays the next comparison.
-async function openAfterPaste(t) {
+// Opens a writer with a large snapshot, and a last message of this length. `during` and `afterHead` interrupt its next check.
+async function openAfterPaste(t, length = 2000) {
   const [stream, urls] = [await create(fresh(), json), []];
-  let work;
+  const [beforeComparison, afterHead] = [[], []];
   const intercept = async (url, init) => {
     urls.push(url);
-    if (work && url.includes("max_bytes")) {
-      const started = work;
-      work = undefined;
-      await started();
-    }
-    return withoutRenewals(url, init);
+    if (url.includes("max_bytes")) await beforeComparison.pop()?.();
+    const response = await withoutRenewals(url, init);
+    if (init.method === "HEAD") await afterHead.pop()?.();
+    return response;
   };
   const opened = openDocument(t, yjs, stream, { intercept });
   const paste = async () => {
@@ -309,28 +307,56 @@ async function openAfterPaste(t) {
     await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
   };
   await paste();
-  yjs.type(opened.doc, "x".repeat(2000));
+  yjs.type(opened.doc, "x".repeat(length));
   await opened.provider.flush();
   urls.length = 0;
-  return { ...opened, stream, urls, paste, during: (next) => (work = next) };
+  return { ...opened, stream, urls, paste, during: (work) => beforeComparison.push(work), afterHead: (work) => afterHead.push(work) };
 }
 
-test("flush does not download the document because its message is trimmed during the check", async (t) => {
-  const { doc, provider, stream, urls, during } = await openAfterPaste(t);
-  during(async () => {
-    const { offset } = await stream.head();
-    await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
-    await stream.trim(offset);
+for (const length of [1, 2000]) {
+  test(`flush does not download the document because its message of ${length} characters is trimmed during the check`, async (t) => {
+    const { doc, provider, stream, urls, during } = await openAfterPaste(t, length);
+    during(async () => {
+      const { offset } = await stream.head();
+      await stream.publishSnapshot(offset, yjs.encode(doc), { contentType: "application/octet-stream; mirror=1" });
+      await stream.trim(offset);
+    });
+    await provider.flush();
+    assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
   });
+}
+
+test("flush does not download the document because the provider publishes a snapshot during the check", async (t) => {
+  const { provider, urls, paste, during } = await openAfterPaste(t);
+  during(() => paste().then(() => pause(100))); // until the provider has the response
   await provider.flush();
   assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
 });
 
-test("flush does not download the document because the provider publishes a snapshot during the check", async (t) => {
-  const { provider, urls, paste, during } = await openAfterPaste(t);
-  during(paste);
+test("flush does not download the document because the provider publishes a snapshot before a HEAD arrives", async (t) => {
+  const { provider, urls, paste, afterHead } = await openAfterPaste(t);
+  afterHead(() => paste().then(() => pause(100))); // until the provider has the response
   await provider.flush();
-  assert.deepEqual([urls.some(isCatchUp), urls.some(isDownload)], [true, false]);
+  assert.ok(!urls.some(isDownload));
+});
+
+test("an edit gets its snapshot although flush sees the previous snapshot before its publisher does", async (t) => {
+  const stream = await create(fresh(), json);
+  let answered = false;
+  const intercept = async (url, init) => {
+    const response = await fetch(url, init);
+    if (init.method === "PUT") await until(() => answered);
+    return response;
+  };
+  const { doc, provider } = open(t, stream, { snapshotEvery: 1, intercept });
+  yjs.type(doc, "a");
+  await until(async () => (await stream.head()).snapshotOffset !== undefined);
+  yjs.type(doc, "b");
+  await provider.flush();
+  await provider.flush(); // this one begins after the mirror has read the edit
+  answered = true;
+  const { offset } = await stream.head();
+  await until(async () => (await stream.head()).snapshotOffset === offset);
 });
 
 test("a relay that drops max_bytes causes no download", async (t) => {

@@ -132,14 +132,16 @@ export class Session {
     try {
       const before = mirror?.offset ?? "";
       const anchors = mirror && (depth === "idle" ? [mirror.anchor] : mirror.anchors);
+      const publishedBefore = this.#snapshots.published;
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
       if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      // This provider may replace a known snapshot during the check, and the HEAD would then seem to show a stranger's.
-      const known = head.snapshotDigest !== undefined && head.snapshotDigest === mirror.snapshot.digest;
       const first = this.#verifiedIn !== attempt.signal;
       await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
-      if (!known) await this.#snapshots.note(mirror, head, attempt.signal);
+      // A snapshot that this provider has replaced since the request would pass for a stranger's.
+      const { published } = this.#snapshots;
+      const outdated = published !== publishedBefore && (head.snapshotOffset ?? "") < published;
+      if (!outdated) await this.#snapshots.note(mirror, head, attempt.signal);
       if (mirror.stale) throw new Reconnect();
       if (sameIncarnation(head.offset, before) || hasPassed(mirror.offset, head.offset)) return !attempt.signal.aborted;
       throw new Reconnect(); // the stream was restored or forked after the mirror's offset, or before it

@@ -57,6 +57,8 @@ type Occasion = "others" | "own" | "idle";
  * shrunk.
  */
 export class Snapshots {
+  /** The offset of this client's last snapshot, or "". */
+  published = "";
   /** Clients that write at the same time should not find a snapshot due at the same time. */
   readonly #share = 1 - Math.random() / 5;
   #target: Target | undefined;
@@ -212,7 +214,8 @@ export class Snapshots {
   #due({ shrunk, snapshot: { size, updates, bytes } }: Mirror): boolean {
     const every = this.options.snapshotEvery;
     if (size === 0) return true; // a bucket's retention stops only at a snapshot
-    if (every !== undefined) return updates >= every;
+    // The count of updates restarts when `note` learns of a snapshot, although some may follow that snapshot already.
+    if (every !== undefined) return Math.max(updates, bytes > 0 ? 1 : 0) >= every;
     return bytes > 0 && bytes + shrunk >= this.#share * allowance(size) + 2 * this.#repeatedBytes;
   }
 
@@ -280,6 +283,7 @@ export class Snapshots {
     }
 
     const digest = await this.stream.publishSnapshot(offset, state, { contentType, signal });
+    this.published = offset;
     mirror.base = baseOf({ offset, contentType, digest, data: state });
     const { updates } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
     mirror.snapshot = {

@@ -56,7 +56,7 @@ export class Verifier {
       trail[0]?.[0] ?? (digest === undefined ? head.retainedOffset : undefined) ?? rewind(offset, Math.max(bytes, 0));
     const size = distance(from, offset);
     const buildsOnDoubt = verified !== undefined && head.offset !== offset;
-    // Only a required comparison may lead to a download of the document because the messages cannot be read.
+    // If the messages cannot be read, only a required comparison of a doubt leads to a download of the document.
     const required = depth === "thorough" || buildsOnDoubt || size <= cheapBytes;
     const affordable = depth === "careful" && size <= carefulBytes;
     if (digest !== undefined && head.snapshotDigest === undefined) {
@@ -67,11 +67,10 @@ export class Verifier {
       return;
     } else {
       const messages = from === offset && digest !== undefined ? undefined : await this.#read(from, offset, trail);
-      if (!required && (messages === "refused" || messages === "trimmed")) return;
-      if (messages === "trimmed") {
-        mirror.stale = true;
-      } else if (messages === "refused") {
-        if (verified) await this.checkWhole(mirror);
+      if (messages === "refused" || messages === "trimmed") {
+        if (!required || !verified) return;
+        if (messages === "trimmed") mirror.stale = true;
+        else await this.checkWhole(mirror);
       } else {
         // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the
         // updates after its snapshot.
