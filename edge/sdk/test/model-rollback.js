@@ -5,10 +5,18 @@ const incarnation = (offset) => offset.slice(offset.indexOf("_"));
 const position = (offset) => Number.parseInt(offset, 10);
 export const storedSize = (messages) => messages.reduce((sum, message) => sum + JSON.stringify(message).length + 2, 0);
 
+const readRetained = async (stream, offset) => (await fetch(`${stream.url}?offset=${offset}`, { headers: { Authorization: `Bearer ${token}` } })).json();
+
+// Returns the stored size of the last message, or 0.
+export async function lastMessageBytes(stream) {
+  const messages = await readRetained(stream, (await stream.head()).retainedOffset);
+  return storedSize(messages.slice(-1));
+}
+
 // Deletes the stream, and has `create` make it again without its last messages, which it returns. What is trimmed stays so.
 export async function rollBack(stream, count, create) {
   const [{ retainedOffset }, { snapshot }] = [await stream.head(), await stream.bootstrap()];
-  const kept = await (await fetch(`${stream.url}?offset=${retainedOffset}`, { headers: { Authorization: `Bearer ${token}` } })).json();
+  const kept = await readRetained(stream, retainedOffset);
   const [trimmed, lost] = [position(retainedOffset), []];
   const floor = trimmed > 0 ? position(snapshot.offset) : 0;
   while (lost.length < count && trimmed + storedSize(kept) > floor) lost.unshift(kept.pop());

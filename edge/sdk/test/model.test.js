@@ -93,10 +93,15 @@ for (const [first, second] of [[0, 2], [2, 0]]) {
 }
 for (const kind of exportKinds) histories[`foreign snapshot: ${kind}`] = [...typed, ["close", 2], ["foreign snapshot", kind, "nobody"], ["flush", 3]];
 for (const editor of ["a large editor", "release 0.6"]) histories[`foreign snapshot: ${editor} replaces it`] = [...typed, ["foreign snapshot", "earlier", editor], ["flush", 2]];
+const readLarge = [["settle", 3], ["edit", 2, "large"], ["flush", 2], ["close", 2], ["settle", 3]];
 Object.assign(histories, {
   "waiting updates clear synced, and block no flush": [["orphan"], ["edit", 3, "insert"], ["flush", 3], ["adopt orphans"]],
   "rollback: a stored state resumes": [...typed, ["edit", 2, "nest"], ["flush", 2], ["close", 2], ["rollback", 1], ["settle", 2]],
   "rollback: a live read resumes without a failure": [...typed, ["edit", 2, "nest"], ["flush", 2], ["rollback", 1, true], ["settle", 2]],
+  "rollback: an idle reader has a last message of over 1 KiB": [...readLarge, ["rollback", 100, true], ["settle", 3]],
+  "rollback: flush compares a last message of over 1 KiB": [...readLarge, ["rollback", 100, true], ["flush", 3]],
+  "rollback: flush follows a last message of over 16 KiB": [["settle", 3], ["foreign snapshot", "whole", "a large editor"], ["settle", 3], ["rollback", 100, true], ["flush", 3]],
+  "rollback: the stream is closed after a last message of over 1 KiB": [...readLarge, ["rollback", 100, true], ["close the stream"], ["settle", 3]],
   "tabs: one is overtaken after it has read the storage": [["overtake", 1]],
   "tabs: one is overtaken just before it saves": [["overtake", 2]],
 });

@@ -104,6 +104,18 @@ test("a snapshot's check compares a message of any size that is in doubt", async
   await until(() => read(doc).includes("n"));
 });
 
+for (const event of ["message", "failed request"]) {
+  test(`an idle provider notices at the next ${event} that a rollback has replaced a large message`, async (t) => {
+    const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+    const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream, yjs, Infinity);
+    await replaceLastMessage(typed(2, "n")[0]);
+    if (event === "message") await append(stream, typed(3, "o"));
+    else network.link.cut();
+    await until(() => read(doc).includes("n"));
+    await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  });
+}
+
 test("a snapshot hides no edit after a rollback that leaves an earlier, unfinished check valid", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
   const { doc, network, replaceLastMessage } = await openBeforeRollback(t, stream);
@@ -255,6 +267,14 @@ test("the first snapshot of an import does not download the import again", async
   yjs.type(doc, "w".repeat(40_000));
   await until(async () => (await stream.head()).snapshotOffset !== undefined);
   assert.deepEqual(urls.filter(isCatchUp), []);
+});
+
+test("an idle provider does not download a last message of more than 1 KiB at each reconnect", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(2000)])}]`);
+  const { renew, count } = await openRenewable(t, stream);
+  await renew();
+  await pause(200);
+  assert.equal(count(isCatchUp), 0);
 });
 
 test("flush does not download a last message of more than 16 KiB", async (t) => {
