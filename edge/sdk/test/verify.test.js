@@ -206,6 +206,78 @@ test("flush notices a rollback by another snapshot at the offset of the known on
   assert.deepEqual([...new Set(await readAnew(t, yjs, stream))].sort(), ["n", "w"]);
 });
 
+// The stream has "a", a snapshot and "www", which a rollback replaces with "n". The provider's next comparison races
+// a trim to that snapshot. Its live read stalls until it downloads the document, so only that check can notice the rollback.
+async function openWithRacingTrim(t, snapshotEvery) {
+  const stream = await create(fresh(), json);
+  const [gate, shown] = [new Gate(), await stream.head()];
+  const network = { link: new Link(gate, "none"), failing: [], stalled: false, trims: false };
+  const intercept = async (url, init) => {
+    if (network.failing.includes(init.method)) return new Response(null, { status: 503 });
+    if (url.includes("bootstrap")) network.stalled = false;
+    if (url.includes("live=")) await until(() => !network.stalled);
+    if (url.includes("max_bytes") && network.trims) {
+      network.trims = false;
+      await stream.trim((await stream.head()).snapshotOffset);
+    }
+    return network.link.fetch(url, init);
+  };
+  const { doc, provider } = open(t, stream, { snapshotEvery, intercept });
+  t.after(() => (network.stalled = false));
+  await until(() => provider.status.synced);
+  yjs.type(doc, "a");
+  await until(async () => (await stream.head()).snapshotOffset !== undefined);
+  network.failing = ["PUT"];
+  yjs.type(doc, "www");
+  await provider.flush();
+
+  network.failing = ["PUT", "HEAD"]; // no check begins before the rollback and lasts through it
+  await pause(200);
+  await gate.alone(async () => {
+    network.stalled = true;
+    network.link.end();
+    const [lost] = await rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+    await append(stream, JSON.stringify(JSON.parse(typed(2, "n")[0]).padEnd(storedSize([lost]) - storedSize([""]))));
+    gate.send = disguise(await stream.head(), shown);
+    await pause(2100); // providers assume that a rollback takes over 2 s
+    Object.assign(network, { failing: [], trims: true });
+  });
+  return { stream, provider, network };
+}
+
+test("flush notices a rollback although a trim races its check", async (t) => {
+  const { stream, provider } = await openWithRacingTrim(t, 1000);
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /www/);
+});
+
+test("a snapshot hides no edit after a rollback although a trim races its check", async (t) => {
+  const { stream } = await openWithRacingTrim(t, 1);
+  const { snapshotOffset } = await stream.head();
+  await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
+  assert.match(await readAnew(t, yjs, stream), /n/);
+});
+
+test("a provider reads a stranger's snapshot that a trim reveals during the check of its own", async (t) => {
+  const [stream, beforeComparison] = [await create(fresh(), json), []];
+  const intercept = async (url, init) => {
+    if (url.includes("max_bytes")) await beforeComparison.pop()?.();
+    return withoutRenewals(url, init);
+  };
+  const { doc, provider } = open(t, stream, { snapshotEvery: 2, intercept });
+  yjs.type(doc, "a");
+  await until(async () => (await stream.head()).snapshotOffset !== undefined);
+  yjs.type(doc, "b");
+  await provider.flush();
+  const [{ offset }, copy] = [await stream.head(), yjs.create()];
+  yjs.apply(copy, yjs.encode(doc));
+  yjs.type(copy, "n");
+  beforeComparison.push(() => stream.publishSnapshot(offset, yjs.encode(copy)).then(() => stream.trim(offset)));
+  yjs.type(doc, "c");
+  await until(() => read(doc).includes("n"));
+  assert.match(await readAnew(t, yjs, stream), /n/);
+});
+
 test("a snapshot leaves out a message that arrives during its check", async (t) => {
   const stream = await create(fresh(), json, `[${typed(1, "a")}]`);
   let [late, published] = [undefined, undefined];

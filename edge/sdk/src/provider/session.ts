@@ -137,11 +137,12 @@ export class Session {
       checkIdentity(this.ledger, head);
       if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
       const first = this.#verifiedIn !== attempt.signal;
-      await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
+      const verifier = this.#verifier(attempt.signal);
+      const latest = await verifier.checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
       // A snapshot that this provider has replaced since the request would pass for a stranger's.
       const { published } = this.#snapshots;
-      const outdated = published !== publishedBefore && (head.snapshotOffset ?? "") < published;
-      if (!outdated) await this.#snapshots.note(mirror, head, attempt.signal);
+      const outdated = published !== publishedBefore && (latest.snapshotOffset ?? "") < published;
+      if (!outdated) await this.#snapshots.note(mirror, latest, attempt.signal);
       if (mirror.stale) throw new Reconnect();
       if (sameIncarnation(head.offset, before) || hasPassed(mirror.offset, head.offset)) return !attempt.signal.aborted;
       throw new Reconnect(); // the stream was restored or forked after the mirror's offset, or before it

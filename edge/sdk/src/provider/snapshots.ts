@@ -225,9 +225,11 @@ export class Snapshots {
     return (await this.note(mirror, head, signal)) ? head : undefined;
   }
 
+  /** Reports whether the stream has the anchors' messages, and the check has seen no unknown snapshot. */
   async #matches({ mirror, signal }: Target, anchors: Anchor[], head: Head, depth: Depth): Promise<boolean> {
-    await this.verifier(signal).checkAnchors(mirror, anchors, head, depth);
-    return !mirror.stale;
+    const latest = await this.verifier(signal).checkAnchors(mirror, anchors, head, depth);
+    if (mirror.stale) return false;
+    return latest === head || this.note(mirror, latest, signal);
   }
 
   /**

@@ -2,7 +2,7 @@
 import { concat, fromBase64 } from "../bytes.js";
 import { hasStatus, isErrorPage } from "../errors.js";
 import { type Batch, readBatch } from "../live.js";
-import { distance, rewind } from "../offsets.js";
+import { distance, rewind, sameIncarnation } from "../offsets.js";
 import { readWhole } from "../resume.js";
 import { clientOf, type Head, type Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
@@ -28,6 +28,43 @@ export type Depth = "idle" | "careful" | "thorough";
 const cheapBytes = 1 << 10;
 const carefulBytes = 16 << 10;
 
+/** The messages before an anchor that a check can compare. */
+interface Comparison {
+  from: string;
+  to: string;
+  /** The steps of the anchor's trail that the stream retains. */
+  trail: readonly Step[];
+  /** The mirror knew a snapshot at the anchor. */
+  afterSnapshot: boolean;
+  /** Only a `required` comparison can lead to a download of the document if the messages cannot be read. */
+  need: "required" | "optional" | "none";
+}
+
+/** `refused` and `trimmed` say why the messages could not be read. */
+type Outcome = "same" | "different" | "skipped" | "refused" | "trimmed";
+
+/** Decides what to read. If a mirror in doubt is about to build on the messages, any size is read at any `depth`. */
+function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boolean): Comparison {
+  const { offset: to, digest, bytes } = anchor;
+  const afterSnapshot = digest !== undefined;
+  const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
+  const from = trail[0]?.[0] ?? (afterSnapshot ? undefined : head.retainedOffset) ?? rewind(to, Math.max(bytes, 0));
+  const messages = { from, to, trail, afterSnapshot };
+  if (!inDoubt && trail.length === 0) return { ...messages, need: "none" };
+
+  const size = distance(from, to);
+  const buildsOnDoubt = inDoubt && head.offset !== to;
+  if (depth === "thorough" || buildsOnDoubt || size <= cheapBytes) return { ...messages, need: "required" };
+  return { ...messages, need: depth === "careful" && size <= carefulBytes ? "optional" : "none" };
+}
+
+/** Returns the outcome, if the stream's snapshot decides it without a read. */
+function compareSnapshots({ offset, digest }: Anchor, head: Head): Outcome | undefined {
+  if (digest !== undefined && head.snapshotDigest === undefined) return "different";
+  if (digest === head.snapshotDigest && head.snapshotOffset === offset) return "same"; // the digest covers all messages
+  return undefined;
+}
+
 /** Compares mirrors with one stream. It makes a mirror stale if they differ, and throws if a request fails. */
 export class Verifier {
   constructor(
@@ -37,52 +74,70 @@ export class Verifier {
     private readonly signal: AbortSignal,
   ) {}
 
-  /** Checks each anchor, until the mirror is stale. */
-  async checkAnchors(mirror: Mirror, anchors: readonly Anchor[], head: Head, depth: Depth): Promise<void> {
+  /**
+   * Checks each anchor, until the mirror is stale. Returns `head`, or a later HEAD if the stream was trimmed during the
+   * check. A later HEAD may show another snapshot.
+   */
+  async checkAnchors(mirror: Mirror, anchors: readonly Anchor[], head: Head, depth: Depth): Promise<Head> {
+    let latest = head;
     for (const anchor of anchors) {
-      if (!mirror.stale) await this.#checkAnchor(mirror, anchor, head, depth);
+      if (!mirror.stale) latest = await this.#checkAnchor(mirror, anchor, latest, depth);
     }
+    return latest;
   }
 
-  /**
-   * Compares the messages before an anchor. If a mirror in doubt is about to build on them, the check is thorough at
-   * any `depth`. A doubt stays open if its messages were not compared.
-   */
-  async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, depth: Depth): Promise<void> {
-    const { offset, digest, bytes } = anchor;
-    const verified = anchor === mirror.unverified ? mirror.verifying() : undefined;
-    const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
-    const from =
-      trail[0]?.[0] ?? (digest === undefined ? head.retainedOffset : undefined) ?? rewind(offset, Math.max(bytes, 0));
-    const size = distance(from, offset);
-    const buildsOnDoubt = verified !== undefined && head.offset !== offset;
-    // If the messages cannot be read, only a required comparison of a doubt leads to a download of the document.
-    const required = depth === "thorough" || buildsOnDoubt || size <= cheapBytes;
-    const affordable = depth === "careful" && size <= carefulBytes;
-    if (digest !== undefined && head.snapshotDigest === undefined) {
-      mirror.stale = true;
-    } else if (digest === head.snapshotDigest && head.snapshotOffset === offset) {
-      // The digest covers all messages.
-    } else if (!(required || affordable) || (!verified && trail.length === 0)) {
-      return;
-    } else {
-      const messages = from === offset && digest !== undefined ? undefined : await this.#read(from, offset, trail);
-      if (messages === "refused" || messages === "trimmed") {
-        if (!required || !verified) return;
-        if (messages === "trimmed") mirror.stale = true;
-        else await this.checkWhole(mirror);
-      } else {
-        // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the
-        // updates after its snapshot.
-        const same =
-          messages &&
-          (trail.length > 0 ? matches(trail, messages) : messages.every((message) => this.#has(mirror, message)));
-        if (!same) mirror.stale = true;
-        else if (mirror.trail.length === 0 && mirror.offset === offset)
-          mirror.trail = extend([], messages, from, offset);
+  /** Checks one anchor, and returns the HEAD that it relied on. A doubt stays open if nothing was compared. */
+  async #checkAnchor(mirror: Mirror, anchor: Anchor, head: Head, depth: Depth): Promise<Head> {
+    const endDoubt = anchor === mirror.unverified ? mirror.verifying() : undefined;
+    const inDoubt = endDoubt !== undefined;
+    const comparison = planComparison(anchor, head, depth, inDoubt);
+    const outcome = compareSnapshots(anchor, head) ?? (await this.#compareMessages(mirror, comparison));
+    switch (outcome) {
+      case "same":
+        break;
+      case "different":
+        mirror.stale = true;
+        break;
+      case "skipped":
+        return head;
+      case "refused":
+        if (!inDoubt || comparison.need !== "required") return head;
+        await this.checkWhole(mirror);
+        break;
+      case "trimmed": {
+        // The messages after the trim can still be compared.
+        const later = await this.#headAfterTrim(head, comparison.from);
+        if (later) return this.#checkAnchor(mirror, anchor, later, depth);
+        if (comparison.need === "required") mirror.stale = true;
+        return head;
       }
     }
-    if (!mirror.stale) verified?.();
+    if (!mirror.stale) endDoubt?.();
+    return head;
+  }
+
+  /** Returns a new HEAD, if the same stream has been trimmed past the offset `from` since `head`. */
+  async #headAfterTrim(head: Head, from: string): Promise<Head | undefined> {
+    const retains = ({ retainedOffset }: Head): boolean => distance(retainedOffset ?? from, from) >= 0;
+    if (!retains(head)) return undefined;
+    const later = await this.stream.head({ signal: this.signal });
+    const sameStream = later.createdAt === head.createdAt && sameIncarnation(later.offset, head.offset);
+    return sameStream && !retains(later) ? later : undefined;
+  }
+
+  /** Reads and compares the messages. A mirror without a trail gets one from them. */
+  async #compareMessages(mirror: Mirror, { from, to, trail, need, afterSnapshot }: Comparison): Promise<Outcome> {
+    if (need === "none") return "skipped";
+    if (afterSnapshot && from === to) return "different"; // the mirror ends at a snapshot that the stream does not show
+    const messages = await this.#read(from, to, trail);
+    if (messages === "refused" || messages === "trimmed") return messages;
+    if (messages === undefined) return "different";
+    // There is no trail after a stray message, or in a state of an earlier release. The mirror must then have the
+    // updates after its snapshot.
+    const same = trail.length > 0 ? matches(trail, messages) : messages.every((message) => this.#has(mirror, message));
+    if (!same) return "different";
+    if (mirror.trail.length === 0 && mirror.offset === to) mirror.trail = extend([], messages, from, to);
+    return "same";
   }
 
   /** Downloads the document, and compares all operations. */
