@@ -26,6 +26,7 @@ export interface Stored {
 export interface Storage {
   /** Returns the last state and all pending updates, as of one moment. */
   load(): Promise<Stored>;
+  /** Stores an update until `save` deletes it. Its `producer` and `seq` together are its key. */
   add(pending: Pending): Promise<void>;
   /** Replaces the state and deletes the updates that the server has, atomically. The state is opaque. */
   save(state: Uint8Array, uploaded: readonly Pending[]): Promise<void>;

@@ -451,6 +451,26 @@ test("an edit gets its snapshot although flush sees the previous snapshot before
   await until(async () => (await stream.head()).snapshotOffset === offset);
 });
 
+test("flush ends although another client replaces each snapshot before the provider has asked for its type", async (t) => {
+  const stream = await create(fresh(), json);
+  const publisher = open(t, stream, { snapshotEvery: 1 });
+  async function publish() {
+    const { snapshotOffset } = await stream.head();
+    yjs.type(publisher.doc, "a");
+    await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
+  }
+  await publish();
+  const intercept = async (url, init) => {
+    if (init.method === "HEAD") await publish();
+    return withoutRenewals(url, init);
+  };
+  const { doc, provider } = open(t, stream, { intercept });
+  await until(() => provider.status.synced);
+  yjs.type(doc, "b");
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /b/);
+});
+
 test("a relay that drops max_bytes causes no download", async (t) => {
   const [[first, second], storage, urls] = [typed(1, "ab"), memoryStorage(), []];
   const stream = await create(fresh(), json, `[${first}]`);

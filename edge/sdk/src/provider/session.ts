@@ -53,6 +53,8 @@ export class Session {
   upToDate = false;
   closed = false;
   gone: "missing" | "replaced" | undefined;
+  /** How often a download has replaced the mirror. None is under way in the phase `online`. */
+  downloads = 0;
   readonly #stream: Stream;
   readonly #uploader: Uploader;
   readonly #snapshots: Snapshots;
@@ -245,6 +247,7 @@ export class Session {
       signal.throwIfAborted();
       this.#verifiedIn = signal;
       ledger.reset(...downloaded);
+      this.downloads++;
       void this.copy?.sync(); // other tabs learn the identity, also if the live read fails
     }
     const { mirror } = ledger;
