@@ -258,6 +258,54 @@ test("a snapshot hides no edit after a rollback although a trim races its check"
   assert.match(await readAnew(t, yjs, stream), /n/);
 });
 
+// Opens a writer that has flushed `text` after 20 kB of "a". Its live read stalls until it downloads the document.
+async function openWithStalledRead(t, text) {
+  const stream = await create(fresh(), json, `[${typed(1, ["a".repeat(20_000)])}]`);
+  const [link, beforeComparison] = [new Link(Object.assign(new Gate(), { send: withoutRenewals }), "none"), []];
+  let stalled = false;
+  const intercept = async (url, init) => {
+    if (url.includes("bootstrap")) stalled = false;
+    if (url.includes("live=")) await until(() => !stalled);
+    if (url.includes("max_bytes")) await beforeComparison.pop()?.();
+    return link.fetch(url, init);
+  };
+  const { doc, provider } = open(t, stream, { intercept });
+  t.after(() => (stalled = false));
+  await until(() => provider.status.synced);
+  const before = yjs.encode(doc);
+  yjs.type(doc, text);
+  await provider.flush();
+  stalled = true;
+  link.end();
+  const shown = await stream.head();
+  const loseLastMessage = () => rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+  return { stream, provider, gate: link.gate, before, shown, loseLastMessage, during: (work) => beforeComparison.push(work) };
+}
+
+test("flush notices a rollback by a trim inside the last message", async (t) => {
+  const { stream, provider, gate, before, shown, loseLastMessage } = await openWithStalledRead(t, "w".repeat(100));
+  await gate.alone(async () => {
+    const [lost] = await loseLastMessage();
+    const [first, second] = typed(2, "no").map((message) => JSON.parse(message));
+    const { offset } = await append(stream, JSON.stringify(first));
+    await append(stream, JSON.stringify(second.padEnd(storedSize([lost]) - storedSize([first, ""]))));
+    const copy = yjs.create();
+    for (const update of [before, Buffer.from(first, "base64")]) yjs.apply(copy, update);
+    await stream.publishSnapshot(offset, yjs.encode(copy), { contentType: "application/octet-stream; mirror=1" });
+    await stream.trim(offset);
+    gate.send = disguise(await stream.head(), shown);
+  });
+  await provider.flush();
+  assert.deepEqual([...new Set(await readAnew(t, yjs, stream))].sort(), ["a", "n", "o", "w"]);
+});
+
+test("flush notices a restore during its comparison of a message of more than 1 KiB", async (t) => {
+  const { stream, provider, loseLastMessage, during } = await openWithStalledRead(t, "w".repeat(2000));
+  during(loseLastMessage);
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /w/);
+});
+
 test("a provider reads a stranger's snapshot that a trim reveals during the check of its own", async (t) => {
   const [stream, beforeComparison] = [await create(fresh(), json), []];
   const intercept = async (url, init) => {

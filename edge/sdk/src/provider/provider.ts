@@ -36,8 +36,9 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  * - A rollback of the server's data directory, unlike a restore, can go unnoticed. To detect one, the provider checks
  *   at each reconnect that the last messages it has read, up to 256 bytes, are still in the stream. `synced` stays set
  *   during the check. The check passes wrongly if the stream has the same bytes there again, or if the provider has
- *   seen another client's new snapshot of 12 KiB or more at that very offset. If reconnects follow each other before
- *   their checks end, only the first and the last are checked, and after a reload only the first.
+ *   seen another client's new snapshot of 12 KiB or more at that very offset. Messages that a trim has deleted are
+ *   not compared. If reconnects follow each other before their checks end, only the first and the last are checked, and
+ *   after a reload only the first.
  * - Only a whole message can be compared, and a large one is not downloaded at each reconnect. If no request has failed
  *   and the stream ends at the same offset again after a rollback, an idle provider compares at most 1 KiB, and `flush`
  *   at most 16 KiB. The provider then stays `synced` with the old content, until the next message or failed request.

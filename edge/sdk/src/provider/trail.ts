@@ -54,6 +54,14 @@ export function extend(
   return [...trail.filter(([start]) => distance(start, to) <= trailBytes), ...steps];
 }
 
+/** Reports whether an offset lies inside a message of a trail that ends at `to`. */
+export function splitsMessage(trail: readonly Step[], to: string, offset: string): boolean {
+  return trail.some(([start, count], at) => {
+    const end = trail[at + 1]?.[0] ?? to;
+    return count === 1 && distance(start, offset) > 0 && distance(offset, end) > 0;
+  });
+}
+
 /** Reports whether these are the messages of the trail. */
 export function matches(trail: readonly Step[], messages: readonly unknown[]): boolean {
   const rest = [...messages];

@@ -11,7 +11,7 @@ import { download } from "./handshake.js";
 import type { Ledger } from "./ledger.js";
 import type { Anchor, Mirror } from "./mirror.js";
 import { Ranges } from "./ranges.js";
-import { extend, matches, type Step } from "./trail.js";
+import { extend, matches, splitsMessage, type Step } from "./trail.js";
 
 /** For how long after its start a download or a check vouches for the next request. A rollback takes longer. */
 export const freshMs = 2000;
@@ -43,11 +43,13 @@ interface Comparison {
 /** `refused` and `trimmed` say why the messages could not be read. */
 type Outcome = "same" | "different" | "skipped" | "refused" | "trimmed";
 
+const retains = ({ retainedOffset }: Head, offset: string): boolean => distance(retainedOffset ?? offset, offset) >= 0;
+
 /** Decides what to read. If a mirror in doubt is about to build on the messages, any size is read at any `depth`. */
 function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boolean): Comparison {
   const { offset: to, digest, bytes } = anchor;
   const afterSnapshot = digest !== undefined;
-  const trail = anchor.trail.filter(([start]) => distance(head.retainedOffset ?? start, start) >= 0);
+  const trail = anchor.trail.filter(([start]) => retains(head, start));
   const from = trail[0]?.[0] ?? (afterSnapshot ? undefined : head.retainedOffset) ?? rewind(to, Math.max(bytes, 0));
   const messages = { from, to, trail, afterSnapshot };
   if (!inDoubt && trail.length === 0) return { ...messages, need: "none" };
@@ -58,10 +60,12 @@ function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boole
   return { ...messages, need: depth === "careful" && size <= carefulBytes ? "optional" : "none" };
 }
 
-/** Returns the outcome, if the stream's snapshot decides it without a read. */
-function compareSnapshots({ offset, digest }: Anchor, head: Head): Outcome | undefined {
+/** Returns the outcome, if the stream's HEAD decides it without a read. */
+function compareHead({ offset, digest, trail }: Anchor, head: Head): Outcome | undefined {
   if (digest !== undefined && head.snapshotDigest === undefined) return "different";
   if (digest === head.snapshotDigest && head.snapshotOffset === offset) return "same"; // the digest covers all messages
+  // A trim ends between two messages.
+  if (head.retainedOffset !== undefined && splitsMessage(trail, offset, head.retainedOffset)) return "different";
   return undefined;
 }
 
@@ -91,7 +95,7 @@ export class Verifier {
     const endDoubt = anchor === mirror.unverified ? mirror.verifying() : undefined;
     const inDoubt = endDoubt !== undefined;
     const comparison = planComparison(anchor, head, depth, inDoubt);
-    const outcome = compareSnapshots(anchor, head) ?? (await this.#compareMessages(mirror, comparison));
+    const outcome = compareHead(anchor, head) ?? (await this.#compareMessages(mirror, comparison));
     switch (outcome) {
       case "same":
         break;
@@ -105,24 +109,17 @@ export class Verifier {
         await this.checkWhole(mirror);
         break;
       case "trimmed": {
+        const later = retains(head, comparison.from) ? await this.stream.head({ signal: this.signal }) : head;
+        const replaced = later.createdAt !== head.createdAt || !sameIncarnation(later.offset, head.offset);
+        const trimmedMeanwhile = retains(head, comparison.from) && !retains(later, comparison.from);
         // The messages after the trim can still be compared.
-        const later = await this.#headAfterTrim(head, comparison.from);
-        if (later) return this.#checkAnchor(mirror, anchor, later, depth);
-        if (comparison.need === "required") mirror.stale = true;
+        if (trimmedMeanwhile && !replaced) return this.#checkAnchor(mirror, anchor, later, depth);
+        if (replaced || comparison.need === "required") mirror.stale = true;
         return head;
       }
     }
     if (!mirror.stale) endDoubt?.();
     return head;
-  }
-
-  /** Returns a new HEAD, if the same stream has been trimmed past the offset `from` since `head`. */
-  async #headAfterTrim(head: Head, from: string): Promise<Head | undefined> {
-    const retains = ({ retainedOffset }: Head): boolean => distance(retainedOffset ?? from, from) >= 0;
-    if (!retains(head)) return undefined;
-    const later = await this.stream.head({ signal: this.signal });
-    const sameStream = later.createdAt === head.createdAt && sameIncarnation(later.offset, head.offset);
-    return sameStream && !retains(later) ? later : undefined;
   }
 
   /** Reads and compares the messages. A mirror without a trail gets one from them. */
