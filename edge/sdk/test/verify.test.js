@@ -519,6 +519,25 @@ test("flush ends although another client replaces each snapshot before the provi
   assert.match(await readAnew(t, yjs, stream), /b/);
 });
 
+test("flush notices a stranger's snapshot that arrives during the download of another", async (t) => {
+  const [stream, afterDownload] = [await create(fresh(), json), []];
+  const intercept = async (url, init) => {
+    const response = await withoutRenewals(url, init);
+    if (isDownload(url)) await afterDownload.pop()?.();
+    return response;
+  };
+  const { doc, provider } = open(t, stream, { intercept });
+  yjs.type(doc, "a");
+  await provider.flush();
+  await stream.publishSnapshot((await stream.head()).offset, yjs.encode(doc));
+  afterDownload.push(async () => {
+    const [message] = typed(2, "x");
+    await stream.publishSnapshot((await append(stream, message)).offset, Buffer.from(JSON.parse(message), "base64"));
+  });
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /a/);
+});
+
 test("a relay that drops max_bytes causes no download", async (t) => {
   const [[first, second], storage, urls] = [typed(1, "ab"), memoryStorage(), []];
   const stream = await create(fresh(), json, `[${first}]`);

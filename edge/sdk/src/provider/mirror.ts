@@ -83,6 +83,8 @@ export class Mirror implements Position {
   unverified: Anchor | undefined;
   /** The server no longer has the offset, or has other content before it. */
   stale = false;
+  /** It is stale because a new snapshot was replaced before its type could be read. */
+  missedSnapshot = false;
   /** It began with a stored state that may lack deleted content. */
   collected = false;
   /** By how many bytes the encoded document was smaller than the snapshot at the last `measure`. */

@@ -45,8 +45,8 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  * - After an unnoticed rollback, the provider's next snapshot can hide other clients' edits. So can a snapshot that is
  *   being checked or uploaded during a rollback. Before the live read has reconnected, a snapshot's check misses a
  *   rollback if the last message exceeds 16 KiB or is no update, or if a relay refuses catch-up reads.
- * - If another client replaces its snapshots faster than this provider can make two requests, as `snapshotEvery: 1` can,
- *   `flush` and each check at a reconnect download the document.
+ * - If another client replaces its snapshots faster than this provider can make two requests, as `snapshotEvery: 1`
+ *   can, `flush` and each check at a reconnect download the document.
  * - If a relay refuses catch-up reads, each of those checks downloads the document, about once a minute.
  *
  * Browsers run a hidden tab's timers once a minute, so the provider also runs overdue timers at each network event.
@@ -236,14 +236,14 @@ export class Provider<Doc extends object = object> {
     let downloadsAtProbe = Infinity;
     const probe = async (): Promise<void> => {
       probing = true;
-      downloadsAtProbe = Math.min(downloadsAtProbe, session.downloads);
+      downloadsAtProbe = Math.min(downloadsAtProbe, session.downloadsAfterMiss);
       probed = await session.probe("careful");
       probing = false;
       faults.changed.notify();
     };
-    // A download after a failed probe shows what a new client gets, too. Further probes could fail for ever, if another
-    // client replaces each snapshot before this one has asked for its type.
-    const checked = (): boolean => probed || session.downloads > downloadsAtProbe;
+    // Probes fail for as long as another client replaces each snapshot before this one has read its type. The download
+    // after such a probe shows what a new client gets, too. After any other failure, a new probe is more recent.
+    const checked = (): boolean => probed || session.downloadsAfterMiss > downloadsAtProbe;
     const failure = (): Error | undefined => {
       if (faults.permanent !== earlier) return faults.permanent?.error;
       return (wanted && this.#obstacle(wanted)) ?? (session.phase === "offline" && !session.gone ? unread : undefined);

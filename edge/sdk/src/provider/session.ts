@@ -53,8 +53,8 @@ export class Session {
   upToDate = false;
   closed = false;
   gone: "missing" | "replaced" | undefined;
-  /** How often a download has replaced the mirror. None is under way in the phase `online`. */
-  downloads = 0;
+  /** How often a download has replaced a mirror with `missedSnapshot`. None is under way in the phase `online`. */
+  downloadsAfterMiss = 0;
   readonly #stream: Stream;
   readonly #uploader: Uploader;
   readonly #snapshots: Snapshots;
@@ -246,8 +246,8 @@ export class Session {
       const downloaded = await download(this.#stream, format, ledger, faults.report, signal);
       signal.throwIfAborted();
       this.#verifiedIn = signal;
+      if (ledger.mirror?.missedSnapshot) this.downloadsAfterMiss++;
       ledger.reset(...downloaded);
-      this.downloads++;
       void this.copy?.sync(); // other tabs learn the identity, also if the live read fails
     }
     const { mirror } = ledger;

@@ -121,6 +121,7 @@ export class Snapshots {
       .catch((error: unknown) => {
         if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
       });
+    if (!response) mirror.missedSnapshot = true;
     if (
       mirror.snapshot.gap ||
       response?.headers.get("Content-Type") !== snapshotType(mirror.base) ||

@@ -64,7 +64,7 @@ function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boole
 function compareHead({ offset, digest, trail }: Anchor, head: Head): Outcome | undefined {
   if (digest !== undefined && head.snapshotDigest === undefined) return "different";
   if (digest === head.snapshotDigest && head.snapshotOffset === offset) return "same"; // the digest covers all messages
-  // A trim ends between two messages.
+  // A trim ends between two appends, and each append consists of whole messages.
   if (head.retainedOffset !== undefined && splitsMessage(trail, offset, head.retainedOffset)) return "different";
   return undefined;
 }
