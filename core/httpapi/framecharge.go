@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"sync"
 )
@@ -12,11 +13,12 @@ const sharedClient = "shared events"
 // change feed drops old changes, so readers that stall at different changes would otherwise each
 // hold a frame that no budget counts.
 type frameCharge struct {
-	// turn guards mem and err. The first reader has it while it waits for memory, so it is not a
-	// mutex, on which the others would keep virtual time from advancing.
-	turn chan struct{}
-	mem  reservation
-	err  error // why the memory was refused; later readers do not wait again
+	// turn guards mem, err and compressed. The first reader has it while it waits for memory, so it
+	// is not a mutex, on which the others would keep virtual time from advancing.
+	turn       chan struct{}
+	mem        reservation
+	err        error  // why the memory was refused; later readers do not wait again
+	compressed []byte // the frame in gzip, while it has senders
 
 	sendersMu sync.Mutex // is taken under the locks of the budget
 	senders   map[*liveReader]struct{}
@@ -28,14 +30,14 @@ func (c *frameCharge) lock() { c.turn <- struct{}{} }
 
 func (c *frameCharge) unlock() { <-c.turn }
 
-// join adds a reader that is about to send the frame, which needs the given bytes. Unless join
-// fails, the reader must call leave.
-func (c *frameCharge) join(ctx context.Context, r *liveReader, bytes int64) error {
+// join adds a reader that is about to send the frame, which needs size bytes. Unless join fails,
+// the reader must call leave.
+func (c *frameCharge) join(ctx context.Context, r *liveReader, size int64) error {
 	c.lock()
 	defer c.unlock()
 	if c.err == nil && c.mem.all == 0 {
-		c.mem = reservation{memory: r.h.responses, client: sharedClient, isLarge: bytes > smallBody}
-		if c.err = c.mem.growTo(ctx, bytes); c.err != nil {
+		c.mem = reservation{memory: r.h.responses, client: sharedClient, isLarge: size > smallBody}
+		if c.err = c.mem.growTo(ctx, size); c.err != nil {
 			c.mem.release()
 		}
 	}
@@ -63,8 +65,20 @@ func (c *frameCharge) leave(r *liveReader) {
 	}
 	c.sendersMu.Unlock()
 	if isLast {
+		c.compressed = nil
 		c.mem.release()
 	}
+}
+
+// deduplicate returns the copy of the compressed frame that the senders share, so that the caller's
+// copy can be freed. Only one is reserved. The caller must have joined.
+func (c *frameCharge) deduplicate(compressed []byte) []byte {
+	c.lock()
+	defer c.unlock()
+	if !bytes.Equal(c.compressed, compressed) {
+		c.compressed = compressed
+	}
+	return c.compressed
 }
 
 // checkProgress is reservation.checkProgress. The frame is stalled only if all its senders are.

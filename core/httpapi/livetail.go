@@ -223,13 +223,16 @@ func (r *liveReader) sendShared(ctx context.Context, f *frame, to wire, p []byte
 		bytes += 2 * int64(f.event.To-f.event.From)
 	}
 	if r.h.conns.compressor != nil {
-		bytes += int64(min(len(f.wire), progressStep))
+		bytes += int64(len(f.wire)) // the compressed frame
 	}
 	// One reader's dismissal must not end the wait of the others.
 	if f.charge.join(context.WithoutCancel(ctx), r, bytes) != nil {
 		return errFrameRefused
 	}
 	defer f.charge.leave(r)
+	if zip, compresses := to.(*zipWire); compresses {
+		return zip.sendFrame(f)
+	}
 	return sendInSteps(to, p, f.charge.checkProgress)
 }
 

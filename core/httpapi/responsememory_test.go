@@ -161,14 +161,15 @@ var (
 	}
 )
 
+// perConnection is what the limit on connections bounds instead of a reservation: buffers of
+// net/http and of both ends of a pipe, and the state of a request.
+const perConnection = 36 << 10
+
 // Each kind of response is stalled in the middle, with the data that it expands most.
 func TestResponsesHoldNoMoreThanTheyReserve(t *testing.T) {
 	testtier.Slow(t)
 	const (
 		clients = 4
-		// perConnection is what the limit on connections bounds instead: buffers of net/http and of
-		// both ends of a pipe, and the state of a request.
-		perConnection = 36 << 10
 
 		events    = "s?offset=-1&live=sse"
 		byRecord  = "s?record=0&live=sse"
@@ -319,6 +320,34 @@ func TestAListSendsThroughASmallBuffer(t *testing.T) {
 		text, _ := json.Marshal(content.bytes(size))
 		if !strings.HasSuffix(event.data, `,"text":`+string(text)+"}") {
 			t.Errorf("got %.200s", event.data)
+		}
+	})
+}
+
+// The cache of compressed events does not outlast a garbage collection, so readers that reach an
+// event at different times each compress it. They must still hold one copy, as is reserved.
+func TestACompressedEventIsHeldOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const clients, size = 8, 200 << 10
+		s := serveStalling(t, randomly, nil)
+		conns := make([]net.Conn, clients)
+		for i := range conns {
+			conns[i] = s.request("s?offset=-1&live=sse", "Accept-Encoding: gzip\r\nUser-Agent: curl/8\r\n", "")
+			drain(conns[i], headBytes)
+		}
+		s.content.unit = "x"
+		s.append(1) // each reader blocks in this event
+		s.content = randomly
+		before := liveHeap() + size // with the stream's copy
+		s.append(size)
+		for _, conn := range conns {
+			liveHeap() // collects garbage
+			if n := drain(conn, headBytes); n < headBytes {
+				t.Fatalf("the response stops after %d bytes", n)
+			}
+		}
+		if held, reserved := liveHeap()-before, s.reserved(); held > reserved+clients*perConnection {
+			t.Errorf("%d responses hold %d KiB, and have reserved %d KiB", clients, held>>10, reserved>>10)
 		}
 	})
 }

@@ -87,6 +87,15 @@ func (z *zipWire) send(p []byte) error {
 	return err
 }
 
+// sendFrame sends a large frame, whose charge the caller has joined. The frame is compressed whole,
+// so that senders that have got to different parts of it hold the same bytes.
+func (z *zipWire) sendFrame(f *frame) error {
+	compressed := f.charge.deduplicate(z.body.Encode(f.wire))
+	err := sendInSteps(z.to, compressed, f.charge.checkProgress)
+	z.partial = err != nil
+	return err
+}
+
 func (z *zipWire) begin(p []byte) error {
 	z.partial = true
 	return z.to.begin(z.body.Encode(p))

@@ -86,7 +86,8 @@ func (c *Compressor) deflateSmall(history, event []byte) []byte {
 func deflateLarge(event []byte) []byte {
 	var out bytes.Buffer
 	_ = flate.StatelessDeflate(&out, event, false, nil) // a Buffer never fails
-	return out.Bytes()
+	// A blocked write holds the result, and the Buffer's capacity can exceed the event's size.
+	return bytes.Clone(out.Bytes())
 }
 
 // NewBody starts the body of a response.
