@@ -4,8 +4,15 @@ import (
 	"bufio"
 	"compress/gzip"
 	"net/http"
+	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"ursula/core/httpapi/eventzip"
+	"ursula/core/httpapi/sse"
+	"ursula/core/stream"
 )
 
 // The senders of a large event share its compressed bytes, but each has its own checksum, and its
@@ -65,6 +72,77 @@ func TestReadersDecodeASharedCompressedEvent(t *testing.T) {
 		s.h.DismissAll()
 		for _, events := range append(fast, stalled...) {
 			events.expectEnd() // fails without a valid trailer
+		}
+	})
+}
+
+// A gzip client reads 16 KiB/s steadily, while another request asks for memory once a second.
+func TestASteadyReaderOfACompressedEventIsNotEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var text strings.Builder
+		for i, n := 0, noise(150<<10); i < len(n); i += 150 {
+			text.WriteString(n[i:i+150] + strings.Repeat("-", 95))
+		}
+		s := serveStalling(t, filling{contentType: "text/plain", unit: text.String()}, nil)
+		conn := s.request("s?offset=-1&live=sse", "Accept-Encoding: gzip\r\nUser-Agent: curl/8\r\n", "")
+		drain(conn, headBytes)
+		s.append(text.Len())
+		got := int64(0)
+		for range 12 {
+			time.Sleep(time.Second)
+			got += drain(conn, 16<<10)
+			synctest.Wait()
+			s.h.reads.pages.responses.evictStalled(1)
+			synctest.Wait()
+		}
+		t.Logf("event of %d KiB, got %d KiB", text.Len()>>10, got>>10)
+		if s.store.Hub.Watches() != 1 {
+			t.Error("the reader was evicted")
+		}
+	})
+}
+
+// stuckWire blocks in its first write, also after an interruption, until released is closed.
+type stuckWire struct {
+	recorder
+	released chan struct{}
+}
+
+func (w *stuckWire) send([]byte) error {
+	<-w.released
+	return os.ErrDeadlineExceeded
+}
+
+// A reader reaches a frame that has been evicted, before the stalled sender has left.
+func TestALateReaderOfAnEvictedEventGetsATrailer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 20 << 10
+		h := &sseHandler{conns: &sseConns{compressor: new(eventzip.Compressor)}}
+		h.responses = newMemory(answerBodies, 64<<20, time.Second, responseStall)
+		f := encodeFrame(&stream.Event{Data: []byte(noise(size)), To: size}, sse.Text, 1)
+		newReader := func(to wire) *liveReader {
+			r := &liveReader{h: h, zip: &zipWire{body: h.conns.compressor.NewBody()}}
+			r.wire = r.zip.wrap(struct {
+				wire
+				interrupter
+			}{to, interruptFunc(func() {})})
+			return r
+		}
+		stuck := &stuckWire{released: make(chan struct{})}
+		defer close(stuck.released)
+		stalled := newReader(stuck)
+		go stalled.sendShared(t.Context(), f, stalled.wire, f.wire)
+		time.Sleep(2 * responseStall)
+		h.responses.evictStalled(1)
+
+		out := new(recorder)
+		late := newReader(out)
+		if err := late.sendShared(t.Context(), f, late.wire, f.wire); err != errEvicted {
+			t.Fatalf("got %v, want %v", err, errEvicted)
+		}
+		late.zip.finish()
+		if text := unzipped(t, strings.Join(out.sent, "")); text != "" {
+			t.Errorf("got %.40q, want an empty body", text)
 		}
 	})
 }

@@ -90,8 +90,14 @@ func (z *zipWire) send(p []byte) error {
 // sendFrame sends a large frame, whose charge the caller has joined. The frame is compressed whole,
 // so that senders that have got to different parts of it hold the same bytes.
 func (z *zipWire) sendFrame(f *frame) error {
+	// Until Encode has counted the frame, the response can still end with a valid trailer.
+	if err := f.charge.checkProgress(); err != nil {
+		return err
+	}
 	compressed := f.charge.deduplicate(z.body.Encode(f.wire))
-	err := sendInSteps(z.to, compressed, f.charge.checkProgress)
+	// A client makes progress with each progressStep of the text, as in other compressed writes.
+	step := min(progressStep, len(compressed)*progressStep/len(f.wire)+1)
+	err := sendInStepsOf(step, z.to, compressed, f.charge.checkProgress)
 	z.partial = err != nil
 	return err
 }
