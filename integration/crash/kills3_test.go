@@ -1,6 +1,8 @@
 package crash
 
 import (
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"testing"
@@ -41,6 +43,7 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	// Answers are still lost. Each pauses the checkpoints of all groups, and no group may starve
 	// for that.
 	rebuild.AwaitCheckpoints(t, wire.New(server.URL()), store)
+	awaitDeletions(t, store)
 	server.Kill()
 	if n := rebuild.Verify(t, store); n > underWay {
 		t.Errorf("the store has %d objects that nothing needs", n)
@@ -48,6 +51,19 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	interruptRestores(t, store)
 	restored := rebuild.Start(t, store, harness.Config{Engine: "raft-wal", Args: args})
 	requireKept(t, workload, restored)
+}
+
+// awaitDeletions waits until the running server has deleted its backlog of unneeded objects. A
+// checkpoint does not imply that: deletions are a job of their own, which lags on a busy machine.
+func awaitDeletions(t *testing.T, store s3server.Store) {
+	t.Helper()
+	harness.Await(t, func(ctx context.Context) error {
+		n, err := rebuild.TryVerify(ctx, store)
+		if n > underWay {
+			return fmt.Errorf("the store has %d objects that nothing needs", n)
+		}
+		return err
+	})
 }
 
 // oneIn applies a fault to random requests. With a fixed period it could hit the same step of the

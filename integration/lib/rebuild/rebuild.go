@@ -100,12 +100,25 @@ func later(now, before map[string]uint64) bool {
 // Verify runs "ursula ctl cold verify", and returns the number of objects that await deletion.
 func Verify(t testing.TB, store s3server.Store) (superfluous int) {
 	t.Helper()
-	output := harness.Command(t, store.Env, append([]string{"ctl", "cold", "verify", "--from", store.URL}, store.Flags...)...)
-	_, after, _ := strings.Cut(output, " bytes; ")
-	if _, err := fmt.Sscanf(after, "%d of them wait to be deleted", &superfluous); err != nil {
-		t.Fatalf("%v in\n%s", err, output)
+	superfluous, err := TryVerify(t.Context(), store)
+	if err != nil {
+		t.Fatal(err)
 	}
 	return superfluous
+}
+
+// TryVerify is like Verify, but returns a failure.
+func TryVerify(ctx context.Context, store s3server.Store) (superfluous int, err error) {
+	args := append([]string{"ctl", "cold", "verify", "--from", store.URL}, store.Flags...)
+	output, err := harness.TryCommand(ctx, store.Env, args...)
+	if err != nil {
+		return 0, err
+	}
+	_, after, _ := strings.Cut(output, " bytes; ")
+	if _, err := fmt.Sscanf(after, "%d of them wait to be deleted", &superfluous); err != nil {
+		return 0, fmt.Errorf("%w in\n%s", err, output)
+	}
+	return superfluous, nil
 }
 
 // Start restores a server into a new directory, and starts it on the same store. It adds the
