@@ -130,10 +130,10 @@ type published struct {
 // and providers get them wrong.
 type members struct {
 	ID        string     `json:"kid,omitempty"`
-	Type      jwkset.KTY `json:"kty"`
+	Type      jwkset.Kty `json:"kty"`
 	Use       string     `json:"use,omitempty"`
 	Algorithm string     `json:"alg,omitempty"`
-	Curve     jwkset.CRV `json:"crv,omitempty"`
+	Curve     jwkset.Crv `json:"crv,omitempty"`
 	X         string     `json:"x,omitempty"`
 	Y         string     `json:"y,omitempty"`
 	N         string     `json:"n,omitempty"`
@@ -176,8 +176,8 @@ func parseKey(text []byte) (k key, err error) {
 	if k.Use != "" && k.Use != string(jwkset.UseSig) || k.Curve == jwkset.CrvX25519 {
 		return k, errNotForSignatures
 	}
-	parsed, err := jwkset.NewJWKFromMarshal(jwkset.JWKMarshal{KTY: k.Type, CRV: k.Curve, X: k.X, Y: k.Y, N: k.N, E: k.E},
-		jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{})
+	material := jwkset.JWKMarshal{KTY: k.Type, CRV: k.Curve, X: k.X, Y: k.Y, N: k.N, E: k.E}
+	parsed, err := jwkset.NewJWKFromMarshal(material, jwkset.JWKReadOptions{})
 	k.public = parsed.Key()
 	return k, err
 }

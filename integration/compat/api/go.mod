@@ -1,6 +1,8 @@
 module ursula/integration/compat/api
 
-go 1.26.8
+go 1.27.0
+
+toolchain go1.27.5
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
