@@ -9,10 +9,10 @@ from unittest import mock
 
 def eager_loop() -> asyncio.AbstractEventLoop:
     loop = asyncio.new_event_loop()
-    loop.set_task_factory(vars(asyncio)["eager_task_factory"])  # from Python 3.12 on
+    loop.set_task_factory(asyncio.eager_task_factory)
     return loop
 
 
 del sys.argv[0]
-with mock.patch("asyncio.run", partial(asyncio.run, loop_factory=eager_loop)):  # type: ignore[call-arg, unused-ignore]
+with mock.patch("asyncio.run", partial(asyncio.run, loop_factory=eager_loop)):
     runpy.run_path(sys.argv[0], run_name="__main__")

@@ -166,32 +166,38 @@ func TestPythonWorker(t *testing.T) {
 
 func TestPythonWorkersPassTheSharedCases(t *testing.T) {
 	harness.Parallel(t)
-	t.Run("sync", func(t *testing.T) { runWorkerCases(t, pythonCommand(t, "worker_driver.py", "sync")) })
-	t.Run("asyncio on 3.14 with eager tasks", func(t *testing.T) { runWorkerCases(t, eagerCommand(t, "worker_driver.py", "asyncio")) })
+	t.Run("sync on 3.11", func(t *testing.T) { runWorkerCases(t, oldestCommand(t, "worker_driver.py", "sync")) })
+	t.Run("asyncio with eager tasks", func(t *testing.T) { runWorkerCases(t, eagerCommand(t, "worker_driver.py", "asyncio")) })
 }
 
-// onEachPython runs scripts on the system's Python, and at the same time on the newest one with
-// eager tasks. The scripts mostly wait, so the second run adds little time.
+// onEachPython runs scripts on the system's Python, with and without eager tasks, and on the oldest
+// Python that the package supports. The scripts mostly wait, so all three run at the same time.
 func onEachPython(t *testing.T, test func(run func(args ...string))) {
-	t.Run("system", func(t *testing.T) {
-		t.Parallel()
-		test(func(args ...string) { python(t, args...) })
-	})
-	t.Run("3.14 with eager tasks", func(t *testing.T) {
-		t.Parallel()
-		test(func(args ...string) { outputOf(t, eagerCommand(t, args...)) })
-	})
+	for name, command := range map[string]func(*testing.T, ...string) *exec.Cmd{
+		"system": pythonCommand, "eager tasks": eagerCommand, "3.11": oldestCommand,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(func(args ...string) { outputOf(t, command(t, args...)) })
+		})
+	}
 }
 
-// eagerCommand is pythonCommand for a script on the newest Python, with eager tasks.
+// eagerCommand is pythonCommand for a script with eager tasks.
 func eagerCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	newest := harness.Path(t, "bin", "python-3.14", "bin", "python3")
-	if _, err := os.Stat(newest); err != nil {
-		t.Fatal("Python 3.14 is not installed: run `make python-newest`")
+	return pythonCommand(t, append([]string{"eager.py"}, args...)...)
+}
+
+// oldestCommand is pythonCommand on the oldest Python that the package supports.
+func oldestCommand(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	oldest := harness.Path(t, "bin", "python-3.11", "bin", "python3")
+	if _, err := os.Stat(oldest); err != nil {
+		t.Fatal("Python 3.11 is not installed: run `make python-oldest`")
 	}
-	cmd := pythonCommand(t, append([]string{"eager.py"}, args...)...)
-	cmd.Path, cmd.Args[0] = newest, newest
+	cmd := pythonCommand(t, args...)
+	cmd.Path, cmd.Args[0] = oldest, oldest
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 	const servers = "integration/bench/servers/node_modules"
 	for _, dir := range []string{
 		clientDir + "/node_modules", clientDir + "/python_modules", examplesDir + "/node_modules", sdkDir + "/node_modules", servers,
-		"bin/python-relays", "bin/python-3.14",
+		"bin/python-relays", "bin/python-3.11",
 	} {
 		installed := harness.Path(t, dir)
 		if _, err := os.Stat(filepath.Join(root, filepath.Dir(dir))); err != nil && dir == servers {
@@ -33,7 +33,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 		}
 		entries, err := os.ReadDir(installed)
 		if err != nil {
-			t.Fatalf("%v: run `make node-modules python-modules python-newest`", err)
+			t.Fatalf("%v: run `make node-modules python-modules python-oldest`", err)
 		}
 		must(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
 		for _, entry := range entries {
@@ -43,7 +43,29 @@ func checkOut(t *testing.T, release harness.Released) string {
 			}
 		}
 	}
+	// Up to release 0.9, the examples use version 6 of ai, and their tests import its files by path.
+	if examples := filepath.Join(root, examplesDir); usesAI6(t, examples) {
+		link := filepath.Join(examples, "node_modules/ai")
+		must(t, os.Remove(link))
+		must(t, os.Symlink(harness.Path(t, clientDir, "node_modules/ai"), link))
+	}
+	linkEagerPython(t, root)
 	return root
+}
+
+// linkEagerPython links the system's Python to where release 0.9 looks for one with eager tasks.
+func linkEagerPython(t *testing.T, root string) {
+	python := strings.TrimSpace(command(t, ".", "python3", "-c", "import sys; print(sys.executable)"))
+	dir := filepath.Join(root, "bin/python-3.14/bin")
+	must(t, os.MkdirAll(dir, 0o700))
+	must(t, os.Symlink(python, filepath.Join(dir, "python3")))
+}
+
+// usesAI6 reports whether the npm package in a directory depends on version 6 of ai.
+func usesAI6(t *testing.T, dir string) bool {
+	manifest, err := os.ReadFile(filepath.Join(dir, "package.json"))
+	must(t, err)
+	return bytes.Contains(manifest, []byte(`"ai": "6.`))
 }
 
 // buildSDK compiles the SDK of a release, whose types were checked when it was made.
