@@ -13,7 +13,6 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
-from typing import TypeAlias
 
 HERE = Path(__file__).parent
 HOME = Path("README.md")
@@ -32,7 +31,7 @@ LINK = re.compile(
 )
 UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n"
 
-Navigation: TypeAlias = "list[dict[str, str | Navigation]]"
+type Navigation = list[dict[str, str | Navigation]]
 
 
 def resolve(page: Path, link: str) -> Path:

@@ -61,7 +61,7 @@ class Compactor:
     requests: list[Any] = field(default_factory=list)
 
     @property
-    def responses(self) -> "Compactor":
+    def responses(self) -> Compactor:
         return self
 
     async def compact(self, **request: Any) -> Any:

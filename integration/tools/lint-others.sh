@@ -13,9 +13,30 @@ old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filt
 added() { comm -23 <(git ls-files --cached --others --exclude-standard -- "$1" | sort) <(sort <<<"$old"); }
 
 mapfile -t modules < <(added '*.py')
+
+# The Python package supports 3.11, and so do its example and the cases that run on it. The rest needs the system's Python.
+portable=() others=()
+for module in "${modules[@]}"; do
+    case $module in
+    integration/client/eager.py) others+=("$module") ;;
+    edge/python/* | docs/examples/* | integration/client/*) portable+=("$module") ;;
+    *) others+=("$module") ;;
+    esac
+done
+newest=$(<.python-version)
+
+# ruff ARGUMENT... runs ruff on each file for the oldest Python that must run it.
+ruff() {
+    local status=0
+    python3 -m ruff "$@" --quiet --no-cache --target-version py311 "${portable[@]}" || status=1
+    python3 -m ruff "$@" --quiet --no-cache --target-version "py${newest/./}" "${others[@]}" || status=1
+    return "$status"
+}
+
 if [[ ${1-} == --format ]]; then
     (cd edge/sdk && npm run --silent check-format)
-    exec python3 -m ruff format --quiet --no-cache --diff "${modules[@]}"
+    ruff format --diff
+    exit
 fi
 
 status=0
@@ -27,8 +48,10 @@ for source in "${sources[@]}"; do
     tflint --chdir "$(dirname "$source")" --filter "$(basename "$source")" || status=1
 done
 
-python3 -m ruff check --quiet --no-cache "${modules[@]}" || status=1
-python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache "${modules[@]}" || status=1
+ruff check || status=1
+mypy=(python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache)
+"${mypy[@]}" --python-version 3.11 "${portable[@]}" || status=1
+"${mypy[@]}" --python-version "$newest" "${modules[@]}" || status=1
 
 actionlint || status=1
 
