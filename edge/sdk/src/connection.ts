@@ -1,5 +1,6 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
+import { concat } from "./bytes.js";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
 import { isProblem, isTemporary, isTimeout, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
@@ -507,7 +508,8 @@ export class Connection {
       onCut?.({ headers: response.headers, size: chunks.reduce((size, { length }) => size + length, 0), chunks });
       throw error;
     }
-    return new Response(chunks.length > 0 ? new Blob(chunks) : null, response);
+    // Not a Blob, which Node 26 reads with two turns of the event loop for each chunk.
+    return new Response(chunks.length > 0 ? concat(chunks) : null, response);
   }
 
   /** Yields a response's body, and aborts the scope if that pauses for `timeoutMs`. */

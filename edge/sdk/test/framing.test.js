@@ -252,3 +252,11 @@ test("a read has the handle's headers, parameters and onError, unless it has its
   await assert.rejects(handle.stream({ headers: { b: "5" }, params: { b: "6" }, onError: () => void seen.push("read") }), { status: 404 });
   assert.deepEqual(seen, ["1234", "handle", "1536", "read"]);
 });
+
+test("a response that has arrived in many chunks is read without a turn of the event loop", async () => {
+  const attrs = { title: "é".repeat(500) };
+  const chunks = Array.from(new TextEncoder().encode(JSON.stringify(attrs)), (byte) => Uint8Array.of(byte));
+  const fetch = async () => new Response(ReadableStream.from(chunks), { headers: { "Content-Type": json, ETag: '"1"' } });
+  const stream = new Bucket(server, { fetch }).stream(fresh());
+  assert.deepEqual(await Promise.race([stream.attrs(), turn("a turn has passed")]), attrs);
+});
