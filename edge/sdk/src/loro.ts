@@ -49,8 +49,8 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
         if (updates[0] && completed.has(updates[0])) batches.reverse();
         for (const batch of batches) {
           // A batch computes the state once. One by one, concurrent changes of a tree take quadratic time.
-          if (batch.length > 1) doc.importBatch(batch);
-          else for (const update of batch) doc.import(update);
+          if (batch.length > 1) importBatch(Doc, doc, batch);
+          else for (const update of batch) importOne(Doc, doc, update);
         }
       } finally {
         applying = false;
@@ -132,6 +132,48 @@ function exportRanges(doc: LoroDoc, ranges: Ranges): Uint8Array {
   return doc.export({ mode: "updates-in-range", spans });
 }
 
+/** Returns the operations of a shallow snapshot as a plain update, and undefined for other bytes. */
+function withoutState(Doc: new () => LoroDoc, bytes: Uint8Array): Uint8Array | undefined {
+  const doc = new Doc();
+  try {
+    doc.import(bytes);
+    if (!doc.isShallow()) return undefined;
+    const from = doc.shallowSinceVV();
+    const update = doc.export({ mode: "update", from });
+    from.free();
+    return update;
+  } catch {
+    return undefined;
+  } finally {
+    doc.free();
+  }
+}
+
+/**
+ * Lets a shallow snapshot wait for the history before it, if the document cannot take over its state. Loro 1.20 does
+ * that itself, but 1.21 refuses the snapshot.
+ */
+function importOne(Doc: new () => LoroDoc, doc: LoroDoc, update: Uint8Array): ImportStatus {
+  try {
+    return doc.import(update);
+  } catch (error) {
+    const plain = withoutState(Doc, update);
+    if (!plain) throw error;
+    return doc.import(plain);
+  }
+}
+
+/** Is `importOne` for several updates. */
+function importBatch(Doc: new () => LoroDoc, doc: LoroDoc, updates: Uint8Array[]): void {
+  try {
+    doc.importBatch(updates);
+  } catch (error) {
+    const plain = updates.map((update) => withoutState(Doc, update) ?? update);
+    if (plain.every((update, at) => update === updates[at])) throw error;
+    doc.importBatch(plain);
+  }
+}
+
 function imported(...spans: ImportStatus["pending"][]): Ranges {
   const ranges = new Ranges();
   for (const each of spans) for (const [peer, { start, end }] of each ?? []) ranges.add(peer, start, end);
@@ -173,11 +215,11 @@ function replicaOf(Doc: new () => LoroDoc, completed: WeakSet<Uint8Array>): Repl
     doc.free();
     [doc, shallow] = [new Doc(), update];
     doc.detach();
-    return doc.import(update);
+    return importOne(Doc, doc, update);
   };
   return {
     apply(update) {
-      const { success, pending } = empty ? importFirst(update) : doc.import(update);
+      const { success, pending } = empty ? importFirst(update) : importOne(Doc, doc, update);
       const ranges = imported(pending);
       if (!awaited.covers(ranges)) waiting.push({ update, ranges });
       awaited.addAll(ranges);

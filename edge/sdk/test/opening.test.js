@@ -256,6 +256,30 @@ test("loro: a shallow snapshot, which waits in the mirror, does not count as a d
   assert.equal((await sizes(stream)).snapshot, shallow.length);
 });
 
+for (const [place, isMessage] of [["the stream's snapshot", false], ["a message", true]]) {
+  test(`loro: a shallow snapshot in ${place} waits for its history in a document that has edits`, async (t) => {
+    const { loro } = kinds;
+    const [author, other, doc] = [loro.create(), loro.create(), loro.create()];
+    for (const letter of "abc") loro.type(author, letter);
+    loro.type(other, "?");
+    loro.type(doc, "!");
+    const history = author.export({ mode: "update" });
+    for (const letter of "de") loro.type(author, letter);
+    const shallow = author.export({ mode: "shallow-snapshot", frontiers: [{ peer: author.peerIdStr, counter: 3 }] });
+    const stream = await create(fresh(), json, `[${[other.export({ mode: "update" }), ...(isMessage ? [shallow] : [])].map(base64).join()}]`);
+    if (!isMessage) {
+      await stream.publishSnapshot((await stream.head()).offset, shallow);
+      await stream.append(base64(other.export({ mode: "update" })), { contentType: json });
+    }
+    const { provider, errors } = openDocument(t, loro, stream, { doc, snapshotEvery: Infinity });
+    await provider.loaded;
+    assert.equal(read(doc).length, 2);
+    await stream.append(base64(history), { contentType: json });
+    await until(() => read(doc).includes("abcde"));
+    assert.deepEqual(errors, []);
+  });
+}
+
 test("loro: a shallow snapshot that is followed by its history does not make a reader refuse concurrent edits", async (t) => {
   const { loro } = kinds;
   const [author, other] = [loro.create(), loro.create()];
