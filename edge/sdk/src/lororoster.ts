@@ -10,6 +10,12 @@ const imported = new WeakMap<EphemeralStore, Set<string>>();
 /** Loro's default. */
 const defaultTimeoutMs = 30_000;
 
+/** Loro has no getter for it. Up to 1.20 it is a field, and from 1.21 on twice the interval of the store's cleanup. */
+function timeoutOf(store: EphemeralStore): number {
+  const { timeout, handle } = store as unknown as { timeout?: number; handle?: { intervalMs?: number } };
+  return timeout ?? (handle?.intervalMs === undefined ? defaultTimeoutMs : 2 * handle.intervalMs);
+}
+
 /**
  * A client's state in an ephemeral store is the keys that it has set last. Loro times out every key, also those, so the
  * roster sets them again. The keys of others cannot be forgotten sooner: a deletion would outrank their values when
@@ -27,7 +33,7 @@ export class LoroRoster implements Roster {
   #restamping = false;
 
   constructor(private readonly store: EphemeralStore) {
-    this.timeoutMs = (store as unknown as { timeout?: number }).timeout ?? defaultTimeoutMs;
+    this.timeoutMs = timeoutOf(store);
     this.#imported = new Set(store.keys().filter((key) => imported.get(store)?.has(key)));
     imported.set(store, this.#imported);
     for (const key of store.keys()) if (!this.#imported.has(key)) this.#own.set(key, store.get(key));

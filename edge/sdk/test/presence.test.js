@@ -24,8 +24,9 @@ async function loroDropsLateUpdates() {
     await pause(5);
   }
   for (const update of updates) receiver.apply(update);
+  const value = receiver.get("key");
   for (const store of [sender, receiver]) store.destroy();
-  return receiver.get("key") === 1;
+  return value === 1;
 }
 
 // The libraries neither renew nor time out anything, so whatever a test sees is the provider's doing. Loro 1.8 is the exception:
@@ -262,6 +263,12 @@ test("loro: a client's keys outlive the store's timeout until it is cut off", ne
   await sees(ben, { ann: 1, ben: 1 });
   ann.intercept = () => Promise.reject(new TypeError("offline"));
   await sees(ben, { ben: 1 });
+});
+
+test("loro: a client renews its keys after a third of the store's timeout", newer, (t) => {
+  const timers = t.mock.method(globalThis, "setTimeout");
+  join(t, "loro", bucket.stream(fresh()).url, "ann", 1, { holder: new EphemeralStore(3 * 4321) });
+  assert.ok(timers.mock.calls.some(({ arguments: [, ms] }) => Math.round(ms) === 4321));
 });
 
 test("loro: a change that is made while the last one is sent is not ignored", newer, async (t) => {
