@@ -42,7 +42,7 @@ export const bodyIs =
   };
 
 /** For an answer that is a JSON object with a field. */
-export const bodyHas = (field: string): Proof => bodyIs((body) => field in Object(body));
+export const bodyHas = (field: string): Proof => bodyIs((body) => field in (Object(body) as object));
 
 /** For a page of a bucket's listing. */
 export const isListing = bodyIs((body) => Array.isArray((body as { streams?: unknown } | null)?.streams));

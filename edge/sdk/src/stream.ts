@@ -176,7 +176,7 @@ export class Stream<T = unknown> {
    * ```
    */
   async fork<F extends Stream>(target: F, options: ForkOptions & Cancel = {}): Promise<F> {
-    if (!(#connection in Object(target)))
+    if (!(#connection in (Object(target) as object)))
       throw new TypeError("the target of a fork is a Stream, such as bucket.stream(name)");
     await fork(this.#side(), target.#side(), options);
     return target;
