@@ -3,7 +3,8 @@
 // It takes each release from git history, and runs that release's own tests, unchanged, with the
 // program under test as their server: those of the SDK, the examples, the official clients, the
 // Python package and the Go client. The tests of the examples run a second time with the current
-// SDK. Third-party packages are those that make has installed in this checkout.
+// SDK. Third-party packages are those that make has installed in this checkout, where
+// the aliases NAME-released keep the older versions that releases need.
 //
 // A long run has every test that leftOut does not name. All must pass, except those in exceptions.
 //

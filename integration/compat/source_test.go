@@ -39,7 +39,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 		for _, entry := range entries {
 			// Vite's caches contain the SDK, so they are not shared either.
 			if name := entry.Name(); name != "@ursula" && !strings.HasPrefix(name, ".vite") {
-				must(t, os.Symlink(filepath.Join(installed, name), filepath.Join(root, dir, name)))
+				must(t, os.Symlink(forReleases(filepath.Join(installed, name)), filepath.Join(root, dir, name)))
 			}
 		}
 	}
@@ -59,6 +59,15 @@ func linkEagerPython(t *testing.T, root string) {
 	dir := filepath.Join(root, "bin/python-3.14/bin")
 	must(t, os.MkdirAll(dir, 0o700))
 	must(t, os.Symlink(python, filepath.Join(dir, "python3")))
+}
+
+// forReleases returns the directory of an npm package, or that of its alias NAME-released. A package
+// has that alias if a release or its tests fail with the latest version, whatever the server does.
+func forReleases(dir string) string {
+	if _, err := os.Stat(dir + "-released"); err == nil {
+		return dir + "-released"
+	}
+	return dir
 }
 
 // usesAI6 reports whether the npm package in a directory depends on version 6 of ai.

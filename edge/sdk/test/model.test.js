@@ -3,7 +3,7 @@
 // URSULA_MODEL_HISTORIES is a regular expression that selects from `histories`.
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { run } from "./model-commands.js";
 import { crdts } from "./model-crdts.js";
 import { faults } from "./model-faults.js";
@@ -126,7 +126,7 @@ for (const [name, crdt] of Object.entries(crdts)) {
             options.patienceMs = 2000; // only shrinking follows
             throw error;
           }));
-        await fc.assert(property, { seed: seed * 2 + Number(name === "loro"), numRuns: historiesPerSeed, includeErrorInReport: true, interruptAfterTimeLimit: 400_000, markInterruptAsFailure: true });
+        await fc.assert(property, { seed: seed * 2 + Number(name === "loro"), numRuns: historiesPerSeed, includeErrorInReport: true, plugins: [fc.interruptAfterTimeLimit(400_000, { failOnInterrupt: true })] });
         t.diagnostic(JSON.stringify(reached));
       });
     }
