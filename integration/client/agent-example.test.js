@@ -4,8 +4,8 @@ import { follow, isFinish } from "../../docs/examples/agent/follow.js";
 import { generate } from "../../docs/examples/agent/model.js";
 import { start, stop, work } from "../../docs/examples/agent/runs.js";
 import { Bucket } from "../../docs/examples/node_modules/@ursula/sdk/dist/index.js"; // the example's copy, whose errors it recognizes
-import { jsonSchema, stepCountIs } from "../../docs/examples/node_modules/ai/dist/index.mjs";
-import { MockLanguageModelV3 } from "../../docs/examples/node_modules/ai/dist/test/index.mjs";
+import { jsonSchema, isStepCount } from "../../docs/examples/node_modules/ai/dist/index.js";
+import { MockLanguageModelV4 } from "../../docs/examples/node_modules/ai/dist/test/index.js";
 
 const server = process.env.URSULA_TEST_URL;
 const request = { id: "r", prompt: "question" };
@@ -270,11 +270,11 @@ scene("an error of the AI SDK's model causes a retry", async (s) => {
 scene("an error of a tool causes no retry", async (s) => {
   const end = (unified) => ({ type: "finish", finishReason: { unified }, usage: { inputTokens: {}, outputTokens: {} } });
   const calls = ["mail", "lookup", "unknown"].map((toolName) => ({ type: "tool-call", toolCallId: toolName, toolName, input: "{}" }));
-  const model = new MockLanguageModelV3({ doStream: async ({ prompt }) => ({ stream: ReadableStream.from(prompt.length === 1 ? [...calls, end("tool-calls")] : [end("stop")]) }) });
+  const model = new MockLanguageModelV4({ doStream: async ({ prompt }) => ({ stream: ReadableStream.from(prompt.length === 1 ? [...calls, end("tool-calls")] : [end("stop")]) }) });
   const [inputSchema, mail] = [jsonSchema({ type: "object" }), vi.fn(async () => "sent")];
   const tools = { mail: { inputSchema, execute: mail }, lookup: { inputSchema, execute: () => Promise.reject(new Error("no such file")) } };
   await start(s.bucket, request);
-  s.worker({ model: (prompt, signal) => generate(prompt, signal, { model, tools, stopWhen: stepCountIs(2) }) });
+  s.worker({ model: (prompt, signal) => generate(prompt, signal, { model, tools, stopWhen: isStepCount(2) }) });
   expect([await s.settled(), mail.mock.calls.length, model.doStreamCalls.length]).toEqual([["0 answers/r/0"], 1, 2]);
   await sees(s.reader(), "answers/r/0", "finished");
 });

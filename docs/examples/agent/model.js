@@ -1,7 +1,7 @@
 // A placeholder that needs no network and no key. For a real answer, give streamText the model of a provider.
 import { setTimeout as pause } from "node:timers/promises";
 import { streamText } from "ai";
-import { MockLanguageModelV3 } from "ai/test";
+import { MockLanguageModelV4 } from "ai/test";
 
 const reply = "Start at 13:00, see the lighthouse at 14:00, and be back before the tide.";
 let overloaded = true;
@@ -24,7 +24,7 @@ async function* speak(question, signal) {
   yield { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } };
 }
 
-const model = new MockLanguageModelV3({
+const model = new MockLanguageModelV4({
   doStream: async ({ prompt, abortSignal }) => ({ stream: ReadableStream.from(speak(prompt[0].content[0].text, abortSignal)) }),
 });
 

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { chatHandler, chatStore } from "@ursula/sdk/ai";
-import { convertToModelMessages, stepCountIs, streamText } from "ai";
+import { convertToModelMessages, isStepCount, streamText } from "ai";
 import { toListener } from "./adapter.js";
 import { listHandler } from "./list.js";
 import { model } from "./model.js";
@@ -35,7 +35,7 @@ const chat = chatHandler({
     model,
     messages: await convertToModelMessages(messages),
     abortSignal: AbortSignal.any([abortSignal, deadline.signal]),
-    stopWhen: stepCountIs(10),
+    stopWhen: isStepCount(10),
   }),
 });
 const list = listHandler(chatStore({ server, token }), user);
