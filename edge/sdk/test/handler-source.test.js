@@ -121,8 +121,6 @@ for (const [version, { ai }] of Object.entries(stacks)) {
     }
 
     test("an answer that a timeout has cut is interrupted", async (t) => {
-      // AI SDK 7 passes its timeout's signal only to AbortSignal.any, so Node 20 may collect it. The spy keeps a reference.
-      t.mock.method(AbortSignal, "timeout");
       const run = hanging(begun("text", "Hi"), () => ({ timeout: 50 }));
       const { chat } = await tab(t, run.backend, ai);
       await chat.sendMessage({ text: "one" });

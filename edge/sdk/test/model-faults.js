@@ -115,11 +115,8 @@ export class Link {
     return this.#fault === "size limit" && size > sizeLimit ? problem(413, "body-too-large") : answer;
   }
 
-  // Not by AbortSignal.any, whose result Node 20 may collect while the read lasts.
   async #follow(url, init) {
-    const stop = new AbortController();
-    for (const signal of [init.signal, this.#reads.signal]) signal.addEventListener("abort", () => stop.abort(signal.reason), { signal: stop.signal });
-    const response = await this.gate.send(url, { ...init, signal: stop.signal });
+    const response = await this.gate.send(url, { ...init, signal: AbortSignal.any([init.signal, this.#reads.signal]) });
     if (!response.ok) return response;
     let begun = false; // a response that ends without an event is a failure
     const start = (out) => this.#bodies.push({ terminate: () => (begun ? out.terminate() : out.error(new TypeError("terminated"))) });

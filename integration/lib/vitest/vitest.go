@@ -30,7 +30,7 @@ func Run(t testing.TB, dir string, args []string, env ...string) Report {
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	output, runErr := cmd.CombinedOutput()
 	if runErr != nil {
-		t.Logf("vitest, which needs node 20 or newer, in %s: %v\n%s", dir, runErr, output)
+		t.Logf("vitest, which needs node 26 or newer, in %s: %v\n%s", dir, runErr, output)
 	}
 	text, readErr := os.ReadFile(target)
 	report, err := Parse(bytes.NewReader(text))
