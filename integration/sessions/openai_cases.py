@@ -8,6 +8,7 @@ import random
 import unittest
 import uuid
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from contextlib import aclosing
 from typing import Any
 
 import agents
@@ -289,7 +290,7 @@ class Clearing(OpenAICase):
 
     async def test_guide_waits_for_the_first_item(self) -> None:
         live = importlib.import_module("follow_items").follow(self.session.stream)
-        self.addAsyncCleanup(live.aclose)
+        await self.enterAsyncContext(aclosing(live))
 
         async def missing(request: Any) -> Any:
             response = await self.link.forward(request)
@@ -302,7 +303,7 @@ class Clearing(OpenAICase):
     async def test_guide_follows_from_before_a_clear(self) -> None:
         await self.session.add_items(items(1))
         live = importlib.import_module("follow_items").follow(self.second.stream)
-        self.addAsyncCleanup(live.aclose)
+        await self.enterAsyncContext(aclosing(live))
         await anext(live)
         await self.session.add_items(items(2))
         await self.session.clear_session()
