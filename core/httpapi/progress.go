@@ -58,19 +58,14 @@ func sendBody(w http.ResponseWriter, r *http.Request, mem *reservation, body []b
 // sendInSteps sends p in writes of at most progressStep bytes. It calls progress before each write,
 // and stops if that fails.
 func sendInSteps(to wire, p []byte, progress func() error) error {
-	return sendInStepsOf(progressStep, to, p, progress)
-}
-
-// sendInStepsOf is like sendInSteps, with writes of at most step bytes.
-func sendInStepsOf(step int, to wire, p []byte, progress func() error) error {
-	for ; ; p = p[step:] {
+	for ; ; p = p[progressStep:] {
 		if err := progress(); err != nil {
 			return err
 		}
-		if len(p) <= step {
+		if len(p) <= progressStep {
 			return to.send(p)
 		}
-		if err := to.begin(p[:step]); err != nil {
+		if err := to.begin(p[:progressStep]); err != nil {
 			return err
 		}
 	}

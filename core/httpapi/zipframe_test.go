@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bufio"
 	"compress/gzip"
+	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -143,6 +144,81 @@ func TestALateReaderOfAnEvictedEventGetsATrailer(t *testing.T) {
 		late.zip.finish()
 		if text := unzipped(t, strings.Join(out.sent, "")); text != "" {
 			t.Errorf("got %.40q, want an empty body", text)
+		}
+	})
+}
+
+// A frame is evicted for another client while a reader compresses it. No byte of the event is on
+// the wire, so the connection ends normally, and the body needs its trailer.
+func TestAnEventEvictedWhileItIsCompressedLeavesATrailer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 100 << 10
+		h := &sseHandler{conns: &sseConns{compressor: new(eventzip.Compressor)}}
+		h.responses = newMemory(answerBodies, 64<<20, time.Second, responseStall)
+		f := encodeFrame(&stream.Event{Data: []byte(noise(size)), To: size}, sse.Text, 1)
+		out := new(recorder)
+		r := &liveReader{h: h, zip: &zipWire{body: h.conns.compressor.NewBody()}}
+		r.wire = r.zip.wrap(struct {
+			wire
+			interrupter
+		}{out, interruptFunc(func() {})})
+		_ = r.wire.send([]byte(":\n\n"))
+
+		f.charge.lock()
+		done := make(chan error)
+		go func() { done <- r.sendShared(t.Context(), f, r.wire, f.wire) }()
+		for range 2 { // the reader gets a turn to join, and one to share its compressed bytes
+			synctest.Wait()
+			go f.charge.lock()
+			synctest.Wait()
+			f.charge.unlock()
+		}
+		synctest.Wait()
+		f.charge.mem.markProgress(f.charge) // as another sender does
+		if !f.charge.mem.transfer.Evict() {  // as fair.Budget does
+			t.Fatal("the frame cannot be evicted")
+		}
+		f.charge.unlock()
+		if err := <-done; err != errEvicted {
+			t.Fatalf("got %v, want %v", err, errEvicted)
+		}
+
+		r.zip.finish()
+		body, err := gzip.NewReader(strings.NewReader(strings.Join(out.sent, "")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text, err := io.ReadAll(body); err != nil {
+			t.Errorf("after %.20q: %v", text, err)
+		}
+	})
+}
+
+// A gzip client reads 12 KiB/s steadily, while another request asks for memory once a second. Each
+// progressStep of the event's text takes it about 4 s, but the end compresses less than the start.
+func TestASteadyReaderOfAnUnevenlyCompressedEventIsNotEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var text strings.Builder
+		random := noise(200 << 10)
+		for ; text.Len() < progressStep; random = random[100:] {
+			text.WriteString(random[:100] + strings.Repeat("-", 145))
+		}
+		text.WriteString(random[:64<<10])
+		s := serveStalling(t, filling{contentType: "text/plain", unit: text.String()}, nil)
+		conn := s.request("s?offset=-1&live=sse", "Accept-Encoding: gzip\r\nUser-Agent: curl/8\r\n", "")
+		drain(conn, headBytes)
+		s.append(text.Len())
+		got := int64(0)
+		for range 12 {
+			time.Sleep(time.Second)
+			got += drain(conn, 12<<10)
+			synctest.Wait()
+			s.h.reads.pages.responses.evictStalled(1)
+			synctest.Wait()
+		}
+		t.Logf("event of %d KiB, got %d KiB", text.Len()>>10, got>>10)
+		if s.store.Hub.Watches() != 1 {
+			t.Error("the reader was evicted")
 		}
 	})
 }

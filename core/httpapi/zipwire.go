@@ -90,14 +90,25 @@ func (z *zipWire) send(p []byte) error {
 // sendFrame sends a large frame, whose charge the caller has joined. The frame is compressed whole,
 // so that senders that have got to different parts of it hold the same bytes.
 func (z *zipWire) sendFrame(f *frame) error {
-	// Until Encode has counted the frame, the response can still end with a valid trailer.
+	body := z.body
+	rest := f.charge.deduplicate(body.Encode(f.wire))
 	if err := f.charge.checkProgress(); err != nil {
-		return err
+		return err // z.body has not counted the frame, so its trailer is still valid
 	}
-	compressed := f.charge.deduplicate(z.body.Encode(f.wire))
-	// A client makes progress with each progressStep of the text, as in other compressed writes.
-	step := min(progressStep, len(compressed)*progressStep/len(f.wire)+1)
-	err := sendInStepsOf(step, z.to, compressed, f.charge.checkProgress)
+	z.body, z.partial = body, true
+
+	// The frame takes as many writes as its text would, so that a slow client shows its progress.
+	writes := (len(f.wire) + progressStep - 1) / progressStep
+	step := (len(rest) + writes - 1) / writes
+	for ; len(rest) > step; rest = rest[step:] {
+		if err := z.to.begin(rest[:step]); err != nil {
+			return err
+		}
+		if err := f.charge.checkProgress(); err != nil {
+			return err
+		}
+	}
+	err := z.to.send(rest)
 	z.partial = err != nil
 	return err
 }
