@@ -159,6 +159,10 @@ func (p Ports) Public(o PublicOptions) *Public {
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return httpapi.ConnContext(writev.Context(conns.Context(ctx, conn), conn))
 		},
+		// Headers are limited by their size alone.
+		MaxHeaderValueCount: o.HeaderBytes,
+		// On a slow link, a response of low priority would get no bytes until the pacer resets it.
+		DisableClientPriority: true,
 	}}
 }
 
