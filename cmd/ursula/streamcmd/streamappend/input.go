@@ -158,13 +158,13 @@ func isJSONLines(head []byte) bool {
 // other. As in a request body, the messages of an array are its elements.
 func jsonValues(in io.Reader) items {
 	return func(yield func(item, error) bool) {
-		limited := &io.LimitedReader{R: in}
+		limited := &limitedReader{LimitedReader: io.LimitedReader{R: in}}
 		r := valueReader{decoder: json.NewDecoder(limited)}
 		for {
 			limited.N = maxItem
 			message, err := r.next()
 			switch {
-			case limited.N == 0:
+			case limited.exceeded:
 				err = fmt.Errorf("a JSON message must be smaller than %d MiB, "+
 					"unless it is the whole input or a line of JSON Lines", maxItem>>20)
 			case errors.Is(err, io.EOF):
@@ -177,6 +177,20 @@ func jsonValues(in io.Reader) items {
 			}
 		}
 	}
+}
+
+// limitedReader records a read beyond its limit. Reaching the limit is not enough to show that a
+// message is too large, because the decoder reads ahead.
+type limitedReader struct {
+	io.LimitedReader
+	exceeded bool
+}
+
+func (r *limitedReader) Read(p []byte) (int, error) {
+	if r.N == 0 {
+		r.exceeded = true
+	}
+	return r.LimitedReader.Read(p)
 }
 
 // valueReader reads the messages of jsonValues one at a time.
