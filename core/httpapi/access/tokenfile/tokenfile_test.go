@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"ursula/core/httpapi/access/tokenfile"
 )
@@ -38,5 +39,25 @@ func TestWrongEntriesAreNamed(t *testing.T) {
 		if _, err := tokenfile.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\n%v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestAnEntryHasItsExpiryOnceAndInUTC(t *testing.T) {
+	_, hash := tokenfile.New()
+	head := "\n[[token]]\nsubject = 'a'\nsha256 = '" + hash + "'\n"
+	local := time.Date(2030, 1, 2, 3, 4, 5, 6, time.FixedZone("", 3600))
+	for expires, want := range map[time.Time]string{{}: head, local: head + "expires = 2030-01-02T02:04:05Z\n"} {
+		text, err := tokenfile.Entry{Subject: "a", SHA256: hash, Expires: expires}.TOML()
+		if err != nil || string(text) != want {
+			t.Errorf("got %q, %v, want %q", text, err, want)
+		}
+	}
+}
+
+// TOML allows the second 60, which go-toml 2.4.3 refuses.
+func TestExpiresAtSecond60(t *testing.T) {
+	text := "[[token]]\nsubject = 's'\nsha256 = '" + strings.Repeat("ab", 32) + "'\nexpires = 2030-12-31T23:59:60Z\n"
+	if _, err := tokenfile.Parse([]byte(text)); err != nil {
+		t.Error(err)
 	}
 }
