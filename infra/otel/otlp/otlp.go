@@ -39,8 +39,8 @@ func Describe(ctx context.Context, service, instance string) (*resource.Resource
 	return resource.NewWithAttributes(about.SchemaURL(), ValidLabels(about.Attributes())...), nil
 }
 
-// ValidText replaces invalid bytes. Protocol Buffers cannot encode a message with a string that is
-// not UTF-8, so one such string would lose a whole batch.
+// ValidText replaces invalid bytes. The exporters would send an attribute that is not UTF-8 as
+// bytes, which backends do not show or search as text.
 func ValidText(s string) string { return strings.ToValidUTF8(s, string(utf8.RuneError)) }
 
 // ValidLabels repairs the attributes of a metric or a resource in place, and returns them.

@@ -20,7 +20,7 @@ type collector struct {
 
 func openCollector(endpoint string, secret otlp.Secret) (collector, error) {
 	client, err := otlp.NewClient(otlp.Traces, secret, func(headers map[string]string) (otlptrace.Client, error) {
-		return repairingClient{otlptracehttp.NewClient(otlptracehttp.WithEndpointURL(endpoint), otlptracehttp.WithHeaders(headers))}, nil
+		return otlptracehttp.NewClient(otlptracehttp.WithEndpointURL(endpoint), otlptracehttp.WithHeaders(headers)), nil
 	})
 	return collector{client}, err
 }

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"ursula/core/base/redact"
+	"ursula/infra/otel/otlp"
 )
 
 // routeKey distinguishes live reads from other requests with the same http.route.
@@ -101,7 +102,7 @@ const maxAttributeCount = 12
 func (t *Traces) describe(r *http.Request) []attribute.KeyValue {
 	attributes := make([]attribute.KeyValue, 0, maxAttributeCount)
 	if !isKnown(r.Method) {
-		attributes = append(attributes, semconv.HTTPRequestMethodOther, semconv.HTTPRequestMethodOriginal(r.Method))
+		attributes = append(attributes, semconv.HTTPRequestMethodOther, semconv.HTTPRequestMethodOriginal(otlp.ValidText(r.Method)))
 	} else {
 		attributes = append(attributes, semconv.HTTPRequestMethodKey.String(r.Method))
 	}
@@ -109,10 +110,10 @@ func (t *Traces) describe(r *http.Request) []attribute.KeyValue {
 		attributes = append(attributes, semconv.HTTPRoute(template))
 	}
 	attributes = append(attributes, routeKey.String(t.routes.Names[t.routes.Of(r)]),
-		semconv.URLScheme(scheme(r)), semconv.URLPath(r.URL.Path),
+		semconv.URLScheme(scheme(r)), semconv.URLPath(otlp.ValidText(r.URL.Path)),
 		semconv.NetworkProtocolVersion(version(r)))
 	if r.URL.RawQuery != "" {
-		attributes = append(attributes, semconv.URLQuery(redact.Query(r.URL.RawQuery)))
+		attributes = append(attributes, semconv.URLQuery(otlp.ValidText(redact.Query(r.URL.RawQuery))))
 	}
 	if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
 		attributes = append(attributes, semconv.ClientAddress(host))
@@ -120,7 +121,7 @@ func (t *Traces) describe(r *http.Request) []attribute.KeyValue {
 		attributes = append(attributes, semconv.ClientAddress(r.RemoteAddr))
 	}
 	if agent := r.UserAgent(); agent != "" {
-		attributes = append(attributes, semconv.UserAgentOriginal(agent))
+		attributes = append(attributes, semconv.UserAgentOriginal(otlp.ValidText(agent)))
 	}
 	return attributes
 }

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	port "ursula/core/base/trace"
+	"ursula/infra/otel/otlp"
 )
 
 // tracer lets the core add spans to the traces of requests.
@@ -114,7 +115,7 @@ func (s span) Note(attributes ...port.Attribute) {
 	for i, a := range attributes {
 		converted[i] = attribute.Int64(a.Key, a.Number)
 		if a.Text != "" {
-			converted[i] = attribute.String(a.Key, a.Text)
+			converted[i] = attribute.String(a.Key, otlp.ValidText(a.Text))
 		}
 	}
 	s.span.SetAttributes(converted...)
