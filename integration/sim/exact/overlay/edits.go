@@ -63,7 +63,7 @@ func edits() []edit {
 		{maps + "map.go", `tombstonePossible bool`, "$0; simFlat bool", 1},
 		{maps + "map.go", `// Full size map\.`, "m.simChoose(mt) $0", 1},
 		begin(maps+"map.go", "(m *Map) growToTable", "m.simChoose(typ)"),
-		{maps + "*.go", `typ\.Hasher\(.*, m\.seed\)`, "m.simHash($0)", 26},
+		{maps + "*.go", `(typ\.Hasher|memHash\w+)\(.*, m\.seed\b.*\)`, "m.simHash($0)", 31},
 		{maps + "*.go", `m\.growToTable\(typ\)`, "$0; hash = m.simHash(hash)", 7},
 		{maps + "table.go", `(const maxTableCapacity =) \d+`, "$1 8192", 1},
 		begin(maps+"table.go", "(t *table) split", `if m.simFlat { fatal("exact: too many addresses in one map") }`),
