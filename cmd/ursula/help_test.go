@@ -54,7 +54,7 @@ func TestHelpListsEveryFlagInAGroup(t *testing.T) {
 func TestHelpKeepsAFlagWithoutAGroup(t *testing.T) {
 	flags := newServeCommand(nil).Flags()
 	flags.Bool("stray", false, "")
-	if _, other, _ := strings.Cut(config.FlagUsages(flags), "\nOther:\n"); strings.TrimSpace(other) != "--stray" {
+	if _, other, _ := strings.Cut(config.FlagUsages(flags), "\nOther:\n"); strings.TrimSpace(other) != "--stray[=true|false]" {
 		t.Errorf("under Other: %q", other)
 	}
 }

@@ -69,7 +69,7 @@ func TestListingsHaveTheAttributesOfReadableStreams(t *testing.T) {
 		page, _ := s.listing(query)
 		got := ""
 		for _, d := range page.Streams {
-			if got += fmt.Sprintf("%s=%s ", d.Stream, d.Attributes); d.Written == 0 {
+			if got += fmt.Sprintf("%s=%s ", d.Stream, string(d.Attributes)); d.Written == 0 {
 				t.Errorf("%q: %s has no time of its last write", query, d.Stream)
 			}
 		}

@@ -141,8 +141,7 @@ func TestRepairBringsAnEmptiedPrefixBack(t *testing.T) {
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t, "--versioning-dir", t.TempDir()), Config{Versioned: true})
 	p.ctl("backup", "create", "b")
-	// versitygw, unlike S3, cannot create a deleted document conditionally. The manual's test on
-	// MinIO deletes those too.
+	// The manual's test on MinIO deletes the documents too.
 	for _, key := range p.keys(".cold") {
 		p.send(http.MethodDelete, key, nil)
 	}

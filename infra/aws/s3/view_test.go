@@ -137,8 +137,6 @@ func TestViewTakesNoFailureForAMissingObject(t *testing.T) {
 	}
 }
 
-// Create after Delete is left out: unlike AWS, versitygw takes a delete marker for an object in a
-// conditional write.
 func TestAStoreWorksOnAVersionedBucket(t *testing.T) {
 	ctx := t.Context()
 	b := s3test.Open(t, s3test.Options(t, s3server.Start(t, "--versioning-dir", t.TempDir())))
@@ -151,5 +149,8 @@ func TestAStoreWorksOnAVersionedBucket(t *testing.T) {
 	}
 	for object, err := range b.List(ctx, "") {
 		t.Errorf("the listing has %v, %v", object, err)
+	}
+	if _, err := b.Create(ctx, "a.x", []byte("b")); err != nil {
+		t.Errorf("creating a deleted object: %v", err)
 	}
 }
