@@ -20,7 +20,7 @@ jobs:
         with:
           persist-credentials: false
 
-      # The standard library that is checked is that of the oldest Go that go.mod accepts.
+      # The standard library that is checked is that of the toolchain in go.mod, which builds the releases.
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: go.mod

@@ -36,9 +36,9 @@ jobs:
 
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 20.20.2
+          node-version: 26.15.1
           package-manager-cache: false
-      - run: npm install --global npm@11.19.1
+      - run: npm install --global npm@11.21.3
 
       - run: make dist
 

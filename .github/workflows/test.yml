@@ -27,7 +27,7 @@ jobs:
     # The tests need root on Debian. They mount file systems, create cgroups and boot systemd, so the
     # container is privileged. Do not run this job on a self-hosted runner that outlives it.
     container:
-      image: python:3.11.15-bookworm # also has git, make and a C compiler
+      image: python:3.15.1-bookworm # also has git, make and a C compiler
       # Docker 29 sets a soft limit of 1,024 open files, which Go hands on to the programs that tests start.
       options: --privileged --cgroupns=host --init --ulimit nofile=65536:65536
       volumes:
@@ -48,9 +48,9 @@ jobs:
 
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 20.20.2
+          node-version: 26.15.1
           package-manager-cache: false
-      - run: npm install --global npm@11.19.1
+      - run: npm install --global npm@11.21.3
 
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:

@@ -1,7 +1,7 @@
 # Build from the repository's root: docker build -f infra/docker/Dockerfile -t ursula .
 # That needs the Buildx plugin: the legacy builder sets no BUILDPLATFORM, and ignores Dockerfile.dockerignore.
 # The image has the same user, paths and defaults as that of `make dist`.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ENV GOTOOLCHAIN=auto
 WORKDIR /src
 COPY go.mod go.sum ./

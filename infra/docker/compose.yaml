@@ -63,7 +63,7 @@ services:
     volumes: ["node3:/var/lib/ursula"]
 
   s3:
-    image: versity/versitygw:v1.8.0
+    image: versity/versitygw:v1.12.0
     command: [posix, /buckets]
     environment:
       ROOT_ACCESS_KEY_ID: *access-key

@@ -15,7 +15,7 @@ dist: $(DIST_PROGRAMS) $(if $(NPM),sdk) ## build the files of a release in ./dis
 	rm -rf $(call quoted,$(DIST)) && mkdir -p $(call quoted,$(DIST))
 	$(if $(NPM),cp $(SDK_ARCHIVE) $(call quoted,$(DIST)),@echo 'warning: dist will lack the SDK, because npm is not on the PATH' >&2)
 	@if $(HAS_PIP); then $(MAKE) --no-print-directory wheel VERSION=$(VERSION) && cp bin/wheel/*.whl $(call quoted,$(DIST)); \
-	    else echo 'warning: dist will lack the Python package, because Python 3.11 with pip is not on the PATH' >&2; fi
+	    else echo 'warning: dist will lack the Python package, because Python 3.15 with pip is not on the PATH' >&2; fi
 	go -C infra/release run . $(call absolute,$(DIST)) $(VERSION) $(foreach program,$(DIST_PROGRAMS),$(call absolute,$(program)))
 
 .PHONY: manifests
