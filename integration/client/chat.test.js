@@ -71,10 +71,10 @@ async function* spoken(say) {
 
 test("TanStack AI gets every word though nodes die", async () => {
   const { say, hear } = speech();
-  const readUrl = direct(freshPath());
+  const [readUrl, threadId] = [direct(freshPath()), "thread"];
   const answer = async (_url, { body }) => {
     const { messages } = JSON.parse(body);
-    const responseStream = chat({ adapter: adapterOf(say), messages });
+    const responseStream = chat({ adapter: adapterOf(say), messages, threadId });
     return toDurableChatSessionResponse({ stream: { writeUrl: readUrl }, newMessages: messages.slice(-1), responseStream });
   };
   await fetch(readUrl, { method: "PUT", headers: { "content-type": "application/json" } });
@@ -82,6 +82,7 @@ test("TanStack AI gets every word though nodes die", async () => {
   const said = await new Promise((resolve, reject) => {
     const client = new ChatClient({
       connection,
+      threadId,
       onError: reject,
       onMessagesChange: (messages) => hear(textOf(messages.at(-1))),
       onFinish: (message) => { client.unsubscribe(); resolve(textOf(message)); },

@@ -27,6 +27,7 @@ func languages() []language {
 func TestTheAPIsOfTheLastReleaseAreKept(t *testing.T) {
 	t.Parallel()
 	old := checkOut(t, harness.LastRelease())
+	relink(t, filepath.Join(old, sdkDir), "loro-crdt", sdkDir) // the types of two versions would differ
 	buildSDK(t, old)
 	for _, l := range languages() {
 		t.Run(l.name, func(t *testing.T) {

@@ -39,15 +39,13 @@ func checkOut(t *testing.T, release harness.Released) string {
 		for _, entry := range entries {
 			// Vite's caches contain the SDK, so they are not shared either.
 			if name := entry.Name(); name != "@ursula" && !strings.HasPrefix(name, ".vite") {
-				must(t, os.Symlink(forReleases(filepath.Join(installed, name)), filepath.Join(root, dir, name)))
+				linkPackage(t, filepath.Join(installed, name), filepath.Join(root, dir, name))
 			}
 		}
 	}
 	// Up to release 0.9, the examples use version 6 of ai, and their tests import its files by path.
 	if examples := filepath.Join(root, examplesDir); usesAI6(t, examples) {
-		link := filepath.Join(examples, "node_modules/ai")
-		must(t, os.Remove(link))
-		must(t, os.Symlink(harness.Path(t, clientDir, "node_modules/ai"), link))
+		relink(t, examples, "ai", clientDir)
 	}
 	linkEagerPython(t, root)
 	return root
@@ -61,13 +59,29 @@ func linkEagerPython(t *testing.T, root string) {
 	must(t, os.Symlink(python, filepath.Join(dir, "python3")))
 }
 
-// forReleases returns the directory of an npm package, or that of its alias NAME-released. A package
-// has that alias if a release or its tests fail with the latest version, whatever the server does.
-func forReleases(dir string) string {
-	if _, err := os.Stat(dir + "-released"); err == nil {
-		return dir + "-released"
+// linkPackage links a package, or each one of an npm scope. It prefers the alias NAME-released,
+// which exists if a release or its tests fail with the latest version, whatever the server does.
+func linkPackage(t *testing.T, installed, link string) {
+	if strings.HasPrefix(filepath.Base(installed), "@") {
+		entries, err := os.ReadDir(installed)
+		must(t, err)
+		must(t, os.Mkdir(link, 0o700))
+		for _, entry := range entries {
+			linkPackage(t, filepath.Join(installed, entry.Name()), filepath.Join(link, entry.Name()))
+		}
+		return
 	}
-	return dir
+	if _, err := os.Stat(installed + "-released"); err == nil {
+		installed += "-released"
+	}
+	must(t, os.Symlink(installed, link))
+}
+
+// relink gives a directory of a release the npm package that one of this checkout has.
+func relink(t *testing.T, dir, name, from string) {
+	link := filepath.Join(dir, "node_modules", name)
+	must(t, os.Remove(link))
+	must(t, os.Symlink(harness.Path(t, from, "node_modules", name), link))
 }
 
 // usesAI6 reports whether the npm package in a directory depends on version 6 of ai.
