@@ -31,12 +31,12 @@ func TestInvalidTextLosesNoBatch(t *testing.T) {
 		Push:     time.Hour,
 	})
 	ask(telemetry, "GET", "/good", "", 200)
-	ask(telemetry, "GET", "/caf%E9?q=\xe9", "", 200)
+	ask(telemetry, "GET", "/caf%E9?offset=\xe9", "", 200)
 	_, failed := telemetry.Tracer().Begin(t.Context(), "name \xff", nil)
 	failed.End(time.Now(), errors.New("status \xff"))
 	drain(t, telemetry)
 	spans := c.Spans()
-	if len(spans) != 3 || spans[1].Attributes["url.path"] != "/caf\uFFFD" || spans[1].Attributes["url.query"] != "q=\uFFFD" ||
+	if len(spans) != 3 || spans[1].Attributes["url.path"] != "/caf\uFFFD" || spans[1].Attributes["url.query"] != "offset=\uFFFD" ||
 		spans[2].Name != "name \uFFFD" {
 		t.Errorf("spans %+v", spans)
 	}
