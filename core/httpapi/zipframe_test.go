@@ -175,7 +175,7 @@ func TestAnEventEvictedWhileItIsCompressedLeavesATrailer(t *testing.T) {
 		}
 		synctest.Wait()
 		f.charge.mem.markProgress(f.charge) // as another sender does
-		if !f.charge.mem.transfer.Evict() {  // as fair.Budget does
+		if !f.charge.mem.transfer.Evict() { // as fair.Budget does
 			t.Fatal("the frame cannot be evicted")
 		}
 		f.charge.unlock()
