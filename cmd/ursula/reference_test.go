@@ -181,8 +181,8 @@ var helpToken = regexp.MustCompile(`(docs/[\w/-]+\.md(?:#[\w-]+)?)` +
 // markdown converts a help text, which is plain text for a terminal.
 func markdown(help string) string {
 	return helpToken.ReplaceAllStringFunc(help, func(token string) string {
-		if strings.HasPrefix(token, "docs/") {
-			return fmt.Sprintf("[%s](../../%s)", token, strings.TrimPrefix(token, "docs/"))
+		if after, ok := strings.CutPrefix(token, "docs/"); ok {
+			return fmt.Sprintf("[%s](../../%s)", token, after)
 		}
 		return "`" + strings.ReplaceAll(strings.Trim(token, `'"`), "\n", " ") + "`"
 	})

@@ -54,8 +54,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if text := advice(cmd, err); text != "" {
 		fmt.Fprintln(stderr, text)
 	}
-	var mistake *usage.Error
-	if !errors.As(err, &mistake) {
+	if _, ok := errors.AsType[*usage.Error](err); !ok {
 		return exitFailed
 	}
 	fmt.Fprintf(stderr, "Try '%s --help'.\n", cmd.CommandPath())

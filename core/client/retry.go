@@ -109,8 +109,7 @@ func (r *retries) report(ctx context.Context, err error, urgent bool) {
 
 // temporary reports whether a retry may succeed. Unknown errors count as broken connections.
 func temporary(err error) bool {
-	var refused *Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*Error](err); ok {
 		return refused.temporary()
 	}
 	if errors.Is(err, ErrUnconfirmed) {
@@ -127,8 +126,7 @@ func isBucketFull(err error) bool {
 
 // requestedDelay returns the pause that the server asked for.
 func requestedDelay(err error) time.Duration {
-	var refused *Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*Error](err); ok {
 		return refused.RetryAfter
 	}
 	return 0

@@ -159,8 +159,7 @@ func TestMistakesAreTold(t *testing.T) {
 		{},
 	} {
 		_, _, err := shell(t, args...)
-		var mistake *usage.Error
-		if !errors.As(err, &mistake) {
+		if _, ok := errors.AsType[*usage.Error](err); !ok {
 			t.Errorf("%q: %v", args, err)
 		}
 	}

@@ -52,8 +52,7 @@ func FuzzRead(f *testing.F) {
 }
 
 func wantTyped(t *testing.T, err error) {
-	var damage *coldobject.CorruptionError
-	if !errors.As(err, &damage) {
+	if _, ok := errors.AsType[*coldobject.CorruptionError](err); !ok {
 		t.Fatalf("%v is not a CorruptionError", err)
 	}
 }

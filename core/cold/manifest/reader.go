@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -111,8 +112,8 @@ func (r *Reader) find(ctx context.Context, root *Root, slot uint32, name string)
 		}
 	}
 	asked.Wait()
-	for i := len(answers) - 1; i >= 0; i-- {
-		switch a := answers[i]; {
+	for _, a := range slices.Backward(answers) {
+		switch {
 		case a.err != nil:
 			return nil, a.err
 		case a.entry != nil:

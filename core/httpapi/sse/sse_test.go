@@ -23,7 +23,7 @@ func parse(text string) []event {
 	var events []event
 	var id, kind string
 	var data []string
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		name, value, _ := strings.Cut(line, ":")
 		value = strings.TrimPrefix(value, " ")
 		switch {

@@ -86,8 +86,7 @@ func FuzzRecovery(f *testing.F) {
 		fsys := faultfs.New()
 		writeFile(t, fsys, filepath.Join("j", segmentName(1, segmentSuffix)), b)
 		first, err := recoverAll(fsys)
-		var damage *CorruptionError
-		if errors.As(err, &damage) {
+		if _, ok := errors.AsType[*CorruptionError](err); ok {
 			return
 		}
 		check(t, err)

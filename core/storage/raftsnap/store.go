@@ -16,6 +16,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -111,8 +112,8 @@ func (s *Store) files() ([]string, error) {
 
 // idsOf returns the ids of the snapshots among sorted file names, newest first.
 func idsOf(names []string) (ids []string) {
-	for i := len(names) - 1; i >= 0; i-- {
-		if id, ok := strings.CutSuffix(names[i], suffix); ok {
+	for _, name := range slices.Backward(names) {
+		if id, ok := strings.CutSuffix(name, suffix); ok {
 			ids = append(ids, id)
 		}
 	}

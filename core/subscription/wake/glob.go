@@ -65,7 +65,7 @@ func checkGlob(pattern string) error {
 	if len(pattern) > maxPattern {
 		return fmt.Errorf("%w: pattern is longer than %d bytes", ErrInvalid, maxPattern)
 	}
-	for _, segment := range strings.Split(pattern, "/") {
+	for segment := range strings.SplitSeq(pattern, "/") {
 		switch {
 		case segment == oneSegment || segment == anySegments:
 		case strings.Contains(segment, oneSegment):

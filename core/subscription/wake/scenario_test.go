@@ -34,7 +34,7 @@ func runScenario(t *testing.T, file string) {
 	}
 	var actual strings.Builder
 	s := &scene{now: 1000}
-	for _, step := range strings.Split(strings.TrimSpace(string(content)), "\n\n") {
+	for step := range strings.SplitSeq(strings.TrimSpace(string(content)), "\n\n") {
 		command, _, _ := strings.Cut(step, "\n----")
 		fmt.Fprintf(&actual, "%s\n----\n%s\n\n", command, s.run(command))
 	}
@@ -63,7 +63,7 @@ func (s *scene) run(command string) string {
 	lines := strings.Split(command, "\n")
 	verb, rest, _ := strings.Cut(lines[len(lines)-1], " ")
 	args := make(map[string]string)
-	for _, field := range strings.Fields(rest) {
+	for field := range strings.FieldsSeq(rest) {
 		key, value, _ := strings.Cut(field, "=")
 		args[key] = value
 	}

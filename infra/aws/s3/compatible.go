@@ -66,8 +66,7 @@ func retryThrottled(ctx context.Context, write func() error) error {
 
 // status returns the HTTP status of a failed request, or 0 if there was no response.
 func status(err error) int {
-	var response *smithyhttp.ResponseError
-	if errors.As(err, &response) {
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
 		return response.HTTPStatusCode()
 	}
 	return 0

@@ -45,8 +45,7 @@ var advice = map[string]string{
 
 // code returns the S3 error code of err, or "" if the store did not answer.
 func code(err error) string {
-	var answer smithy.APIError
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[smithy.APIError](err); ok {
 		return answer.ErrorCode()
 	}
 	return ""

@@ -262,9 +262,9 @@ func garbageHorizon(segments []journal.SegmentInfo) uint64 {
 // segments exceed the limit.
 func horizonAt(segments []journal.SegmentInfo, limit int64) uint64 {
 	var held int64
-	for i := len(segments) - 1; i >= 0; i-- {
-		held += segments[i].Bytes
-		if held > limit && segments[i].Closed && i+1 < len(segments) {
+	for i, segment := range slices.Backward(segments) {
+		held += segment.Bytes
+		if held > limit && segment.Closed && i+1 < len(segments) {
 			return segments[i+1].Number
 		}
 	}
