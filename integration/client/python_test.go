@@ -194,7 +194,7 @@ func oldestCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	oldest := harness.Path(t, "bin", "python-3.11", "bin", "python3")
 	if _, err := os.Stat(oldest); err != nil {
-		t.Fatal("Python 3.11 is not installed: run `make python-oldest`")
+		t.Fatal("Python 3.11 is not installed: run `make oldest-runtimes`")
 	}
 	cmd := pythonCommand(t, args...)
 	cmd.Path, cmd.Args[0] = oldest, oldest

@@ -33,7 +33,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 		}
 		entries, err := os.ReadDir(installed)
 		if err != nil {
-			t.Fatalf("%v: run `make node-modules python-modules python-oldest`", err)
+			t.Fatalf("%v: run `make node-modules python-modules oldest-runtimes`", err)
 		}
 		must(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
 		for _, entry := range entries {
@@ -43,7 +43,8 @@ func checkOut(t *testing.T, release harness.Released) string {
 			}
 		}
 	}
-	// Up to release 0.9, the examples use version 6 of ai, and their tests import its files by path.
+	// Up to release 0.9, the examples use version 6 of ai, and their tests import its files by
+	// path.
 	if examples := filepath.Join(root, examplesDir); usesAI6(t, examples) {
 		relink(t, examples, "ai", clientDir)
 	}

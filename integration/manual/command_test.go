@@ -51,7 +51,7 @@ func commands(origin string, block Block) (list []command) {
 func program(origin string, block, next Block) []command {
 	file, run := "", ""
 	switch block.Language {
-	case "js", "ts": // the latter without types, which Node 20 does not know
+	case "js", "ts": // the latter without types
 		file, run = "main.mjs", "node main.mjs"
 	case "python":
 		file, run = "main.py", "python3 -u main.py"
