@@ -27,7 +27,8 @@ func languages() []language {
 func TestTheAPIsOfTheLastReleaseAreKept(t *testing.T) {
 	t.Parallel()
 	old := checkOut(t, harness.LastRelease())
-	relink(t, filepath.Join(old, sdkDir), "loro-crdt", sdkDir) // the types of two versions would differ
+	// The types of two versions would differ.
+	relink(t, filepath.Join(old, sdkDir), "loro-crdt", sdkDir)
 	buildSDK(t, old)
 	for _, l := range languages() {
 		t.Run(l.name, func(t *testing.T) {

@@ -134,7 +134,8 @@ func TestReceiversAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, objecthttp.ServerOptions{Receivers: 1})
 		raw, _ := s.Dial(t.Context(), "")
-		defer time.Sleep(time.Second) // net/http waits before it closes a connection with an unread body
+		// net/http waits before it closes a connection with an unread body.
+		defer time.Sleep(time.Second)
 		defer raw.Close()
 		began := time.Now()
 		fmt.Fprint(raw, "PUT /v1/objects/g/a.x HTTP/1.1\r\nHost: 2\r\nObject-Size: 9\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n")
