@@ -2,8 +2,8 @@ package tracing
 
 import (
 	"context"
-	"errors"
-	"net/url"
+	"os"
+	"time"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -20,9 +20,23 @@ type collector struct {
 
 func openCollector(endpoint string, secret otlp.Secret) (collector, error) {
 	client, err := otlp.NewClient(otlp.Traces, secret, func(headers map[string]string) (otlptrace.Client, error) {
-		return otlptracehttp.NewClient(otlptracehttp.WithEndpointURL(endpoint), otlptracehttp.WithHeaders(headers)), nil
+		options := append(retryOptions(), otlptracehttp.WithEndpointURL(endpoint), otlptracehttp.WithHeaders(headers))
+		return otlptracehttp.NewClient(options...), nil
 	})
 	return collector{client}, err
+}
+
+// retryOptions make the exporter retry for sendTimeout, unless a variable sets another timeout. The
+// first retry comes at once, because a suspended process has not seen the collector close an idle
+// connection, and has little time for its spans.
+func retryOptions() []otlptracehttp.Option {
+	options := []otlptracehttp.Option{otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
+		Enabled: true, InitialInterval: 50 * time.Millisecond, MaxInterval: 5 * time.Second,
+	})}
+	if os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") == "" {
+		options = append(options, otlptracehttp.WithTimeout(sendTimeout))
+	}
+	return options
 }
 
 // Start implements otlptrace.Client.
@@ -31,15 +45,10 @@ func (c collector) Start(ctx context.Context) error { return c.client.Current().
 // Stop implements otlptrace.Client.
 func (c collector) Stop(ctx context.Context) error { return c.client.Current().Stop(ctx) }
 
-// UploadTraces implements otlptrace.Client. It tries again after a broken connection, which the SDK
-// does not: a suspended process has not seen the collector close an idle one.
+// UploadTraces implements otlptrace.Client.
 func (c collector) UploadTraces(ctx context.Context, batch []*tracepb.ResourceSpans) error {
 	return c.client.Send(ctx, func(client otlptrace.Client) error {
-		err := client.UploadTraces(ctx, batch)
-		if broken := new(url.Error); errors.As(err, &broken) && ctx.Err() == nil {
-			err = client.UploadTraces(ctx, batch)
-		}
-		return err
+		return client.UploadTraces(ctx, batch)
 	})
 }
 
