@@ -57,7 +57,16 @@ type Ports struct {
 
 // Admin serves the admin port until the returned server is closed.
 func (p Ports) Admin(address string, h http.Handler) (*http.Server, error) {
-	return p.open("the administrator", address, &http.Server{Handler: pace.New(pace.Default(), 0).Handler(h), ReadHeaderTimeout: readHeaderTimeout})
+	return p.open("the administrator", address, pacedServer(h))
+}
+
+// pacedServer returns a server that drops slow clients, and limits headers only by their size.
+func pacedServer(h http.Handler) *http.Server {
+	return &http.Server{
+		Handler:             pace.New(pace.Default(), 0).Handler(h),
+		ReadHeaderTimeout:   readHeaderTimeout,
+		MaxHeaderValueCount: http.DefaultMaxHeaderBytes,
+	}
 }
 
 // Health serves the port for health checks until the returned server is closed. Anybody may reach
@@ -90,7 +99,7 @@ func (p Ports) open(purpose, address string, s *http.Server) (*http.Server, erro
 
 // Internal serves requests of other nodes until l is closed.
 func (p Ports) Internal(l net.Listener, h http.Handler) {
-	go p.serve(&http.Server{Handler: pace.New(pace.Default(), 0).Handler(h), ReadHeaderTimeout: readHeaderTimeout}, l)
+	go p.serve(pacedServer(h), l)
 }
 
 func (p Ports) serve(s *http.Server, l net.Listener) {

@@ -99,3 +99,27 @@ func TestManySmallHeaders(t *testing.T) {
 		}
 	})
 }
+
+// A member forwards a request about a subscription with the client's headers, so the internal port
+// must accept what the public one does.
+func TestManySmallHeadersAreForwarded(t *testing.T) {
+	pipes := sockettest.Listen()
+	defer pipes.Close()
+	Ports{Log: slog.New(slog.DiscardHandler)}.Internal(pipes, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	transport := &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+		return pipes.Dial(ctx, address)
+	}}
+	defer transport.CloseIdleConnections()
+	r, _ := http.NewRequest(http.MethodGet, "http://node.test/", nil)
+	for i := range 501 {
+		r.Header.Add("X-Tag", fmt.Sprint(i))
+	}
+	response, err := transport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Error(response.Status)
+	}
+}
