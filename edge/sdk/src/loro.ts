@@ -12,7 +12,7 @@ import { Stream } from "./stream.js";
 export interface LoroOptions extends ProviderOptions {
   /**
    * A store whose contents are shared with the document's other clients as presence. The keys that this client has set
-   * last do not time out. Destroy the store yourself.
+   * last do not time out. Destroy the store yourself, after the provider.
    */
   ephemeral?: EphemeralStore;
 }
