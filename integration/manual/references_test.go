@@ -124,7 +124,7 @@ func unknownWord(words []string, help func(command []string) string) string {
 	}
 	for _, word := range words {
 		flag, _, _ := strings.Cut(word, "=")
-		if strings.HasPrefix(flag, "--") && !regexp.MustCompile(`(?m)^ +(-\w, )?`+regexp.QuoteMeta(flag)+` `).MatchString(help(command)) {
+		if strings.HasPrefix(flag, "--") && !regexp.MustCompile(`(?m)^ +(-\w, )?`+regexp.QuoteMeta(flag)+`[ \[]`).MatchString(help(command)) {
 			return flag
 		}
 	}
