@@ -135,7 +135,7 @@ func newRetryer() aws.Retryer {
 			retry.RetryableErrorCode{Codes: retry.DefaultThrottleErrorCodes},
 		}
 		o.RateLimiter = ratelimit.NewTokenRateLimit(maxRetries)
-		o.RetryCost, o.RetryTimeoutCost, o.ThrottlingRetryCost, o.NoRetryIncrement = 1, 1, 1, 1
+		o.RetryCost, o.ThrottlingRetryCost, o.NoRetryIncrement = 1, 1, 1
 	})
 }
 
