@@ -77,28 +77,44 @@ func TestReadersDecodeASharedCompressedEvent(t *testing.T) {
 	})
 }
 
-// A gzip client reads 16 KiB/s steadily, while another request asks for memory once a second.
 func TestASteadyReaderOfACompressedEventIsNotEvicted(t *testing.T) {
+	var text strings.Builder
+	for i, n := 0, noise(150<<10); i < len(n); i += 150 {
+		text.WriteString(n[i:i+150] + strings.Repeat("-", 95))
+	}
+	readSteadily(t, text.String(), 16<<10)
+}
+
+// Each progressStep of the text takes the reader about 4 s, but the end compresses less than the
+// start.
+func TestASteadyReaderOfAnUnevenlyCompressedEventIsNotEvicted(t *testing.T) {
+	var text strings.Builder
+	random := noise(200 << 10)
+	for ; text.Len() < progressStep; random = random[100:] {
+		text.WriteString(random[:100] + strings.Repeat("-", 145))
+	}
+	text.WriteString(random[:64<<10])
+	readSteadily(t, text.String(), 12<<10)
+}
+
+// readSteadily reads one compressed event at a fixed rate, while another request asks for memory
+// once a second. It fails if the reader is evicted.
+func readSteadily(t *testing.T, text string, bytesPerSecond int64) {
 	synctest.Test(t, func(t *testing.T) {
-		var text strings.Builder
-		for i, n := 0, noise(150<<10); i < len(n); i += 150 {
-			text.WriteString(n[i:i+150] + strings.Repeat("-", 95))
-		}
-		s := serveStalling(t, filling{contentType: "text/plain", unit: text.String()}, nil)
+		s := serveStalling(t, filling{contentType: "text/plain", unit: text}, nil)
 		conn := s.request("s?offset=-1&live=sse", "Accept-Encoding: gzip\r\nUser-Agent: curl/8\r\n", "")
 		drain(conn, headBytes)
-		s.append(text.Len())
+		s.append(len(text))
 		got := int64(0)
 		for range 12 {
 			time.Sleep(time.Second)
-			got += drain(conn, 16<<10)
+			got += drain(conn, bytesPerSecond)
 			synctest.Wait()
 			s.h.reads.pages.responses.evictStalled(1)
 			synctest.Wait()
 		}
-		t.Logf("event of %d KiB, got %d KiB", text.Len()>>10, got>>10)
 		if s.store.Hub.Watches() != 1 {
-			t.Error("the reader was evicted")
+			t.Errorf("the reader of %d KiB of text was evicted after %d KiB", len(text)>>10, got>>10)
 		}
 	})
 }
@@ -190,35 +206,6 @@ func TestAnEventEvictedWhileItIsCompressedLeavesATrailer(t *testing.T) {
 		}
 		if text, err := io.ReadAll(body); err != nil {
 			t.Errorf("after %.20q: %v", text, err)
-		}
-	})
-}
-
-// A gzip client reads 12 KiB/s steadily, while another request asks for memory once a second. Each
-// progressStep of the event's text takes it about 4 s, but the end compresses less than the start.
-func TestASteadyReaderOfAnUnevenlyCompressedEventIsNotEvicted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var text strings.Builder
-		random := noise(200 << 10)
-		for ; text.Len() < progressStep; random = random[100:] {
-			text.WriteString(random[:100] + strings.Repeat("-", 145))
-		}
-		text.WriteString(random[:64<<10])
-		s := serveStalling(t, filling{contentType: "text/plain", unit: text.String()}, nil)
-		conn := s.request("s?offset=-1&live=sse", "Accept-Encoding: gzip\r\nUser-Agent: curl/8\r\n", "")
-		drain(conn, headBytes)
-		s.append(text.Len())
-		got := int64(0)
-		for range 12 {
-			time.Sleep(time.Second)
-			got += drain(conn, 12<<10)
-			synctest.Wait()
-			s.h.reads.pages.responses.evictStalled(1)
-			synctest.Wait()
-		}
-		t.Logf("event of %d KiB, got %d KiB", text.Len()>>10, got>>10)
-		if s.store.Hub.Watches() != 1 {
-			t.Error("the reader was evicted")
 		}
 	})
 }
