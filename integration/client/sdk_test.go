@@ -133,7 +133,7 @@ func TestSDKOnTheOldestNode(t *testing.T) {
 		t.Fatal("Node 20 is not installed: run `make oldest-runtimes`")
 	}
 	path := "PATH=" + programs + string(os.PathListSeparator) + os.Getenv("PATH")
-	runSDK(t, installPacked(t, ""), append(basicSuites(), "framing", "gather", "copies", "slow"), path)
+	runSDK(t, installPacked(t, ""), append(basicSuites(), "framing", "gather", "copies", "slow", "proxies"), path)
 }
 
 // TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,

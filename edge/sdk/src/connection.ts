@@ -1,6 +1,6 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { concat } from "./bytes.js";
+import { type Bytes, concat } from "./bytes.js";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
 import { isProblem, isTemporary, isTimeout, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
@@ -122,12 +122,21 @@ const lineFeed = 10;
 const unfinished = (chunk: Uint8Array, before: number): number =>
   chunk.includes(lineFeed) ? chunk.length - chunk.lastIndexOf(lineFeed) - 1 : before + chunk.length;
 
-/** Node 20 cannot send bytes again after a 307 or 308, but can send a `Blob`. */
+/**
+ * Returns bytes as a body for Node's `fetch`. Before Node 24, and in older releases of the package undici, that can
+ * send only a `Blob` again after a 307 or 308.
+ *
+ * Node 26 ends a `Blob`'s own stream in a later turn of the event loop than its data. If the response arrives in
+ * between, `fetch` takes the upload for unfinished, and closes the connection. So this one has a stream that ends at
+ * once. That stream reads `bytes` later, so they must be the SDK's own copy.
+ */
+const resendable = (bytes: Bytes): Blob => Object.assign(new Blob([bytes]), { stream: () => new Response(bytes).body });
+
 const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
   fetch(
     url,
     "process" in globalThis && init.body instanceof Uint8Array
-      ? { ...init, body: new Blob([init.body as BlobPart]) }
+      ? { ...init, body: resendable(init.body as Bytes) }
       : init,
   );
 

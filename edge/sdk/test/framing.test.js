@@ -1,6 +1,7 @@
 // The request decides whether a response is SSE. A stream's own content type does not.
 // However the responses divide the data, and however slow the consumer is, a handle delivers all of it.
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { Bucket } from "@ursula/sdk";
@@ -259,4 +260,26 @@ test("a response that has arrived in many chunks is read without a turn of the e
   const fetch = async () => new Response(ReadableStream.from(chunks), { headers: { "Content-Type": json, ETag: '"1"' } });
   const stream = new Bucket(server, { fetch }).stream(fresh());
   assert.deepEqual(await Promise.race([stream.attrs(), turn("a turn has passed")]), attrs);
+});
+
+// Node closes a connection whose response arrives before it has seen the end of the request's body.
+test("the body of an append ends before its response arrives, so the connection stays open", async (t) => {
+  const stream = await create(fresh(), json);
+  const ended = new WeakSet();
+  const endedAtResponse = [];
+  const listeners = {
+    // The server responds while this process stalls.
+    "undici:request:bodyChunkSent": () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30),
+    "undici:request:bodySent": ({ request }) => ended.add(request),
+    "undici:request:headers": ({ request }) => request.method === "POST" && endedAtResponse.push(ended.has(request)),
+  };
+  for (const [channel, listener] of Object.entries(listeners)) {
+    subscribe(channel, listener);
+    t.after(() => unsubscribe(channel, listener));
+  }
+  for (let i = 0; i < 5; i++) {
+    await stream.append("1", { contentType: json });
+    await stream.handle({ contentType: json }).append("1");
+  }
+  assert.deepEqual(new Set(endedAtResponse), new Set([true]));
 });
