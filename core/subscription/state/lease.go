@@ -83,7 +83,8 @@ func (m *Machine) Ack(path string, offset stream.Offset, closed bool, now int64)
 		return false, m.ackUnlinked(path, offset)
 	}
 	info, exists := m.tail(path)
-	if link.Void(offset, info, exists) || m.Head.Listed && link.Passed(offset, info, exists) {
+	gone := link.Void(offset, info, exists) || exists && link.OtherStart(offset, info)
+	if gone || m.Head.Listed && link.Passed(offset, info, exists) {
 		return false, nil // the stream that was worked on is gone, or the cursor has moved on
 	}
 	view, ok := m.view(link)
@@ -160,7 +161,8 @@ func (m *Machine) Record(path string, offset stream.Offset, attempt wake.Attempt
 		return false
 	}
 	info, exists := m.tail(path)
-	if link.Left(info, exists) || info.Check(offset) != nil || info.Resolve(offset).Position != link.Acked.Position {
+	otherStream := link.Left(info, exists) || info.Check(offset) != nil || link.OtherStart(offset, info)
+	if otherStream || info.Resolve(offset).Position != link.Acked.Position {
 		return false
 	}
 	if growth := int64(len(attempt.Error) - len(link.Attempt.Error)); growth > 0 && m.node.Memory.Reserve(growth, growth*int64(m.Head.Links)) != nil {

@@ -65,7 +65,7 @@ func (l Link) Left(info stream.Info, exists bool) bool { return !exists || info.
 
 // Void reports whether the stream of the cursor is gone, and may have issued an offset. The link
 // does not know all its incarnations, since a restore adds one and a fork has its source's. So that
-// is any offset that a successor refuses.
+// is the cursor itself, and any offset that a successor refuses.
 func (l Link) Void(o stream.Offset, info stream.Info, exists bool) bool {
 	switch {
 	case !l.Left(info, exists):
@@ -73,7 +73,17 @@ func (l Link) Void(o stream.Offset, info stream.Info, exists bool) bool {
 	case o.Incarnation == l.Stream, l.Acked.Legacy() && o.Migrated():
 		return true
 	}
-	return l.Stream != 0 && (!exists || info.Check(o) != nil)
+	return l.Stream != 0 && (!exists || o == l.Acked || info.Check(o) != nil)
+}
+
+// OtherStart reports whether an offset is position 0 of another stream than info. Info.Check
+// accepts such an offset, because no bytes come before it. But a worker's report is about one
+// stream, whose attempts and handled close must not pass to its successor.
+func (l Link) OtherStart(o stream.Offset, info stream.Info) bool {
+	resolved := info.Resolve(o)
+	// The cursor may have an incarnation from before a restore.
+	isCursor := l.Stream == info.ID && resolved == l.Acked
+	return resolved.Position == 0 && !isCursor && info.OtherIncarnation(o) != 0
 }
 
 // Passed reports whether an offset is of another stream than the one that exists now, or lies
