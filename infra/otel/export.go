@@ -87,7 +87,11 @@ func openPush(o *Options, requests sdk.Producer, process prometheus.Gatherer) (*
 	}
 	otlp.RouteSDKLog(o.Logger)
 	client, err := otlp.NewClient(otlp.Metrics, o.Traces.Secret, func(headers map[string]string) (*otlpmetrichttp.Exporter, error) {
-		return otlpmetrichttp.New(context.Background(), otlpmetrichttp.WithEndpointURL(url), otlpmetrichttp.WithHeaders(headers))
+		return otlpmetrichttp.New(context.Background(),
+			otlpmetrichttp.WithEndpointURL(url),
+			otlpmetrichttp.WithHeaders(headers),
+			otlpmetrichttp.WithHTTPClient(otlp.HTTPClient(otlp.Metrics)),
+		)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open metrics exporter: %w", err)

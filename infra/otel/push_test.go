@@ -1,8 +1,10 @@
 package otel
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"ursula/core/node"
 	"ursula/infra/otel/oteltest"
 	"ursula/infra/otel/tracing"
+	"ursula/integration/lib/testtier"
 )
 
 // pushing opens a telemetry that sends its metrics, by default only at the end.
@@ -77,5 +80,42 @@ func TestACollectorWithoutMetrics(t *testing.T) {
 	}
 	if warned, back := strings.Count(said.String(), "takes none"), strings.Count(said.String(), "again"); warned != 1 || back != 1 {
 		t.Errorf("logged:\n%s", &said)
+	}
+}
+
+func TestAPushWaitsLongerThanTheTimeoutOfAnAttempt(t *testing.T) {
+	testtier.Large(t)
+	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1000") // the first retry comes after 2.5 s or more
+	c := oteltest.Start(t)
+	c.Hang()
+	telemetry := pushing(t, c, time.Hour, discard())
+	go func() {
+		c.WaitCanceled()
+		c.Resume()
+	}()
+	drain(t, telemetry)
+	if came := c.WaitMetrics(func([]oteltest.Metric) bool { return true }); len(came) == 0 {
+		t.Error("the push was not retried")
+	}
+}
+
+// The last spans and the last push share the time of a shutdown.
+func TestTheLastMetricsAreSentWithoutACollectorOfTraces(t *testing.T) {
+	absent := httptest.NewServer(nil)
+	absent.Close()
+	c := oteltest.Start(t)
+	telemetry := opened(t, Options{
+		Snapshot: func() (Snapshot, bool) { return Snapshot{}, true }, Routes: byQuery(), Logger: discard(),
+		Traces: tracing.Options{Endpoint: c.URL(), URL: absent.URL, Sample: 1}, Push: time.Hour,
+	})
+	ask(telemetry, http.MethodPost, "/", "", 204)
+	// Retries of the span would take 30 s.
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	if err := telemetry.Drain(ctx); err != nil {
+		t.Error(err)
+	}
+	if came := c.WaitMetrics(func([]oteltest.Metric) bool { return true }); len(came) == 0 {
+		t.Error("the last push is missing")
 	}
 }

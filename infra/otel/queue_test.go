@@ -88,7 +88,6 @@ func TestACollectorThatFails(t *testing.T) {
 
 // TestACollectorThatIsAway is no reason not to start.
 func TestACollectorThatIsAway(t *testing.T) {
-	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "200") // ends the retries
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

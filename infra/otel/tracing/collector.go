@@ -2,8 +2,8 @@ package tracing
 
 import (
 	"context"
-	"os"
-	"time"
+	"errors"
+	"net/url"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -20,23 +20,13 @@ type collector struct {
 
 func openCollector(endpoint string, secret otlp.Secret) (collector, error) {
 	client, err := otlp.NewClient(otlp.Traces, secret, func(headers map[string]string) (otlptrace.Client, error) {
-		options := append(retryOptions(), otlptracehttp.WithEndpointURL(endpoint), otlptracehttp.WithHeaders(headers))
-		return otlptracehttp.NewClient(options...), nil
+		return otlptracehttp.NewClient(
+			otlptracehttp.WithEndpointURL(endpoint),
+			otlptracehttp.WithHeaders(headers),
+			otlptracehttp.WithHTTPClient(otlp.HTTPClient(otlp.Traces)),
+		), nil
 	})
 	return collector{client}, err
-}
-
-// retryOptions make the exporter retry for sendTimeout, unless a variable sets another timeout. The
-// first retry comes at once, because a suspended process has not seen the collector close an idle
-// connection, and has little time for its spans.
-func retryOptions() []otlptracehttp.Option {
-	options := []otlptracehttp.Option{otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
-		Enabled: true, InitialInterval: 50 * time.Millisecond, MaxInterval: 5 * time.Second,
-	})}
-	if os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") == "" {
-		options = append(options, otlptracehttp.WithTimeout(sendTimeout))
-	}
-	return options
 }
 
 // Start implements otlptrace.Client.
@@ -45,10 +35,15 @@ func (c collector) Start(ctx context.Context) error { return c.client.Current().
 // Stop implements otlptrace.Client.
 func (c collector) Stop(ctx context.Context) error { return c.client.Current().Stop(ctx) }
 
-// UploadTraces implements otlptrace.Client.
+// UploadTraces implements otlptrace.Client. It tries again at once after a broken connection: a
+// suspended process has not seen the collector close an idle one.
 func (c collector) UploadTraces(ctx context.Context, batch []*tracepb.ResourceSpans) error {
 	return c.client.Send(ctx, func(client otlptrace.Client) error {
-		return client.UploadTraces(ctx, batch)
+		err := client.UploadTraces(ctx, batch)
+		if broken := new(url.Error); errors.As(err, &broken) && ctx.Err() == nil {
+			err = client.UploadTraces(ctx, batch)
+		}
+		return err
 	})
 }
 

@@ -57,3 +57,12 @@ func TestABusyCollectorHasThirtySeconds(t *testing.T) {
 		t.Error("the span was dropped, although the collector was busy for only 11 s")
 	}
 }
+
+func TestTheTimeoutLimitsOnlyOneAttempt(t *testing.T) {
+	testtier.Large(t)
+	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1000")
+	silent := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	if !sentAfter(t, silent, sendTimeout) {
+		t.Error("the span was dropped, although only the first attempt timed out")
+	}
+}
