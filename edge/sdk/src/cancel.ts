@@ -4,6 +4,7 @@ import {
   type ReadableStreamAsyncIterable,
   type StreamResponse,
 } from "@durable-streams/client";
+import { isSse } from "./reframe.js";
 import { Scope } from "./wait.js";
 
 /**
@@ -39,8 +40,8 @@ export function interruptible<T>(
 
 /**
  * Starts a read of the official client, which `open` must give the signal and the `fetch` that it gets. By itself, that
- * client reconnects if it is cancelled between two SSE responses, and goes on reading when its stream of bytes or text
- * is cancelled.
+ * client reconnects if it is cancelled between two SSE responses, rejects `closed` if it is cancelled while it
+ * reconnects, and goes on reading when its stream of bytes or text is cancelled.
  */
 export async function officialRead<T>(
   send: typeof fetch,
@@ -49,10 +50,18 @@ export async function officialRead<T>(
 ): Promise<StreamResponse<T>> {
   signal?.throwIfAborted();
   let cancelled = false;
-  // The client would retry an error, but ends at a response without a body.
-  const response = await open(async (url, init) =>
-    (cancelled || signal?.aborted) && !init?.signal?.aborted ? new Response(null, { status: 204 }) : send(url, init),
-  );
+  const isCancelled = (): boolean => cancelled || signal?.aborted === true;
+  // The client ends without an error at a response without a body.
+  const end = (): Response => new Response(null, { status: 204 });
+  const response = await open(async (url, init) => {
+    if (isCancelled() && !init?.signal?.aborted) return end();
+    try {
+      return await send(url, init);
+    } catch (error) {
+      if (isCancelled() && isSse(url)) return end();
+      throw error;
+    }
+  });
   const [cancel, bytes, text] = [
     response.cancel.bind(response),
     response.bodyStream.bind(response),

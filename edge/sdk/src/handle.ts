@@ -179,25 +179,23 @@ export class Handle extends DurableStream {
       return plain;
     };
     let piped = false; // subscribers keep getting the closure with the last data
+    const attempt = reframed(read, () => piped);
     const own = this.#options;
     const signal = options?.signal ?? own.signal;
     // The official handle's `stream` does not pass `sseResilience` on.
-    const response = await officialRead(
-      reframed(read, () => piped),
-      signal,
-      (send) =>
-        officialStream<T>({
-          ...options,
-          url: this.url,
-          signal,
-          sseResilience,
-          fetch: withRetries(connection, send),
-          backoffOptions: noBackoff,
-          headers: { ...own.headers, ...options?.headers },
-          params: { ...own.params, ...options?.params },
-          onError: options?.onError ?? own.onError,
-          warnOnHttp: options?.warnOnHttp ?? own.warnOnHttp,
-        }),
+    const response = await officialRead(withRetries(connection, attempt), signal, (send) =>
+      officialStream<T>({
+        ...options,
+        url: this.url,
+        signal,
+        sseResilience,
+        fetch: send,
+        backoffOptions: noBackoff,
+        headers: { ...own.headers, ...options?.headers },
+        params: { ...own.params, ...options?.params },
+        onError: options?.onError ?? own.onError,
+        warnOnHttp: options?.warnOnHttp ?? own.warnOnHttp,
+      }),
     );
     const piping =
       <S>(start: () => S) =>

@@ -114,3 +114,26 @@ test("a handle's read that is aborted between two responses does not reconnect",
   await read.closed;
   assert.equal(connections, 1);
 });
+
+// The official client would reject `closed`, which ends a process that does not await it.
+for (const way of ["signal", "cancel"]) {
+  for (const moment of ["a request", "the pause after a failure"]) test(`a handle's read ends without an error, by ${way}, during ${moment} of a reconnect`, async () => {
+    const [name, stop] = [fresh(), new AbortController()];
+    await create(name, json);
+    let connections = 0;
+    const send = async (url, init) => {
+      if (!url.includes("live=sse")) return fetch(url, init);
+      if (++connections === 1) return new Response("", { headers: { "Content-Type": "text/event-stream" } });
+      if (moment !== "a request") return new Response("", { status: 503, headers: { "Retry-After": "60" } });
+      await once(init.signal, "abort");
+      throw init.signal.reason;
+    };
+    const read = await new Bucket(server, { token, fetch: send }).stream(name).handle().stream({ live: "sse", signal: stop.signal });
+    read.subscribeJson(ignore);
+    await until(() => connections > 1);
+    if (way === "signal") stop.abort();
+    else read.cancel();
+    await read.closed;
+    assert.equal(connections, 2);
+  });
+}
