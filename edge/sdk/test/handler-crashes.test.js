@@ -70,6 +70,16 @@ for (const [eraser, name, makeEraser] of races) test(`${eraser} that overtakes $
   }
 });
 
+for (const eraser of ["a deletion", "an erasure"]) test(`${eraser} that overtakes a read of the history is no missing file`, async () => {
+  for (let sent = 0, overtaken = true; overtaken; sent++) {
+    const world = await usedWorld();
+    const read = world.messages(world.chats[0]);
+    await world.run([read, calls[eraser](world)], (running) => (read.requests < sent ? running[0] : running.at(-1)));
+    assert.ok(read.succeeded || read.error.status === 410, String(read));
+    overtaken = read.requests > sent;
+  }
+});
+
 for (const name of ["an edit", "an update"]) test(`${name} of a deleted chat stores nothing, even if it crashes`, async () => {
   const world = await usedWorld();
   await world.run([world.delete(world.chats[0])]);

@@ -1,5 +1,5 @@
 // One chat in Ursula: its log, a stream for each answer, its files, and its row in the user's list.
-import type { Fields } from "../answer/format.js";
+import type { Fields, Message } from "../answer/format.js";
 import { lastStep } from "../answer/message.js";
 import type { Bucket } from "../bucket.js";
 import type { Cancel } from "../connection.js";
@@ -93,8 +93,18 @@ export class StoredChat {
     const hasCalls = lastStep(latest?.message?.parts ?? []).some(
       ({ toolCallId, state }) => toolCallId !== undefined && state !== "approval-requested",
     );
+    let messages: Message[];
+    try {
+      messages = await this.files().withUrls(messagesOf(turns), sign);
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+      // A file is missing if the chat has been deleted since its log was read. The log then tells what has happened.
+      const now = await this.load();
+      if (now.records.length > 0) throw error;
+      return { messages: [], errors: {}, offset: now.offset };
+    }
     return {
-      messages: await this.files().withUrls(messagesOf(turns), sign),
+      messages,
       errors,
       resume: latest && (latest.open || latest.error !== undefined || hasCalls) ? latest.answer : undefined,
       offset,
