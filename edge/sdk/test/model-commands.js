@@ -117,6 +117,11 @@ async function flush(world, tab) {
     return world.count("flush resolved");
   }
   if (error === stop.signal.reason) return world.count("flush aborted");
+  // The SDK reports the refusal of a HEAD, which has no code, only after a GET for its reason. So one such refusal can outlast its fault.
+  if (error.status !== undefined && error.status === tab.link.refusedHead && error.code === "" && error.status !== fault.refusal) {
+    tab.link.refusedHead = undefined;
+    return flush(world, tab);
+  }
   if (tab.device.failed && /cannot be read.*cannot load/.test(error.message)) return world.count("flush rejected");
   if (mayBeReplaced(world, tab) && /cannot be read.*another document/.test(error.message)) return world.count("flush rejected");
   const refusal = tab.link.fault === "size limit" ? 413 : fault.refusal;

@@ -62,6 +62,7 @@ export class Gate {
 // The network of one page load.
 export class Link {
   failures = 0;
+  refusedHead; // the status of the last HEAD that a fault has answered
   #fault;
   #writes = 0;
   #bodies = [];
@@ -104,6 +105,7 @@ export class Link {
       if (!answer) return send();
       this.failures++;
       const response = await answer(send);
+      if (init.method === "HEAD") this.refusedHead = response.status;
       return init.method === "HEAD" ? new Response(null, response) : response;
     });
   };

@@ -80,6 +80,7 @@ const histories = {
   "uploads reach a restored stream before the live read does": [["edit", 2, "large"], ["flush", 2], ["network", 2, "slow reads"], ["restore", 100], ["edit", 2, "insert"], ["flush", 2]],
   "erase() covers uploaded edits that no state has replaced": [["storage", 0, ["save"]], ["edit", 0, "insert"], ["flush", 0], ["delete"], ["settle", 0], ["erase", 0]],
   "a storage that could not be loaded keeps a deleted document": [["flush", 2], ["replace"], ["edit", 2, "insert"], ["storage", 1, ["load"]], ["close", 2], ["settle", 2]],
+  "a refusal of a HEAD arrives after the fault has ended": [["network", 0, "401"], ["settle", 0], ["rollback", 1], ["freeze", 0, 2]],
   "an import without a visible change counts as pending": [["settle", 2], ["edit", 2, "import nothing visible"], ["believe", 2], ["crash", 2]],
 };
 
@@ -121,12 +122,16 @@ for (const [name, crdt] of Object.entries(crdts)) {
       test(`seed ${seed}`, async (t) => {
         const reached = {};
         const options = { patienceMs, count: (what) => (reached[what] = (reached[what] ?? 0) + 1) };
+        let firstFailure;
         const property = fc.asyncProperty(settings, fc.array(steps, { maxLength: 50, size: "max" }), (settings, history) =>
           run(crdt, settings, history, options).catch((error) => {
             options.patienceMs = 2000; // only shrinking follows
+            firstFailure ??= `${error.stack}\nin the history ${JSON.stringify([settings, history])}`;
             throw error;
           }));
-        await fc.assert(property, { seed: seed * 2 + Number(name === "loro"), numRuns: historiesPerSeed, includeErrorInReport: true, plugins: [fc.interruptAfterTimeLimit(400_000, { failOnInterrupt: true })] });
+        const parameters = { seed: seed * 2 + Number(name === "loro"), numRuns: historiesPerSeed, plugins: [fc.interruptAfterTimeLimit(400_000, { failOnInterrupt: true })] };
+        // TAP prints no cause. On a busy machine, the shortest history may also fail only for its lower patience.
+        await fc.assert(property, parameters).catch((error) => assert.fail(`${error.message}\nIt fails with: ${error.cause?.stack}\nThe first failure was: ${firstFailure}`));
         t.diagnostic(JSON.stringify(reached));
       });
     }
