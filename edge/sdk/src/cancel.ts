@@ -62,6 +62,11 @@ export async function officialRead<T>(
       throw error;
     }
   });
+  // The client adds its listener only after it has resolved the headers, so it may have missed the abort.
+  if (signal?.aborted) {
+    response.cancel(signal.reason);
+    throw signal.reason;
+  }
   const [cancel, bytes, text] = [
     response.cancel.bind(response),
     response.bodyStream.bind(response),

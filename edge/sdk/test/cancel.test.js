@@ -115,6 +115,18 @@ test("a handle's read that is aborted between two responses does not reconnect",
   assert.equal(connections, 1);
 });
 
+// The official client listens to the signal only after it has resolved the headers.
+for (const mode of [false, true, "sse"]) {
+  for (const moment of ["at once", "while its headers are resolved"]) test(`a handle's read with live: ${mode} rejects if it is aborted ${moment}`, async () => {
+    const [name, stop] = [fresh(), new AbortController()];
+    await create(name, json);
+    const headers = moment === "at once" ? {} : { Late: async () => (stop.abort(), "yes") };
+    const opening = new Bucket(server, { token }).stream(name).handle().stream({ live: mode, headers, signal: stop.signal });
+    if (moment === "at once") stop.abort();
+    await assert.rejects(opening, (error) => error === stop.signal.reason);
+  });
+}
+
 // The official client would reject `closed`, which ends a process that does not await it.
 for (const way of ["signal", "cancel"]) {
   for (const moment of ["a request", "the pause after a failure"]) test(`a handle's read ends without an error, by ${way}, during ${moment} of a reconnect`, async () => {
