@@ -108,7 +108,7 @@ class Reindex {
   async #entriesOf({ name, contentType }: ListedStream): Promise<Entry[] | undefined> {
     if (!isJson(contentType)) return undefined;
     try {
-      const records = (await contentsOf(this.storage.bucket.stream(name), this.cancel))?.records ?? [];
+      const records = (await contentsOf(this.storage.bucket, name, this.cancel))?.records ?? [];
       return records.every(isEntry) ? records : undefined;
     } catch (error) {
       if (hasStatus(error, 410)) return undefined; // the stream is trimmed

@@ -17,6 +17,8 @@ import {
   createClosed,
   createOpen,
   deleteAll,
+  headOf,
+  ifExists,
   isMissing,
   namesBelow,
   unlessMissing,
@@ -114,7 +116,7 @@ export class StoredChat {
   /** Returns the answer with that ID, or the latest, if it exists. The cost does not depend on the chat's length. */
   async find(id: string | null): Promise<{ id: string; closed: boolean } | undefined> {
     const last = id === null ? await this.#last() : { v: version, answer: id };
-    const head = last && (await this.answer(last.answer).head(this.cancel).catch(unlessMissing));
+    const head = last && (await headOf(this.bucket, this.answerName(last.answer), this.cancel));
     if (!last || !head) return undefined;
     // A follow-up without a writer has no chunk, or only the error of `closeIfStale`.
     const answer =
@@ -152,7 +154,7 @@ export class StoredChat {
 
   /** Changes the chat's title or metadata. */
   async update(change: Pick<Row, "title" | "metadata">): Promise<void> {
-    const head = await this.#log.head(this.cancel).catch(unlessMissing);
+    const head = await headOf(this.bucket, this.logName, this.cancel);
     if (!head) throw new Refusal(404, "There is no such chat.");
     if (head.closed) throw deleted();
     const row = { ...change, id: this.id };
@@ -233,7 +235,7 @@ export class StoredChat {
 
   /** Reads the log. A new chat has no entries, and a deleted one is refused. */
   async load(): Promise<Contents<Entry>> {
-    const contents = await contentsOf(this.#log, this.cancel).catch(async (error: unknown) => {
+    const contents = await contentsOf<Entry>(this.bucket, this.logName, this.cancel).catch(async (error: unknown) => {
       throw hasStatus(error, 410) && (await this.#log.head(this.cancel)).closed ? deleted() : error;
     });
     if (contents?.closed) throw deleted();
@@ -243,7 +245,9 @@ export class StoredChat {
 
   /** A chat that is new or deleted has no last entry. */
   async #last(): Promise<Entry | undefined> {
-    const batch = await this.#log.last(1, this.cancel).catch(unlessMissing);
+    const batch = await ifExists(this.bucket, this.logName, this.cancel, (log: Stream<Entry>) =>
+      log.last(1, this.cancel),
+    );
     const entry = batch?.closed ? undefined : batch?.messages[0];
     if (entry) checkVersion(entry);
     return entry;
@@ -251,7 +255,8 @@ export class StoredChat {
 
   /** Returns the state of the turn whose last entry this is. */
   async latest({ answer, continues }: Entry): Promise<Latest> {
-    const { records = [], closed = true } = (await contentsOf(this.answer(answer), this.cancel)) ?? {};
+    const contents = await contentsOf<Fields>(this.bucket, this.answerName(answer), this.cancel);
+    const { records = [], closed = true } = contents ?? {};
     const outcome = fold(records, closed);
     if (outcome) return { ...outcome, answer, open: !closed, begun: true };
     const before =
@@ -263,6 +268,6 @@ export class StoredChat {
 
   /** Stops an entry's answer, unless it has ended. */
   async close({ answer }: Entry): Promise<void> {
-    await this.answer(answer).close(this.cancel).catch(unlessMissing);
+    await ifExists(this.bucket, this.answerName(answer), this.cancel, (stream) => stream.close(this.cancel));
   }
 }

@@ -5,6 +5,7 @@ import type { Cancel } from "../connection.js";
 import { hasCode, hasStatus } from "../errors.js";
 import { json } from "../media.js";
 import { isCreated } from "../proofs.js";
+import type { Head } from "../results.js";
 import { clientOf, type Stream } from "../stream.js";
 
 /** How many requests of one call are in flight at a time. Node warns of more than ten listeners on their signal. */
@@ -30,17 +31,53 @@ export function unlessAbsent(error: unknown): undefined {
   return undefined;
 }
 
-/** Returns what a JSON stream has now, if it exists. */
-export async function contentsOf<T>(stream: Stream<T>, { signal }: Cancel): Promise<Contents<T> | undefined> {
-  let contents: Contents<T> = { records: [], offset: "-1", closed: false };
+/**
+ * Returns the result of `call` for the named stream, or `undefined` if the stream does not exist.
+ *
+ * A 404 without a code is ambiguous: a proxy may have lost its route, or may have replaced the body of Ursula's
+ * response. A listing then decides, because an empty listing is a success, and a proxy's 404 fails it. If listings
+ * are forbidden, a second 404 counts as absence.
+ */
+export async function ifExists<T, R>(
+  bucket: Bucket,
+  name: string,
+  cancel: Cancel,
+  call: (stream: Stream<T>) => Promise<R>,
+): Promise<R | undefined> {
+  const stream = bucket.stream<T>(name);
   try {
-    for await (const { messages, offset, closed } of stream.read({ record: 0, signal }))
-      contents = { records: contents.records.concat(messages), offset, closed };
+    return await call(stream).catch(unlessAbsent);
   } catch (error) {
-    unlessMissing(error);
-    return undefined;
+    if (!hasStatus(error, 404)) throw error;
   }
-  return contents;
+  const names = await namesBelow(bucket, name, cancel).catch(unlessForbidden);
+  if (!names) return call(stream).catch(unlessMissing);
+  return names.includes(name) ? call(stream).catch(unlessAbsent) : undefined;
+}
+
+function unlessForbidden(error: unknown): undefined {
+  if (!hasStatus(error, 403, 405)) throw error;
+  return undefined;
+}
+
+/** Returns the state of a JSON stream, if it exists. */
+export function headOf(bucket: Bucket, name: string, cancel: Cancel): Promise<Head | undefined> {
+  return ifExists(bucket, name, cancel, async (stream) => {
+    const head = await stream.head(cancel).catch(unlessMissing);
+    if (head) return head;
+    await stream.last(1, cancel); // unlike a HEAD, a GET of a missing stream fails with a code
+    return stream.head(cancel);
+  });
+}
+
+/** Returns what a JSON stream has now, if it exists. */
+export function contentsOf<T>(bucket: Bucket, name: string, cancel: Cancel): Promise<Contents<T> | undefined> {
+  return ifExists(bucket, name, cancel, async (stream: Stream<T>) => {
+    let contents: Contents<T> = { records: [], offset: "-1", closed: false };
+    for await (const { messages, offset, closed } of stream.read({ record: 0, signal: cancel.signal }))
+      contents = { records: contents.records.concat(messages), offset, closed };
+    return contents;
+  });
 }
 
 /** Creates a JSON stream, and reports whether it is open. A stream that exists may have attributes. */
