@@ -1,10 +1,11 @@
 // Package compat tests that programs written for the last two releases keep working.
 //
-// It takes each release from git history, and runs that release's own tests, unchanged, with the
-// program under test as their server: those of the SDK, the examples, the official clients, the
-// Python package and the Go client. The tests of the examples run a second time with the current
-// SDK. Third-party packages are those that make has installed in this checkout, where
-// the aliases NAME-released keep the older versions that releases need.
+// It takes each release from git history, and runs that release's own tests with the program under
+// test as their server: those of the SDK, the examples, the official clients, the Python package
+// and the Go client. The tests of the examples run a second time with the current SDK. Third-party
+// packages are those that make has installed in this checkout, where the aliases NAME-released keep
+// the older versions that releases need. The only change to a release's tests is flushAfterOpening,
+// which keeps their assertions.
 //
 // A long run has every test that leftOut does not name. All must pass, except those in exceptions.
 //

@@ -49,7 +49,19 @@ func checkOut(t *testing.T, release harness.Released) string {
 		relink(t, examples, "ai", clientDir)
 	}
 	linkEagerPython(t, root)
+	flushAfterOpening(t, root)
 	return root
+}
+
+// flushAfterOpening corrects a race in a test of releases 0.8 and 0.9. The test calls flush before
+// its observer has made an edit, so the flush does not wait for that edit.
+func flushAfterOpening(t *testing.T, root string) {
+	path := filepath.Join(root, sdkDir, "test/opening.test.js")
+	text, err := os.ReadFile(path)
+	must(t, err)
+	const flush = "  await provider.flush();\n  const encoded = emit"
+	text = bytes.Replace(text, []byte(flush), []byte("  await provider.loaded;\n"+flush), 1)
+	must(t, os.WriteFile(path, text, 0o600))
 }
 
 // linkEagerPython links the system's Python to where release 0.9 looks for one with eager tasks.

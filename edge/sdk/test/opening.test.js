@@ -128,6 +128,7 @@ test("yjs: opening does not encode the document again, and an observer's edit me
   const emit = t.mock.method(doc, "emit");
   doc.getText("t").observe((_, { local }) => local || yjs.type(doc, "!"));
   const { provider } = openDocument(t, yjs, stream, { doc });
+  await provider.loaded; // a flush covers only the edits before its call
   await provider.flush();
   const encoded = emit.mock.calls.filter(({ arguments: [event] }) => event === "update").map(({ arguments: [, [update]] }) => update.length < 100);
   assert.deepEqual([encoded, await readAnew(t, yjs, stream)], [[true], `${read(author)}!`]);
