@@ -27,12 +27,13 @@ type bodyPool struct {
 	// A body may wait for its client while it has the overdraft for receiving. Bodies that have
 	// arrived have their own, so that a slow client cannot keep them from being converted.
 	receiving, converting *overdraft
+	maxOverdraft          int64 // Options.MaxOverdraft
 }
 
 func newBodyPool(o *Options, memory *memory, buffers *buffer.Pool) *bodyPool {
 	return &bodyPool{
 		memory: memory, buffers: buffers, maxBody: o.MaxBody, setBy: o.MaxBodySetBy,
-		receiving: newOverdraft(), converting: newOverdraft(),
+		receiving: newOverdraft(), converting: newOverdraft(), maxOverdraft: o.MaxOverdraft,
 	}
 }
 
@@ -196,17 +197,26 @@ func (b *body) grow(ctx context.Context, size int, length int64) error {
 			return err
 		}
 	}
-	stage := b.pool.receiving
-	if b.compressed != nil {
-		stage = b.pool.converting
-	}
-	if err := b.reserve(ctx, int64(cap(b.compressed)+b.pool.buffers.Capacity(size)), stage); err != nil {
+	needs := int64(cap(b.compressed) + b.pool.buffers.Capacity(size))
+	if err := b.reserve(ctx, needs, b.overdraftFor(size)); err != nil {
 		return err
 	}
 	larger := append(b.pool.buffers.Get(size), b.data...)
 	b.pool.buffers.Put(b.data)
 	b.data = larger
 	return nil
+}
+
+// overdraftFor returns the overdraft with which the buffer may grow to size bytes, or nil if the
+// buffer must fit into the budget.
+func (b *body) overdraftFor(size int) *overdraft {
+	switch limit := b.pool.maxOverdraft; {
+	case limit > 0 && int64(size) > limit+1: // a buffer may have one more byte, to find the end
+		return nil
+	case b.compressed != nil:
+		return b.pool.converting
+	}
+	return b.pool.receiving
 }
 
 func (b *body) markLarge(ctx context.Context) (err error) {

@@ -95,6 +95,7 @@ type Options struct {
 	MaxBody      int64  // bytes of one request body
 	MaxBodySetBy string // what a refusal names as the origin of MaxBody; default: --max-body
 	InFlight     int64  // bytes of all request bodies in memory
+	MaxOverdraft int64  // bytes of the longest body that may exceed InFlight; 0: any
 
 	Answers   int64 // bytes of all responses in memory
 	PageBytes int64 // maximum bytes of a catch-up read

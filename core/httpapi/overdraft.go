@@ -62,12 +62,13 @@ func (o *overdraft) evictSlowHolder(held time.Duration) bool {
 	return holder.transfer.evictIfActive()
 }
 
-// reserve provides n bytes for the body in total. A body that holds no memory yet waits for the
-// budget. Any other takes the budget's memory or the overdraft o, whichever is available first.
+// reserve provides n bytes for the body in total. If o is nil, or the body holds no memory yet, it
+// waits for the budget. Otherwise it takes the budget's memory or the overdraft o, whichever is
+// available first.
 func (b *body) reserve(ctx context.Context, n int64, o *overdraft) error {
 	b.needs = n
 	switch {
-	case b.mem.all == 0 || b.mem.noWait:
+	case o == nil || b.mem.all == 0 || b.mem.noWait:
 		return b.mem.growTo(ctx, n)
 	case b.mem.tryGrowTo(ctx, n):
 		b.releaseOverdrafts()

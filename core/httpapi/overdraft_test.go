@@ -201,6 +201,31 @@ func TestASlowUploadRepaysItsOverdraft(t *testing.T) {
 	})
 }
 
+func TestOnlyBodiesUpToMaxOverdraftExceedTheBudget(t *testing.T) {
+	const maxOverdraft = uploadLimit / 2
+	for length, want := range map[int]int{maxOverdraft: http.StatusNoContent, maxOverdraft + 2: http.StatusServiceUnavailable} {
+		text := append([]byte(noise(smallBody)), make([]byte, length-smallBody)...)
+		for name, u := range map[string]upload{
+			"text": {"POST", Root + "text", "text/plain", text, false, false},
+			"gzip": {"POST", Root + "text", "text/plain", gzipBytes(text), true, false},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				h := serveUploads(t, 0)
+				pool := h.appends.bodies
+				pool.maxOverdraft = maxOverdraft
+				others := reservation{memory: pool.memory, isLarge: true}
+				if err := others.growTo(t.Context(), pool.memory.large.Size()-smallBody); err != nil {
+					t.Fatal(err)
+				}
+				defer others.release()
+				if w := u.send(h, 0); w.Code != want {
+					t.Errorf("%s of %d bytes: got %d %s, want %d", name, length, w.Code, w.Body, want)
+				}
+			})
+		}
+	}
+}
+
 // After its conversion, a body has reserved exactly its buffer, in which the marks fit too.
 func TestABodyReservesItsBuffer(t *testing.T) {
 	tiny := []byte(" [" + strings.Repeat("1,", 50_000) + "1]")

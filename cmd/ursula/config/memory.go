@@ -26,6 +26,7 @@ type Budgets struct {
 
 	Heap         int64 // the garbage collector's limit; 0: none
 	Headers      int64 // long request heads, and what is read with them
+	Overdraft    int64 // the longest body that may exceed Inflight; 0: any
 	Shards       int64 // maximum number of journal shards
 	Streams      int64 // entries in memory at which writes are refused
 	LargeEntries int64 // bytes of attributes and producers at which writes are refused
@@ -104,6 +105,9 @@ func (c Config) Budgets() Budgets {
 	wide := BudgetsFor(min(c.SystemMemory, 2*c.Memory))
 	if c.Cluster.Enabled() || c.Edge() { // a body has further copies on its way to other nodes
 		wide.Body = min(wide.Body, max(b.Body, c.Memory/16/mib*mib))
+	}
+	if wide.Body > b.Body { // the memory has no room for such a body beyond the budget
+		b.Overdraft = b.Body
 	}
 	b.Body, b.Connections, b.Waiters, b.Streams, b.Fold = wide.Body, wide.Connections, wide.Waiters, wide.Streams, wide.Fold
 	b.Hot, b.Inflight = max(b.Hot, 2*b.Body), max(b.Inflight, 2*b.Body)

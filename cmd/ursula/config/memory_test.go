@@ -84,6 +84,18 @@ func TestLimitsOfClientsFollowTheSystemsMemory(t *testing.T) {
 	}
 }
 
+func TestBodiesAboveTheLimitOfTheMemoryGetNoOverdraft(t *testing.T) {
+	for _, row := range []struct{ memory, system, want int64 }{
+		{256 << 20, 256 << 20, 0}, {256 << 20, 8 << 30, 8 << 20}, {384 << 20, 8 << 30, 20 << 20}, {512 << 20, 8 << 30, 0},
+	} {
+		c := config.Default()
+		c.SystemMemory = row.system
+		if got := c.FitMemory(row.memory).Budgets().Overdraft; got != row.want {
+			t.Errorf("%d MiB of %d: got %d, want %d", row.memory>>20, row.system>>20, got, row.want)
+		}
+	}
+}
+
 func TestOnlyLargerNodesHaveLongHistories(t *testing.T) {
 	for memory, want := range map[int64]int64{config.MinMemory: 0, 512 << 20: 0, 1 << 30: 32 << 20, 64 << 30: 128 << 20} {
 		if got := config.BudgetsFor(memory).Histories; got != want {
