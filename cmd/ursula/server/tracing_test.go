@@ -321,7 +321,9 @@ func TestTheEndSendsWhatWaits(t *testing.T) {
 	k.Engine = node.Memory
 	servers := run(t, k)
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	servers[0].ask(t, http.MethodPut, "a", trace, "")
+	// A creation has a further span if it arrives before the node has read the buckets' settings.
+	servers[0].ask(t, http.MethodPut, "a", "", "")
+	servers[0].ask(t, http.MethodPost, "a", trace, "x")
 	servers[0].end()
 	if got := c.Spans(); len(got) != 3 { // request, propose, notify
 		t.Errorf("%d spans: %+v", len(got), got)
