@@ -46,6 +46,9 @@ type monthsCluster struct {
 	oracle   *monthsOracle
 
 	reporting sync.Mutex // protects members from the schedulers
+	// noting is held from the commit of a backup's note until the oracle knows of it, because a
+	// flusher may act on the note at once.
+	noting sync.Mutex
 
 	// All members crash once work exceeds limit, which ends ctx.
 	work, limit atomic.Int64
@@ -153,7 +156,7 @@ func (c *monthsCluster) start(index int, settings memberSettings) {
 	m.ctx, m.cancel = context.WithCancel(c.ctx)
 	m.store = storeView{
 		store: c.store, spend: m.spend, notFound: m.auditor.NotFound,
-		wrote: c.oracle.wrote, deleted: func(key string) { c.oracle.deleted(m, key) },
+		wrote: c.oracle.wrote, deleted: m.deleted,
 	}
 	m.reader = cold.NewReader(m.store, 0)
 	m.flusher = cold.NewFlusher(cold.Options{
@@ -202,6 +205,13 @@ func (m *monthsMember) log() *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return slog.New(slog.NewTextHandler(m.cluster.t.Output(), nil)).With("member", m.index)
+}
+
+// deleted tells the oracle of a deletion, after any note that has caused it.
+func (m *monthsMember) deleted(key string) {
+	m.cluster.noting.Lock()
+	defer m.cluster.noting.Unlock()
+	m.cluster.oracle.deleted(m, key)
 }
 
 func (m *monthsMember) stop() {
@@ -365,6 +375,8 @@ func (r monthsRouter) Commit(ctx context.Context, group uint32, command *stream.
 		return err
 	}
 	c := r.member.cluster
+	c.noting.Lock()
+	defer c.noting.Unlock()
 	if err := g.propose(*command); err != nil {
 		return err
 	}
