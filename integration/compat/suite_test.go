@@ -22,6 +22,7 @@ const defaultTimeout = 15 * time.Minute
 type suite struct{ program, dir string }
 
 func compile(t *testing.T, dir string) suite {
+	defer harness.LockCompiler(t)()
 	program := filepath.Join(t.TempDir(), "suite.test")
 	command(t, dir, "go", "test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", "-o", program)
 	return suite{program, dir}

@@ -110,7 +110,7 @@ func Release(t testing.TB, revision string) string {
 	if isBuilt() { // the lock is shared with other checkouts, which may be building their own
 		return path
 	}
-	defer unlock(lock(t, commit[:7], 0))
+	defer LockCompiler(t)()
 	if isBuilt() {
 		return path
 	}
@@ -118,6 +118,15 @@ func Release(t testing.TB, revision string) string {
 		t.Fatalf("build release %.7s: %v", commit, err)
 	}
 	return path
+}
+
+// LockCompiler waits until no other test compiles the source of a release, and returns the function
+// that lets the next one do so. Releases share older dependencies. With an empty build cache,
+// concurrent builds would each compile those, and make the running tests miss their deadlines.
+func LockCompiler(t testing.TB) func() {
+	t.Helper()
+	file := lock(t, "compiler", 0)
+	return func() { unlock(file) }
 }
 
 // buildCommit renames the finished program to path, so concurrent tests never see a partial one.
