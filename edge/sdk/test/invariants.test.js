@@ -126,6 +126,22 @@ for (const [name, kind] of Object.entries(kinds)) {
     }
   });
 
+  test(`${name}: flush makes up for a stranger's snapshot that repeats the last one at a later offset`, async (t) => {
+    for (const snapshot of ["junk", kind.encode(kind.create())]) {
+      const stream = bucket.stream(fresh());
+      const { doc, provider } = open(t, stream, { snapshotEvery: Infinity });
+      for (const letter of "abc") {
+        kind.type(doc, letter);
+        await provider.flush();
+        const { offset } = await stream.head();
+        await stream.publishSnapshot(offset, snapshot);
+        await stream.trim(offset);
+        await provider.flush();
+        assert.equal(await readAnew(t, kind, stream), read(doc));
+      }
+    }
+  });
+
   test(`${name}: waiting updates are reported, and a writer sends the missing ones without a flush`, async (t) => {
     const stream = bucket.stream(fresh());
     let connected = true;

@@ -96,6 +96,7 @@ for (const kind of exportKinds) histories[`foreign snapshot: ${kind}`] = [...typ
 for (const editor of ["a large editor", "release 0.6"]) histories[`foreign snapshot: ${editor} replaces it`] = [...typed, ["foreign snapshot", "earlier", editor], ["flush", 2]];
 const readLarge = [["settle", 3], ["edit", 2, "large"], ["flush", 2], ["close", 2], ["settle", 3]];
 Object.assign(histories, {
+  "foreign snapshot: the same bytes follow at a later offset": [["settle", 3], ["foreign snapshot", "earlier", "nobody"], ["flush", 3], ["foreign snapshot", "earlier", "nobody"], ["flush", 3]],
   "waiting updates clear synced, and block no flush": [["orphan"], ["edit", 3, "insert"], ["flush", 3], ["adopt orphans"]],
   "rollback: a stored state resumes": [...typed, ["edit", 2, "nest"], ["flush", 2], ["close", 2], ["rollback", 1], ["settle", 2]],
   "rollback: a live read resumes without a failure": [...typed, ["edit", 2, "nest"], ["flush", 2], ["rollback", 1, true], ["settle", 2]],

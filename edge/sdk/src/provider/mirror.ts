@@ -129,6 +129,14 @@ export class Mirror implements Position {
     return this.unverified?.offset === this.offset || this.#nextDoubt?.offset === this.offset;
   }
 
+  /**
+   * Reports whether a snapshot is the known one. A digest does not cover the offset, and the same content hides more
+   * updates at a later offset.
+   */
+  knowsSnapshot(digest: string, offset: string): boolean {
+    return digest === this.snapshot.digest && distance(offset, this.offset) >= this.snapshot.bytes;
+  }
+
   /** Notes that the next messages come from another response, and so perhaps from another history. */
   doubt(): void {
     if (this.unverified) this.#nextDoubt = this.#here();

@@ -109,7 +109,8 @@ export class Snapshots {
       mirror.stale = true;
       return false;
     }
-    if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
+    if (snapshotOffset === undefined || digest === undefined) return true;
+    if (mirror.knowsSnapshot(digest, snapshotOffset)) return true;
     // The server accepts one snapshot at an offset, so a second one there proves a rollback.
     if (mirror.snapshot.size > 0 && distance(snapshotOffset, mirror.offset) === mirror.snapshot.bytes) {
       mirror.stale = true;
@@ -128,7 +129,7 @@ export class Snapshots {
       response.headers.get("Stream-Snapshot-Digest") !== digest
     )
       mirror.stale = true;
-    else if (digest !== mirror.snapshot.digest) {
+    else if (!mirror.knowsSnapshot(digest, snapshotOffset)) {
       const size = Number(response.headers.get("Content-Length")) || minBytes;
       // Releases before 0.7 name no base, so the mark is trusted only where a comparison would be expensive.
       if (size < minBytes && !mirror.received.empty) await this.verifier(signal).checkWhole(mirror);
