@@ -142,6 +142,39 @@ for (const [name, kind] of Object.entries(kinds)) {
     }
   });
 
+  test(`${name}: flush makes up for an unreadable snapshot that repeats at the offset of the last download`, async (t) => {
+    const [stream, offsets] = [bucket.stream(fresh()), []];
+    const { doc, provider } = open(t, stream, { snapshotEvery: Infinity });
+    for (const letter of "ab") {
+      kind.type(doc, letter);
+      await provider.flush();
+      offsets.push((await stream.head()).offset);
+    }
+    for (const offset of offsets) {
+      await stream.publishSnapshot(offset, "junk");
+      await provider.flush();
+      await stream.trim(offset);
+      await provider.flush();
+      assert.equal(await readAnew(t, kind, stream), "ab");
+    }
+  });
+
+  test(`${name}: flush makes up for a provider's large snapshot that a stranger repeats with its type`, async (t) => {
+    const stream = bucket.stream(fresh());
+    const first = open(t, stream);
+    kind.type(first.doc, Buffer.from(randomBytes(40_000)).toString("hex"));
+    await until(async () => first.provider.status.synced && (await stream.head()).snapshotOffset);
+    await first.provider.destroy();
+    const { snapshot } = await stream.bootstrap();
+    const { doc, provider } = open(t, stream, { snapshotEvery: Infinity });
+    await provider.loaded;
+    kind.type(doc, "!");
+    await provider.flush();
+    await stream.publishSnapshot((await stream.head()).offset, snapshot.data, { contentType: snapshot.contentType });
+    await provider.flush();
+    assert.equal((await readAnew(t, kind, stream)).at(-1), "!");
+  });
+
   test(`${name}: waiting updates are reported, and a writer sends the missing ones without a flush`, async (t) => {
     const stream = bucket.stream(fresh());
     let connected = true;

@@ -538,6 +538,24 @@ test("flush notices a stranger's snapshot that arrives during the download of an
   assert.match(await readAnew(t, yjs, stream), /a/);
 });
 
+test("a copy repairs a rollback after which a provider has published an equal large snapshot at the copy's offset", async (t) => {
+  const [large, a, b] = typed(1, ["w".repeat(20_000), "a", "b"]);
+  const [stream, state] = [await create(fresh(), json, `[${large},${a}]`), yjs.create()];
+  for (const message of [large, a]) yjs.apply(state, Buffer.from(JSON.parse(message), "base64"));
+  const publish = async () => stream.publishSnapshot((await stream.head()).offset, yjs.encode(state), { contentType: "application/octet-stream; mirror=1" });
+  await publish();
+  await append(stream, b);
+  let send = fetch;
+  const [options, shown] = [{ storage: memoryStorage(), intercept: (url, init) => send(url, init) }, await stream.head()];
+  await visit(t, stream, options);
+  await rollBack(stream, 1, () => stream.create({ contentType: json, identity: shown.identity }));
+  await append(stream, a); // a duplicate, which is as long as the lost update
+  await publish();
+  send = disguise(await stream.head(), shown);
+  await visit(t, stream, options);
+  assert.equal((await readAnew(t, yjs, stream)).slice(-2), "ab");
+});
+
 test("a relay that drops max_bytes causes no download", async (t) => {
   const [[first, second], storage, urls] = [typed(1, "ab"), memoryStorage(), []];
   const stream = await create(fresh(), json, `[${first}]`);

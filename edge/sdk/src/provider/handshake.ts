@@ -83,6 +83,8 @@ export async function download(
       history ? undefined : base,
       mirror.offset === offset ? trail : [],
     ];
+    if (snapshot) mirror.snapshot.bytes = distance(snapshot.offset, mirror.offset);
+    mirror.retainedAtDownload = start.retainedOffset;
     const updates = mirror.applyMessages(history ? format.decode(history) : messages, () => undefined);
     const recovered = updates.length > 0 || ledger.mirror?.received.empty === false;
     if (!recovered) throw refusal(409, "snapshot-unreadable", "the stream's snapshot is no document of this kind");

@@ -1,5 +1,5 @@
 import { concat, decodeText, encodeText, fromBase64, toBase64 } from "../bytes.js";
-import { distance, type Position } from "../offsets.js";
+import { distance, isStart, type Position } from "../offsets.js";
 import type { Snapshot } from "../stream.js";
 import type { Replica } from "./crdt.js";
 import { filler } from "./format.js";
@@ -85,6 +85,8 @@ export class Mirror implements Position {
   stale = false;
   /** It is stale because a new snapshot was replaced before its type could be read. */
   missedSnapshot = false;
+  /** Where the stream began when a download found its snapshot unreadable. It is not stored. */
+  retainedAtDownload: string | undefined;
   /** It began with a stored state that may lack deleted content. */
   collected = false;
   /** By how many bytes the encoded document was smaller than the snapshot at the last `measure`. */
@@ -135,6 +137,14 @@ export class Mirror implements Position {
    */
   knowsSnapshot(digest: string, offset: string): boolean {
     return digest === this.snapshot.digest && distance(offset, this.offset) >= this.snapshot.bytes;
+  }
+
+  /** Reports whether a trim has deleted updates that the mirror relies on, because it has no readable snapshot. */
+  hasLostUpdates(retainedOffset: string | undefined, hasSnapshot: boolean): boolean {
+    if (retainedOffset === undefined || isStart(retainedOffset)) return false;
+    if (!hasSnapshot) return retainedOffset > (this.snapshot.truncatedAt ?? "");
+    const unreadable = this.snapshot.digest !== undefined && this.snapshot.size === 0;
+    return unreadable && retainedOffset > (this.retainedAtDownload ?? "");
   }
 
   /** Notes that the next messages come from another response, and so perhaps from another history. */

@@ -1,6 +1,6 @@
 import { now, Timer } from "../clock.js";
 import { hasStatus } from "../errors.js";
-import { distance, isStart } from "../offsets.js";
+import { distance } from "../offsets.js";
 import type { Outage } from "../outage.js";
 import { binary } from "../media.js";
 import { clientOf, type Head, placeOf, type Stream } from "../stream.js";
@@ -93,19 +93,14 @@ export class Snapshots {
   /**
    * Takes note of the stream's snapshot, and reports whether it was known. New clients start from it, so one of unknown
    * origin or of another base makes the mirror stale: the next download shows what it lacks. So does retention that has
-   * deleted updates while there is no snapshot, and any new snapshot after a gap.
+   * deleted updates while there is no readable snapshot, and any new snapshot after a gap.
    */
   async note(
     mirror: Mirror,
     { snapshotOffset, snapshotDigest: digest, retainedOffset }: Head,
     signal: AbortSignal,
   ): Promise<boolean> {
-    if (
-      snapshotOffset === undefined &&
-      retainedOffset !== undefined &&
-      !isStart(retainedOffset) &&
-      retainedOffset > (mirror.snapshot.truncatedAt ?? "")
-    ) {
+    if (mirror.hasLostUpdates(retainedOffset, snapshotOffset !== undefined)) {
       mirror.stale = true;
       return false;
     }
@@ -132,7 +127,9 @@ export class Snapshots {
     else if (!mirror.knowsSnapshot(digest, snapshotOffset)) {
       const size = Number(response.headers.get("Content-Length")) || minBytes;
       // Releases before 0.7 name no base, so the mark is trusted only where a comparison would be expensive.
-      if (size < minBytes && !mirror.received.empty) await this.verifier(signal).checkWhole(mirror);
+      // A repeated snapshot is compared too, because the check of an anchor takes its digest for proof.
+      const needsComparison = size < minBytes || digest === mirror.snapshot.digest;
+      if (needsComparison && !mirror.received.empty) await this.verifier(signal).checkWhole(mirror);
       if (mirror.stale) return false;
       mirror.snapshot = { digest, size, updates: 0, bytes: distance(snapshotOffset, mirror.offset) };
       [mirror.shrunk, mirror.unmeasured] = [0, Infinity];
