@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -125,6 +126,16 @@ func (s *site) heap(server *harness.Server) (live, counted float64) {
 		server.Metric("ursula_lists_memory_bytes")
 }
 
+// largeAllocations returns the records of a server's heap profile that have a million live bytes.
+func (s *site) largeAllocations(server *harness.Server) string {
+	profile, err := harness.Get(s.t.Context(), nil, server.AdminURL()+"/debug/pprof/heap?gc=1&debug=1")
+	if err != nil {
+		return fmt.Sprint("no heap profile: ", err)
+	}
+	largeRecord := regexp.MustCompile(`(?m)^\d+: \d{7,} .*\n(#.*\n)*`)
+	return strings.Join(largeRecord.FindAllString(string(profile), -1), "")
+}
+
 // wantUncountedWithin waits until background work has freed its buffers. It gives up before the
 // server would drop clients that do not read. Samples are counted instead of time, so that a slow
 // machine gets longer.
@@ -140,7 +151,7 @@ func (s *site) wantUncountedWithin(limit float64, when string) {
 				break
 			}
 			if sample == 100 {
-				s.t.Fatal(report)
+				s.t.Fatalf("%s\n%s", report, s.largeAllocations(server))
 			}
 			harness.Sleep(s.t.Context(), 200*time.Millisecond)
 		}
