@@ -50,6 +50,8 @@ func checkOut(t *testing.T, release harness.Released) string {
 	}
 	linkEagerPython(t, root)
 	flushAfterOpening(t, root)
+	// Up to release 0.9, the configuration relies on vitest 4, which keeps the calls of mocks.
+	command(t, harness.Path(t, clientDir), "cp", "examples.config.js", filepath.Join(root, clientDir))
 	return root
 }
 
