@@ -193,6 +193,9 @@ func (t *streamSet) set(s *state) *state {
 	default:
 		t.excess.add(old, -1)
 	}
+	if old != nil {
+		t.noteReplaced(old)
+	}
 	t.large.forget(s.name)
 	t.addExcess(s)
 	return old

@@ -67,3 +67,34 @@ func TestEstimatesMatchTheHeap(t *testing.T) {
 		}
 	}
 }
+
+// TestReplacedEntriesKeepNoHotBytes creates streams in the order of their names, so that the nodes
+// of the cache split, and most are never changed again. Each stream is flushed after a snapshot.
+func TestReplacedEntriesKeepNoHotBytes(t *testing.T) {
+	const count, size = 5000, 16 << 10
+	m, data := NewMachine(0), make([]byte, size)
+	apply := func(c *Command) Result {
+		r, _ := m.applyUnchecked(c, nil)
+		if r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		return r
+	}
+	before := liveHeap()
+	for created := 0; created < count; {
+		var ranges []FlushedRange
+		for range 20 {
+			name := Name(fmt.Sprintf("v1/s%06d", created))
+			r := apply(&Command{Op: OpCreate, Name: name, Data: data, Expiry: Forever()})
+			ranges = append(ranges, FlushedRange{Name: name, ID: r.Info.ID, To: size})
+			created++
+		}
+		m.Freeze().Release()
+		apply(&Command{Op: OpFlush, Flush: &Flush{Object: m.lastObject + 1, Ranges: ranges}})
+		m.Evict(1 << 30)
+	}
+	if each := (liveHeap() - before) / count; each > 2*ordinaryBytes {
+		t.Errorf("a flushed stream takes %d bytes, want at most %d", each, 2*ordinaryBytes)
+	}
+	runtime.KeepAlive(m)
+}

@@ -56,6 +56,10 @@ type streamSet struct {
 	// visit.
 	recycles bool
 
+	// replacedBytes counts the hot bytes of replaced entries, which the cache may still keep alive
+	// (see noteReplaced).
+	replacedBytes int
+
 	// applying points to Machine.local during Apply, if there are index tables; otherwise nil.
 	applying *local
 	// broken is the index error that interrupted a command or a bulk change, such as
@@ -156,6 +160,20 @@ func (t *streamSet) replace(old, next *state) {
 		t.countIdle(old, -1)
 	}
 	t.set(next)
+}
+
+// staleBytesPerEntry limits the hot bytes that replaced entries may keep alive, for each entry in
+// the cache. No budget counts those bytes.
+const staleBytesPerEntry = ordinaryBytes / 4
+
+// noteReplaced must be called with each entry that another has replaced. The limit grows with the
+// cache, because freeing such entries takes time for all of it.
+func (t *streamSet) noteReplaced(old *state) {
+	t.replacedBytes += old.hot.Size()
+	if t.replacedBytes > staleBytesPerEntry*tree(&t.cache).Len() {
+		dropStaleValues(&t.cache)
+		t.replacedBytes = 0
+	}
 }
 
 // maxTombstones limits the tombstones in the cache if the streamSet has no Index. Such a set never

@@ -21,3 +21,12 @@ func tree[K cmp.Ordered, V any](m *sortedMap[K, V]) *btree.Map[K, V] { return (*
 func copyTree[K cmp.Ordered, V any](m *sortedMap[K, V]) sortedMap[K, V] {
 	return sortedMap[K, V](*tree(m).Copy())
 }
+
+// dropStaleValues makes the values that m no longer has unreachable from it, by copying all nodes.
+//
+// When btree splits a node, both halves keep using its array. If one half is later copied or grows,
+// the other still keeps the whole array alive, with the values that the first half had then.
+func dropStaleValues[K cmp.Ordered, V any](m *sortedMap[K, V]) {
+	tree(m).Copy() // every node now counts as shared, so ScanMut copies it
+	tree(m).ScanMut(func(K, V) bool { return true })
+}
