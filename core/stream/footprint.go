@@ -194,7 +194,7 @@ func (t *streamSet) set(s *state) *state {
 		t.excess.add(old, -1)
 	}
 	if old != nil {
-		t.noteReplaced(old)
+		t.replacedBytes += int64(old.hot.Size()) + max(old.excess(), 0)
 	}
 	t.large.forget(s.name)
 	t.addExcess(s)
@@ -215,6 +215,7 @@ func (t *streamSet) beginChange(s *state) {
 }
 
 // endCommand adds the entries that beginChange has subtracted back to t.excess, at their new sizes.
+// It also frees the entries that the command has replaced.
 func (t *streamSet) endCommand() {
 	for _, s := range t.changing {
 		if s.changing {
@@ -224,6 +225,7 @@ func (t *streamSet) endCommand() {
 	}
 	clear(t.changing)
 	t.changing, t.inCommand = t.changing[:0], false
+	t.freeReplaced()
 }
 
 // recountExcess recomputes the totals of addExcess from all cached entries.

@@ -68,33 +68,49 @@ func TestEstimatesMatchTheHeap(t *testing.T) {
 	}
 }
 
-// TestReplacedEntriesKeepNoHotBytes creates streams in the order of their names, so that the nodes
-// of the cache split, and most are never changed again. Each stream is flushed after a snapshot.
-func TestReplacedEntriesKeepNoHotBytes(t *testing.T) {
-	const count, size = 5000, 16 << 10
-	m, data := NewMachine(0), make([]byte, size)
-	apply := func(c *Command) Result {
-		r, _ := m.applyUnchecked(c, nil)
-		if r.Err != nil {
-			t.Fatal(r.Err)
+// TestReplacedEntriesAreFreed creates streams in the order of their names, so that the nodes of the
+// cache split, and most are never changed again. After a snapshot, each stream loses its bulk.
+func TestReplacedEntriesAreFreed(t *testing.T) {
+	const count, size, perSnapshot = 5000, 16 << 10, 20
+	bulk := bytes.Repeat([]byte{'a'}, size)
+	for what, c := range map[string]struct {
+		create Command
+		shed   func(m *Machine, info *Info) *Command
+	}{
+		"flushed bytes": {Command{Data: bulk}, func(m *Machine, info *Info) *Command {
+			ranges := []FlushedRange{{Name: info.Name, ID: info.ID, To: size}}
+			return &Command{Op: OpFlush, Flush: &Flush{Object: m.lastObject + 1, Ranges: ranges}}
+		}},
+		"attributes of deleted streams": {Command{Attributes: bulk}, func(_ *Machine, info *Info) *Command {
+			return &Command{Op: OpDelete, Name: info.Name}
+		}},
+	} {
+		m := NewMachine(0)
+		m.UseIndex(&Index{}) // tombstones then stay in the cache
+		apply := func(command *Command) *Info {
+			r, _ := m.applyUnchecked(command, nil)
+			if r.Err != nil {
+				t.Fatalf("%s: %v", what, r.Err)
+			}
+			return r.Info
 		}
-		return r
-	}
-	before := liveHeap()
-	for created := 0; created < count; {
-		var ranges []FlushedRange
-		for range 20 {
-			name := Name(fmt.Sprintf("v1/s%06d", created))
-			r := apply(&Command{Op: OpCreate, Name: name, Data: data, Expiry: Forever()})
-			ranges = append(ranges, FlushedRange{Name: name, ID: r.Info.ID, To: size})
-			created++
+		before := liveHeap()
+		for first := 0; first < count; first += perSnapshot {
+			var created []*Info
+			for i := range perSnapshot {
+				create := c.create
+				create.Op, create.Name, create.Expiry = OpCreate, Name(fmt.Sprintf("v1/s%06d", first+i)), Forever()
+				created = append(created, apply(&create))
+			}
+			m.Freeze().Release()
+			for _, info := range created {
+				apply(c.shed(m, info))
+			}
+			m.Evict(1 << 30)
 		}
-		m.Freeze().Release()
-		apply(&Command{Op: OpFlush, Flush: &Flush{Object: m.lastObject + 1, Ranges: ranges}})
-		m.Evict(1 << 30)
+		if each := (liveHeap() - before) / count; each > 2*ordinaryBytes {
+			t.Errorf("%s: a stream still takes %d bytes, want at most %d", what, each, 2*ordinaryBytes)
+		}
+		runtime.KeepAlive(m)
 	}
-	if each := (liveHeap() - before) / count; each > 2*ordinaryBytes {
-		t.Errorf("a flushed stream takes %d bytes, want at most %d", each, 2*ordinaryBytes)
-	}
-	runtime.KeepAlive(m)
 }

@@ -78,6 +78,7 @@ func (m *Machine) Evict(target int64) (freed int64) {
 			freed, p.removed = freed+int64(p.removed.hot.Size()), nil
 		}
 	}
+	m.streams.freeReplaced()
 	m.local.memory -= freed
 	return freed
 }
@@ -100,6 +101,7 @@ func (m *Machine) Shrink(target int64) (freed int64) {
 			m.unshared(s).hot = hot
 		}
 	}
+	m.streams.freeReplaced()
 	m.local.memory -= freed
 	return freed
 }

@@ -56,9 +56,9 @@ type streamSet struct {
 	// visit.
 	recycles bool
 
-	// replacedBytes counts the hot bytes of replaced entries, which the cache may still keep alive
-	// (see noteReplaced).
-	replacedBytes int
+	// replacedBytes is the size of the hot bytes and the excess of replaced entries, which the
+	// cache may still keep alive (see freeReplaced).
+	replacedBytes int64
 
 	// applying points to Machine.local during Apply, if there are index tables; otherwise nil.
 	applying *local
@@ -162,15 +162,14 @@ func (t *streamSet) replace(old, next *state) {
 	t.set(next)
 }
 
-// staleBytesPerEntry limits the hot bytes that replaced entries may keep alive, for each entry in
-// the cache. No budget counts those bytes.
+// staleBytesPerEntry limits streamSet.replacedBytes, which no budget counts, for each entry in the
+// cache. The limit grows with the cache, because freeReplaced takes time for all of it.
 const staleBytesPerEntry = ordinaryBytes / 4
 
-// noteReplaced must be called with each entry that another has replaced. The limit grows with the
-// cache, because freeing such entries takes time for all of it.
-func (t *streamSet) noteReplaced(old *state) {
-	t.replacedBytes += old.hot.Size()
-	if t.replacedBytes > staleBytesPerEntry*tree(&t.cache).Len() {
+// freeReplaced lets the garbage collector free the replaced entries, if they exceed their limit.
+// Call it after an operation that may replace many entries.
+func (t *streamSet) freeReplaced() {
+	if t.replacedBytes > staleBytesPerEntry*int64(tree(&t.cache).Len()) {
 		dropStaleValues(&t.cache)
 		t.replacedBytes = 0
 	}
