@@ -59,6 +59,7 @@ async function openBeforeRollback(t, stream, kind = yjs, snapshotEvery = 1) {
   const network = { link: new Link(gate, "none"), failing: ["PUT"], holdsNextHead: false };
   const intercept = async (url, init) => {
     if (init.method === "POST") await network.beforeAppend?.();
+    if (url.includes("live=")) await network.beforeLiveRead?.(init.signal);
     if (init.method === "HEAD" && network.holdsNextHead) {
       network.holdsNextHead = false;
       return once(init.signal, "abort").then(() => init.signal.throwIfAborted());
@@ -113,6 +114,24 @@ for (const event of ["message", "failed request"]) {
     else network.link.cut();
     await until(() => read(doc).includes("n"));
     await until(async () => (await readAnew(t, yjs, stream)).includes("w"));
+  });
+}
+
+for (const liveRead of ["reconnects late", "hangs"]) {
+  test(`flush notices a rollback of a large message in a stream that has grown, if the live read ${liveRead}`, async (t) => {
+    const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+    const { provider, network, replaceLastMessage } = await openBeforeRollback(t, stream, yjs, Infinity);
+    const reconnection = new EventTarget();
+    network.beforeLiveRead = (signal) => {
+      network.beforeLiveRead = undefined;
+      return once(reconnection, "due", { signal });
+    };
+    await replaceLastMessage(typed(2, "n")[0]);
+    await append(stream, typed(3, "o"));
+    if (liveRead === "reconnects late") setTimeout(() => reconnection.dispatchEvent(new Event("due")), 500);
+    await provider.flush();
+    const { messages } = await stream.bootstrap();
+    assert.ok(messages.some((message) => Buffer.from(message, "base64").includes("w".repeat(40_000))));
   });
 }
 
@@ -403,6 +422,23 @@ test("flush does not download a last message of more than 16 KiB", async (t) => 
   await renew();
   await provider.flush();
   assert.equal(count(isCatchUp), 0);
+});
+
+test("flush does not download a large message if the live read delivers the next one after the probe", async (t) => {
+  const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
+  let delivery; // the live read passes nothing on until it resolves
+  const front = (send) => async (url, init) => {
+    const response = await send(url, init);
+    if (init.method === "HEAD" && delivery) setTimeout(delivery.resolve, 20);
+    if (!url.includes("live=")) return response;
+    const transform = async (chunk, out) => (await delivery?.promise, out.enqueue(chunk));
+    return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
+  };
+  const { doc, provider, count } = await openRenewable(t, stream, front);
+  delivery = Promise.withResolvers();
+  await append(stream, typed(2, "n"));
+  await provider.flush();
+  assert.deepEqual([read(doc).includes("n"), count(isCatchUp)], [true, 0]);
 });
 
 test("flush does not download the document because a relay refuses to read a large message", async (t) => {

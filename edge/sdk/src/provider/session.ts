@@ -15,7 +15,7 @@ import type { Mirror } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 import { Snapshots } from "./snapshots.js";
 import { Uploader } from "./uploader.js";
-import { type Depth, freshMs, Verifier } from "./verify.js";
+import { type Depth, exceedsCareful, freshMs, Verifier } from "./verify.js";
 
 /**
  * - `loading`: reads the storage, which knows the document's identity.
@@ -42,6 +42,9 @@ const probeAfterMs = 3000;
  * second.
  */
 const quietMs = 1000;
+
+/** How long a probe waits for the live read's next message, before it downloads a large message to compare. */
+const deliveryMs = 3000;
 
 /** Ends an attempt that should start again, without a failure. */
 class Reconnect extends Error {}
@@ -138,9 +141,12 @@ export class Session {
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
       if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      const first = this.#verifiedIn !== attempt.signal;
-      const verifier = this.#verifier(attempt.signal);
-      const latest = await verifier.checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
+      let needed = this.#verifiedIn === attempt.signal ? depth : "thorough";
+      if (needed === "careful" && head.offset !== before && anchors.some(exceedsCareful)) {
+        const continued = await this.#continuesAfter(mirror, before, attempt.signal);
+        if (!continued) needed = "thorough";
+      }
+      const latest = await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, needed);
       // A snapshot that this provider has replaced since the request would pass for a stranger's.
       const { published } = this.#snapshots;
       const outdated = published !== publishedBefore && (latest.snapshotOffset ?? "") < published;
@@ -209,6 +215,18 @@ export class Session {
       },
       false,
     );
+  }
+
+  /**
+   * Reports whether the live read delivers a message after `offset` without an open doubt. That rules out a rollback,
+   * which ends the response. A HEAD does not, because it can arrive before the live read has reconnected.
+   */
+  async #continuesAfter(mirror: Mirror, offset: string, signal: AbortSignal): Promise<boolean> {
+    const deadline = now() + deliveryMs;
+    while (mirror.offset === offset && now() < deadline && !signal.aborted)
+      await this.faults.changed.wait(signal, deadline - now());
+    signal.throwIfAborted();
+    return mirror.offset !== offset && !mirror.unverified;
   }
 
   #verifier(signal: AbortSignal): Verifier {

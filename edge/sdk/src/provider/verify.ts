@@ -60,6 +60,11 @@ function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boole
   return { ...messages, need: depth === "careful" && size <= carefulBytes ? "optional" : "none" };
 }
 
+/** Reports whether the anchor's messages are too large for the depth `careful`. */
+export function exceedsCareful({ trail, offset }: Anchor): boolean {
+  return trail.some(([start]) => distance(start, offset) > carefulBytes);
+}
+
 /** Returns the outcome, if the stream's HEAD decides it without a read. */
 function compareHead({ offset, digest, trail }: Anchor, head: Head): Outcome | undefined {
   if (digest !== undefined && head.snapshotDigest === undefined) return "different";
