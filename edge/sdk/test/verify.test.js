@@ -424,21 +424,93 @@ test("flush does not download a last message of more than 16 KiB", async (t) => 
   assert.equal(count(isCatchUp), 0);
 });
 
-test("flush does not download a large message if the live read delivers the next one after the probe", async (t) => {
+// Opens a reader of a large message. Its live read then delivers nothing more until `deliver` is called.
+async function openStalled(t) {
   const stream = await create(fresh(), json, `[${typed(1, ["w".repeat(40_000)])}]`);
-  let delivery; // the live read passes nothing on until it resolves
-  const front = (send) => async (url, init) => {
-    const response = await send(url, init);
-    if (init.method === "HEAD" && delivery) setTimeout(delivery.resolve, 20);
-    if (!url.includes("live=")) return response;
-    const transform = async (chunk, out) => (await delivery?.promise, out.enqueue(chunk));
-    return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
+  const [delivery, urls] = [Promise.withResolvers(), []];
+  const network = { send: withoutRenewals, stalled: false, heldChunks: 0 };
+  async function transform(chunk, out) {
+    if (network.stalled) {
+      network.heldChunks++;
+      await delivery.promise;
+    }
+    out.enqueue(chunk);
+  }
+  const intercept = async (url, init) => {
+    if (network.stalled) urls.push(url);
+    const response = await network.send(url, init);
+    if (init.method === "HEAD") await network.afterHead?.();
+    return url.includes("live=") ? new Response(response.body.pipeThrough(new TransformStream({ transform })), response) : response;
   };
-  const { doc, provider, count } = await openRenewable(t, stream, front);
-  delivery = Promise.withResolvers();
+  t.after(delivery.resolve);
+  const { doc, provider } = open(t, stream, { intercept });
+  await until(() => provider.status.synced);
+  network.stalled = true;
+  const count = (matches) => urls.filter(matches).length;
+  return { doc, provider, stream, network, count, deliver: () => void setTimeout(delivery.resolve, 20) };
+}
+
+const asMirror = { contentType: "application/octet-stream; mirror=1" };
+
+test("flush does not download a large message if the live read catches up after the probe", async (t) => {
+  const { doc, provider, count, stream, network, deliver } = await openStalled(t);
   await append(stream, typed(2, "n"));
+  await until(() => network.heldChunks > 0);
+  network.afterHead = deliver;
   await provider.flush();
-  assert.deepEqual([read(doc).includes("n"), count(isCatchUp)], [true, 0]);
+  assert.deepEqual([read(doc).includes("n"), count((url) => isCatchUp(url) && /max_bytes=\d{5}/.test(url))], [true, 0]);
+});
+
+test("concurrent flushes share the download of a large message", async (t) => {
+  const { provider, count, stream, network } = await openStalled(t);
+  await append(stream, typed(2, "n"));
+  let probes = 0;
+  network.afterHead = () => (probes++, until(() => probes >= 10));
+  await Promise.all(Array.from({ length: 10 }, () => provider.flush()));
+  assert.equal(count(isCatchUp), 1);
+});
+
+test("flush does not wait for the live read if a large message was trimmed", async (t) => {
+  const { doc, provider, stream, network } = await openStalled(t);
+  const { offset } = await stream.head();
+  await stream.publishSnapshot(offset, yjs.encode(doc), asMirror);
+  await stream.trim(offset);
+  await provider.flush();
+  await append(stream, typed(2, "n"));
+  let probes = 0;
+  network.afterHead = () => probes++;
+  await provider.flush();
+  assert.equal(probes, 1);
+});
+
+test("flush does not download the document because a snapshot is replaced while it waits for the live read", async (t) => {
+  const { doc, provider, count, stream, network, deliver } = await openStalled(t);
+  const [[message], later] = [typed(2, "n"), yjs.create()];
+  for (const update of [yjs.encode(doc), Buffer.from(JSON.parse(message), "base64")]) yjs.apply(later, update);
+  await stream.publishSnapshot((await stream.head()).offset, yjs.encode(doc), asMirror);
+  const { offset } = await append(stream, message);
+  await until(() => network.heldChunks > 0);
+  network.afterHead = async () => {
+    network.afterHead = undefined;
+    await stream.publishSnapshot(offset, yjs.encode(later), asMirror);
+    deliver();
+  };
+  await provider.flush();
+  assert.equal(count(isDownload), 0);
+});
+
+test("flush notices a rollback of a large message although the old response still delivers a message", async (t) => {
+  const { provider, stream, network, deliver } = await openStalled(t);
+  const shown = await stream.head();
+  await append(stream, typed(2, "x"));
+  await until(() => network.heldChunks > 0);
+  // The held response stays open, as if its end were still in transit.
+  const [lost] = await rollBack(stream, 2, () => stream.create({ contentType: json, identity: shown.identity }));
+  await append(stream, JSON.stringify(JSON.parse(typed(3, "n")[0]).padEnd(storedSize([lost]) - storedSize([""]))));
+  await append(stream, typed(4, "opq"));
+  [network.send, network.afterHead] = [disguise(await stream.head(), shown), deliver];
+  await provider.flush();
+  assert.match(await readAnew(t, yjs, stream), /w/);
 });
 
 test("flush does not download the document because a relay refuses to read a large message", async (t) => {

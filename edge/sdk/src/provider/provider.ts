@@ -43,7 +43,9 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
  *   and the stream ends at the same offset again after a rollback, an idle provider compares at most 1 KiB, and `flush`
  *   at most 16 KiB. The provider then stays `synced` with the old content, until the next message or failed request.
  * - If the provider's last message exceeds 16 KiB and the stream has a later one, `flush` waits for the live read to
- *   deliver the later message. After 3 s, or if the live read has reconnected, it downloads the large one to compare.
+ *   catch up. After 3 s, or if the live read has reconnected, it downloads the large message to compare it.
+ * - `flush` can miss a rollback that happens after its check. Before the live read has reconnected, it also misses one
+ *   if the last message is no update, or if a relay refuses catch-up reads.
  * - After an unnoticed rollback, the provider's next snapshot can hide other clients' edits. So can a snapshot that is
  *   being checked or uploaded during a rollback. Before the live read has reconnected, a snapshot's check misses a
  *   rollback if the last message exceeds 16 KiB or is no update, or if a relay refuses catch-up reads.

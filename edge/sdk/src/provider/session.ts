@@ -43,7 +43,7 @@ const probeAfterMs = 3000;
  */
 const quietMs = 1000;
 
-/** How long a probe waits for the live read's next message, before it downloads a large message to compare. */
+/** How long a probe waits for the live read to catch up, before it downloads a large message to compare. */
 const deliveryMs = 3000;
 
 /** Ends an attempt that should start again, without a failure. */
@@ -67,6 +67,7 @@ export class Session {
   #format: Format = jsonFormat;
   #probeTimer: Timer | undefined;
   #verifiedIn: AbortSignal | undefined; // the last attempt whose mirror has matched the stream
+  #catchingUp: Promise<boolean> | undefined; // the call of #catchUpOrCompare that concurrent probes share
   #probedAt = 0;
   #verifyAt = 0; // when a silent stream in doubt is due for a probe
 
@@ -128,9 +129,10 @@ export class Session {
    * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it
    * is silent, that the stream is still there. If the answer is no, the session connects again.
    *
-   * An `idle` probe checks only the oldest anchor. The first probe of an attempt is thorough.
+   * An `idle` probe checks only the oldest anchor. The first probe of an attempt is thorough. With `mayWait`, a probe
+   * that is behind the stream waits for the live read instead of skipping a large message.
    */
-  async probe(depth: Depth = "idle"): Promise<boolean> {
+  async probe(depth: Depth = "idle", mayWait = depth === "careful"): Promise<boolean> {
     const [attempt, { mirror }] = [this.#attempt, this.ledger];
     this.#probeTimer?.cancel();
     [this.#probeTimer, this.#probedAt, this.#verifyAt] = [undefined, now(), Infinity];
@@ -141,12 +143,17 @@ export class Session {
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
       if (!mirror || !anchors || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      let needed = this.#verifiedIn === attempt.signal ? depth : "thorough";
-      if (needed === "careful" && head.offset !== before && anchors.some(exceedsCareful)) {
-        const continued = await this.#continuesAfter(mirror, before, attempt.signal);
-        if (!continued) needed = "thorough";
+      const first = this.#verifiedIn !== attempt.signal;
+      const behindAfterLargeMessage = head.offset !== before && anchors.some((anchor) => exceedsCareful(anchor, head));
+      if (mayWait && !first && behindAfterLargeMessage) {
+        this.#catchingUp ??= this.#catchUpOrCompare(mirror, head.offset, attempt.signal).finally(() => {
+          this.#catchingUp = undefined;
+        });
+        if (!(await this.#catchingUp)) return false;
+        return await this.probe(depth, false); // the HEAD and the anchors are outdated by now
       }
-      const latest = await this.#verifier(attempt.signal).checkAnchors(mirror, anchors, head, needed);
+      const verifier = this.#verifier(attempt.signal);
+      const latest = await verifier.checkAnchors(mirror, anchors, head, first ? "thorough" : depth);
       // A snapshot that this provider has replaced since the request would pass for a stranger's.
       const { published } = this.#snapshots;
       const outdated = published !== publishedBefore && (latest.snapshotOffset ?? "") < published;
@@ -218,15 +225,17 @@ export class Session {
   }
 
   /**
-   * Reports whether the live read delivers a message after `offset` without an open doubt. That rules out a rollback,
-   * which ends the response. A HEAD does not, because it can arrive before the live read has reconnected.
+   * Reports whether the stream's `tail` follows what the mirror has read. A live read that gets there within one
+   * response shows that without a download. The absence of a doubt does not, because a HEAD can be answered before the
+   * live read has reconnected.
    */
-  async #continuesAfter(mirror: Mirror, offset: string, signal: AbortSignal): Promise<boolean> {
+  async #catchUpOrCompare(mirror: Mirror, tail: string, signal: AbortSignal): Promise<boolean> {
     const deadline = now() + deliveryMs;
-    while (mirror.offset === offset && now() < deadline && !signal.aborted)
+    while (mirror.offset < tail && !mirror.unverified && now() < deadline && !signal.aborted)
       await this.faults.changed.wait(signal, deadline - now());
     signal.throwIfAborted();
-    return mirror.offset !== offset && !mirror.unverified;
+    const caughtUp = mirror.offset >= tail && !mirror.unverified;
+    return caughtUp || this.probe("thorough");
   }
 
   #verifier(signal: AbortSignal): Verifier {

@@ -60,11 +60,6 @@ function planComparison(anchor: Anchor, head: Head, depth: Depth, inDoubt: boole
   return { ...messages, need: depth === "careful" && size <= carefulBytes ? "optional" : "none" };
 }
 
-/** Reports whether the anchor's messages are too large for the depth `careful`. */
-export function exceedsCareful({ trail, offset }: Anchor): boolean {
-  return trail.some(([start]) => distance(start, offset) > carefulBytes);
-}
-
 /** Returns the outcome, if the stream's HEAD decides it without a read. */
 function compareHead({ offset, digest, trail }: Anchor, head: Head): Outcome | undefined {
   if (digest !== undefined && head.snapshotDigest === undefined) return "different";
@@ -72,6 +67,12 @@ function compareHead({ offset, digest, trail }: Anchor, head: Head): Outcome | u
   // A trim ends between two appends, and each append consists of whole messages.
   if (head.retainedOffset !== undefined && splitsMessage(trail, offset, head.retainedOffset)) return "different";
   return undefined;
+}
+
+/** Reports whether checking the anchor takes a read that is too large for the depth `careful`. */
+export function exceedsCareful(anchor: Anchor, head: Head): boolean {
+  if (compareHead(anchor, head) !== undefined) return false;
+  return anchor.trail.some(([start]) => retains(head, start) && distance(start, anchor.offset) > carefulBytes);
 }
 
 /** Compares mirrors with one stream. It makes a mirror stale if they differ, and throws if a request fails. */
