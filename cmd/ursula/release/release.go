@@ -3,7 +3,7 @@ package release
 
 // next is the release that this source leads to. All programs and packages take their version from
 // it. After changing it, run `make manifests`.
-const next = "0.10.0"
+const next = "0.11.0"
 
 // version is set by the linker: see VERSION in the Makefile.
 var version = next + "-dev"

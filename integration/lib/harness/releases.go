@@ -36,6 +36,7 @@ func Releases() []Released {
 		// The last that refuses producer headers on a PUT.
 		{"0.8", "348822c982d13bcabee29dcc710126f8606f1be5", 7},
 		{"0.9", "90f6bb6ce8be10c72c25924a6681284c1ec56065", 8},
+		{"0.10", "3823da66ec519300052b893cf619215a2e6bbcbe", 9},
 	}
 }
 
