@@ -192,11 +192,14 @@ format: $(SDK)/node_modules/.package-lock.json ## run gofmt, rewrap the Go comme
 	$(GO_FILES) | xargs go run ./integration/tools/rewrap -w
 	cd $(SDK) && npm run --silent format
 
-.PHONY: lint lint-format
-lint: lint-format ## check formatting, the width of comments, go vet (also for macOS) and staticcheck
+.PHONY: lint lint-format lint-darwin
+lint: lint-format ## check formatting, the width of comments, go vet and staticcheck
 	@integration/tools/lint.sh
 lint-format: ## check only formatting and the width of comments, in seconds
 	@integration/tools/lint-format.sh
+lint-darwin: ## run go vet on the build for macOS, which compiles every dependency again
+	@for module in . infra/release infra/monitoring integration/compat/api; do \
+	    GOOS=darwin GOARCH=arm64 $(GO) -C $$module vet -tags invariants ./...; done
 
 FUZZ ?= 1000x
 

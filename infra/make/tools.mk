@@ -39,8 +39,6 @@ kubernetes-tools: helm-tools
 lint-tools:
 	@go list -deps -test -tags invariants tool ./... >/dev/null
 	@for module in infra/release infra/monitoring integration/compat/api; do go -C $$module list -deps -test ./... >/dev/null; done
-	@for module in . infra/release infra/monitoring integration/compat/api; do \
-	    GOOS=darwin GOARCH=arm64 go -C $$module list -deps -test -tags invariants ./... >/dev/null; done
 
 # `go tool` would ignore -trimpath, and compile every dependency again. Clients that the tests never make the server use are not optimized.
 UNUSED_CLIENTS := github.com/aws/aws-sdk-go-v2/service/iam github.com/Azure github.com/AzureAD github.com/hashicorp/vault-client-go github.com/segmentio
