@@ -104,7 +104,7 @@ SERVER_RACE := $(if $(filter cmd/ursula/server,$(or $(URSULA_TEST_CHANGED),cmd/u
 .PHONY: test-rest
 test-rest: ## install further tools, and run all tests that `make test` leaves out
 	@MAKE=$(MAKE) integration/tools/stages.sh \
-	    'build s3-server lint-tools' 'terraform-tools $(call suite,helm,helm-tools) node-modules python-modules oldest-runtimes' -- \
+	    'build s3-server lint-tools' 'terraform-tools $(call suite,helm,helm-tools) node-modules python-modules' -- \
 	    'test-unit-slow test-race' '$(call suite,terraform,test-modules)' '$(call suite,terraform,test-production)' \
 	    'test-monitoring test-recovery $(call suite,packages,test-dist) lint-others' -- \
 	    test-e2e-rest '$(SERVER_RACE) $(call suite,race,test-e2e-race)' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'

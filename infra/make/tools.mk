@@ -16,7 +16,7 @@ LONG_MODULES := integration/client/long/node_modules integration/relays/long/nod
 TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server $(call suite,helm,helm-tools) node-modules python-modules oldest-runtimes system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio)
+e2e-tools: build s3-server $(call suite,helm,helm-tools) node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio)
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too
@@ -68,11 +68,6 @@ docs/examples/node_modules/.package-lock.json: $(SDK)/dist/index.js
 
 .PHONY: python-modules
 python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed $(PYTHON_AGENT_DIR)/.installed ## install the pinned Python packages
-
-.PHONY: oldest-runtimes
-oldest-runtimes: ## install the pinned Node 20 and Python 3.11, on which the clients' tests run too
-	@integration/client/install-runtime.sh node bin/node-20
-	@integration/client/install-runtime.sh python bin/python-3.11
 
 PIP := python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --only-binary :all:
 PIP_PINNED := $(PIP) --no-deps --no-compile

@@ -561,7 +561,7 @@ class Writers(Case):
         self.assertEqual(messages(self.stream), [0, "next"])
 
     def test_a_closed_generator_reports_what_it_drops(self) -> None:
-        def relay() -> Generator[None, None, None]:
+        def relay() -> Generator[None]:
             with self.stream.writer(interval=3600) as writer:
                 writer.add(1)
                 writer.flush()

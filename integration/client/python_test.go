@@ -105,7 +105,7 @@ func TestPythonPackage(t *testing.T) {
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	harness.Command(t, nil, "token", "new", "--file", tokens, "--subject", "other")
 	signed := harness.Start(t, harness.Config{Args: []string{"--auth=tokens", "--auth-tokens", tokens, "--url-key", key}})
-	onEachPython(t, func(run func(...string)) {
+	withAndWithoutEagerTasks(t, func(run func(...string)) {
 		run("package_cases.py", open.URL(), signed.URL(), secret)
 	})
 }
@@ -113,7 +113,7 @@ func TestPythonPackage(t *testing.T) {
 func TestPythonPackageSubjects(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
-	onEachPython(t, func(run func(...string)) {
+	withAndWithoutEagerTasks(t, func(run func(...string)) {
 		for _, subject := range []string{"argument", "everyday", "exit", "read", "transport"} {
 			run(subject+"_cases.py", server.URL())
 		}
@@ -161,20 +161,20 @@ streams = ["**"]
 func TestPythonWorker(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
-	onEachPython(t, func(run func(...string)) { run("worker_cases.py", server.URL()) })
+	withAndWithoutEagerTasks(t, func(run func(...string)) { run("worker_cases.py", server.URL()) })
 }
 
 func TestPythonWorkersPassTheSharedCases(t *testing.T) {
 	harness.Parallel(t)
-	t.Run("sync on 3.11", func(t *testing.T) { runWorkerCases(t, oldestCommand(t, "worker_driver.py", "sync")) })
+	t.Run("sync", func(t *testing.T) { runWorkerCases(t, pythonCommand(t, "worker_driver.py", "sync")) })
 	t.Run("asyncio with eager tasks", func(t *testing.T) { runWorkerCases(t, eagerCommand(t, "worker_driver.py", "asyncio")) })
 }
 
-// onEachPython runs scripts on the system's Python, with and without eager tasks, and on the oldest
-// Python that the package supports. The scripts mostly wait, so all three run at the same time.
-func onEachPython(t *testing.T, test func(run func(args ...string))) {
+// withAndWithoutEagerTasks runs scripts with both of asyncio's task factories. The scripts mostly
+// wait, so both run at the same time.
+func withAndWithoutEagerTasks(t *testing.T, test func(run func(args ...string))) {
 	for name, command := range map[string]func(*testing.T, ...string) *exec.Cmd{
-		"system": pythonCommand, "eager tasks": eagerCommand, "3.11": oldestCommand,
+		"lazy tasks": pythonCommand, "eager tasks": eagerCommand,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -187,18 +187,6 @@ func onEachPython(t *testing.T, test func(run func(args ...string))) {
 func eagerCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	return pythonCommand(t, append([]string{"eager.py"}, args...)...)
-}
-
-// oldestCommand is pythonCommand on the oldest Python that the package supports.
-func oldestCommand(t *testing.T, args ...string) *exec.Cmd {
-	t.Helper()
-	oldest := harness.Path(t, "bin", "python-3.11", "bin", "python3")
-	if _, err := os.Stat(oldest); err != nil {
-		t.Fatal("Python 3.11 is not installed: run `make oldest-runtimes`")
-	}
-	cmd := pythonCommand(t, args...)
-	cmd.Path, cmd.Args[0] = oldest, oldest
-	return cmd
 }
 
 // runPython runs the Python client against a server.

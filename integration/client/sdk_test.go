@@ -124,18 +124,6 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 	runOnOneNode(t, project, "", testtier.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds(t, 12, 1, 4), modelHistories("^rich text|difference|shallow|^waiting|import"))
 }
 
-// TestSDKOnTheOldestNode runs the main suites on the oldest Node that the package accepts.
-func TestSDKOnTheOldestNode(t *testing.T) {
-	testtier.In(t, testtier.Clients)
-	harness.ParallelBusy(t)
-	programs := harness.Path(t, "bin", "node-20", "bin")
-	if _, err := os.Stat(filepath.Join(programs, "node")); err != nil {
-		t.Fatal("Node 20 is not installed: run `make oldest-runtimes`")
-	}
-	path := "PATH=" + programs + string(os.PathListSeparator) + os.Getenv("PATH")
-	runSDK(t, installPacked(t, ""), append(basicSuites(), "framing", "gather", "copies", "slow", "proxies"), path)
-}
-
 // TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,
 // where no test may skip itself.
 func TestSDKWithReleases(t *testing.T) {
@@ -234,8 +222,7 @@ func runSuite(t *testing.T, project string, env []string, file string) {
 	}
 	start := time.Now()
 	env = append([]string{"URSULA_TEST_SDK=" + harness.Path(t, "edge", "sdk")}, env...)
-	// The program env finds node on the suite's PATH, and not on ours.
-	report := runIn(t, project, env, "env", "node", "--test-reporter=tap", file)
+	report := runIn(t, project, env, "node", "--test-reporter=tap", file)
 	summary := regexp.MustCompile(`\n# pass ([1-9]\d*)\n# fail 0\n# cancelled 0\n# skipped (` + skipped + `)\n# todo 0\n`).FindStringSubmatch(report)
 	if summary == nil {
 		t.Fatalf("want all tests of %s to pass:\n%s", file, report)

@@ -114,7 +114,7 @@ func usual() map[string][]string {
 		"clients": {
 			"TestSDKBasics/cluster/appends", "TestSDKBasics/cluster/client", "TestSDKBasics/node/providers",
 			"TestSDK/node/ai", "TestSDK/node/official", "TestSDK/node/proxies", "TestSDK/node/roots", "TestSDK/node/signedout", "TestSDK/node/stored",
-			"TestSDKSubscriptions/webhook", "TestSDKSubscriptions/worker", "TestPythonPackage",
+			"TestSDKSubscriptions/webhook", "TestSDKSubscriptions/worker", "TestPythonPackage/system",
 		},
 		"current-sdk": {"TestExamples"},
 		"go": {
@@ -131,6 +131,9 @@ func leftOut() []string {
 		// These start earlier servers or pages.
 		"TestChatPageOfRelease", "TestChatRollingDeploy", "TestCheckOfReleases", "TestSDKWithReleases",
 		"TestSDKSubscriptions/worker_with_0.4",
+		// These need Node 20 or Python 3.11, and repeat other tests.
+		"TestSDKOnTheOldestNode", "TestPythonPackage/3.11", "TestPythonPackageSubjects/3.11", "TestPythonWorker/3.11",
+		"TestPythonWorkersPassTheSharedCases/sync_on_3.11",
 		// This skips itself, because a release's tests run at their usual size.
 		"TestChatReplayCPU",
 		// The console comes from the server.

@@ -25,7 +25,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 	const servers = "integration/bench/servers/node_modules"
 	for _, dir := range []string{
 		clientDir + "/node_modules", clientDir + "/python_modules", examplesDir + "/node_modules", sdkDir + "/node_modules", servers,
-		"bin/python-relays", "bin/python-3.11",
+		"bin/python-relays",
 	} {
 		installed := harness.Path(t, dir)
 		if _, err := os.Stat(filepath.Join(root, filepath.Dir(dir))); err != nil && dir == servers {
@@ -33,7 +33,7 @@ func checkOut(t *testing.T, release harness.Released) string {
 		}
 		entries, err := os.ReadDir(installed)
 		if err != nil {
-			t.Fatalf("%v: run `make node-modules python-modules oldest-runtimes`", err)
+			t.Fatalf("%v: run `make node-modules python-modules`", err)
 		}
 		must(t, os.MkdirAll(filepath.Join(root, dir), 0o700))
 		for _, entry := range entries {

@@ -13,25 +13,9 @@ old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filt
 added() { comm -23 <(git ls-files --cached --others --exclude-standard -- "$1" | sort) <(sort <<<"$old"); }
 
 mapfile -t modules < <(added '*.py')
+python=$(<.python-version)
 
-# The Python package supports 3.11, and so do its example and the cases that run on it. The rest needs the system's Python.
-portable=() others=()
-for module in "${modules[@]}"; do
-    case $module in
-    integration/client/eager.py) others+=("$module") ;;
-    edge/python/* | docs/examples/* | integration/client/*) portable+=("$module") ;;
-    *) others+=("$module") ;;
-    esac
-done
-newest=$(<.python-version)
-
-# ruff ARGUMENT... runs ruff on each file for the oldest Python that must run it.
-ruff() {
-    local status=0
-    python3 -m ruff "$@" --quiet --no-cache --target-version py311 "${portable[@]}" || status=1
-    python3 -m ruff "$@" --quiet --no-cache --target-version "py${newest/./}" "${others[@]}" || status=1
-    return "$status"
-}
+ruff() { python3 -m ruff "$@" --quiet --no-cache --target-version "py${python/./}" "${modules[@]}"; }
 
 if [[ ${1-} == --format ]]; then
     (cd edge/sdk && npm run --silent check-format)
@@ -49,9 +33,7 @@ for source in "${sources[@]}"; do
 done
 
 ruff check || status=1
-mypy=(python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache)
-"${mypy[@]}" --python-version 3.11 "${portable[@]}" || status=1
-"${mypy[@]}" --python-version "$newest" "${modules[@]}" || status=1
+python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache "${modules[@]}" || status=1
 
 actionlint || status=1
 

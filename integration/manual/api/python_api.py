@@ -1,7 +1,7 @@
 """Write docs/reference/python-api.md. With --check, only fail if the page is stale.
 
 The script parses the package instead of importing it. It therefore needs none of the
-package's dependencies, and prints annotations as written on every version of Python.
+package's dependencies, and prints annotations as written.
 """
 
 import ast
@@ -128,7 +128,7 @@ def call(start: str, parameters: list[str], end: str = "") -> str:
 def parameter(
     module: str, name: str, kind: ast.expr | None, default: ast.expr | None
 ) -> str:
-    text = f"{name}: " + expression(module, kind).strip('"') if kind else name
+    text = f"{name}: {expression(module, kind)}" if kind else name
     return f"{text} = {expression(module, default)}" if default else text
 
 
@@ -154,7 +154,7 @@ def parameters(module: str, function: Function) -> list[str]:
 def function_blocks(module: str, function: Function) -> list[str]:
     keyword = "async def" if isinstance(function, ast.AsyncFunctionDef) else "def"
     result = expression(module, function.returns) if function.returns else "None"
-    end = " -> " + result.strip('"')
+    end = " -> " + result
     return [
         call(f"{keyword} {function.name}", parameters(module, function), end),
         markdown(ast.get_docstring(function)),

@@ -3,12 +3,10 @@
 import json
 from collections.abc import AsyncIterable, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from ._connection import log
 from ._json import Default
-
-T = TypeVar("T")
 
 Data = bytes | bytearray | memoryview | str | Iterable[bytes] | AsyncIterable[bytes]
 
@@ -33,7 +31,7 @@ async def to_bytes(data: Any) -> bytes:
     raise TypeError(f"data is bytes, text or a file, not {type(data).__name__}")
 
 
-def whole(number: T) -> T | int:
+def whole[T](number: T) -> T | int:
     """Make 3600.0 an int. The server refuses other numbers, and says why."""
     return int(number) if isinstance(number, float) and number.is_integer() else number
 

@@ -2,7 +2,7 @@
 
 import functools
 from collections.abc import Callable, Mapping
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 import httpx
 
@@ -17,12 +17,8 @@ from ._urls import BUILT_IN
 from ._worker import AsyncWorker
 from ._writer import AsyncWriter
 
-P = ParamSpec("P")
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-def _method(
+def _method[**P, T, R](
     method: Callable[Concatenate[Any, P], T], convert: Callable[[T], R]
 ) -> Callable[Concatenate[Any, P], R]:
     """Return a method that calls that of self._async, and converts its result."""
@@ -71,13 +67,13 @@ class Stream:
 
     def fork(
         self,
-        target: "Stream",
+        target: Stream,
         *,
         offset: str | None = None,
         record: int | None = None,
         attrs: Mapping[str, object] | None = None,
         ttl_seconds: float | None = None,
-    ) -> "Stream":
+    ) -> Stream:
         """Create the target as a fork of this stream, as AsyncStream.fork does."""
         check_target(target, Stream)
         finish(

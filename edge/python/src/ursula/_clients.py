@@ -2,14 +2,15 @@
 
 import asyncio
 import os
-from typing import Generic
 
-from ._pools import C, GivenPool, OwnPool
+import httpx
+
+from ._pools import GivenPool, OwnPool
 
 Loop = asyncio.AbstractEventLoop | None
 
 
-class Clients(Generic[C]):
+class Clients[C: (httpx.Client, httpx.AsyncClient)]:
     """Has no lock, which a forked process could inherit while it is held.
 
     A parent's clients are kept untouched, because closing them could end its requests.

@@ -60,7 +60,7 @@ def refusal(response: httpx.Response) -> UrsulaError:
         try:
             problem = response.json()
             code, detail = str(problem["code"]), str(problem.get("detail", detail))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             pass  # the status is all that is known
     return UrsulaError(response.status_code, code, detail.strip(), response.headers)
 

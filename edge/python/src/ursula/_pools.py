@@ -12,14 +12,12 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http.cookiejar import CookieJar
-from typing import Any, Generic, TypeVar
+from typing import Any
 from urllib.request import getproxies
 
 import httpx
 
 from ._proxies import Router, proxy_for, without_credentials
-
-C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 log = logging.getLogger("ursula")
 
@@ -35,7 +33,7 @@ DEFAULT_CONNECTIONS = 100
 """The default of httpx."""
 
 
-class OwnPool(Generic[C]):
+class OwnPool[C: (httpx.Client, httpx.AsyncClient)]:
     """Lends each long-poll a client of its own. All other requests share one."""
 
     def __init__(self, make: type[C]) -> None:
@@ -93,7 +91,7 @@ class OwnPool(Generic[C]):
         return proxy and without_credentials(proxy)
 
 
-class GivenPool(Generic[C]):
+class GivenPool[C: (httpx.Client, httpx.AsyncClient)]:
     """The application's client. It warns once when long-polls fill the client's pool."""
 
     def __init__(self, http: C) -> None:

@@ -44,7 +44,7 @@ def _matches(url: httpx.URL, entry: str) -> bool:
     try:
         pattern = httpx.URL(entry)
         host = pattern.host
-    except (httpx.InvalidURL, ValueError):
+    except httpx.InvalidURL, ValueError:
         return False
     if pattern.scheme not in ("all", url.scheme):
         return False
@@ -74,7 +74,7 @@ class Router(httpx.BaseTransport, httpx.AsyncBaseTransport):
             made = make(verify=self._tls, limits=self._limits, proxy=proxy)
         except ImportError:
             reason = "SOCKS needs `pip install 'httpx[socks]'`"
-        except (httpx.InvalidURL, ValueError):  # its text may have the password
+        except httpx.InvalidURL, ValueError:  # its text may have the password
             reason = "its URL is not a valid http, https or socks5 URL"
         else:
             return self._transports.setdefault(proxy, made)

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import closing, suppress
 from types import FunctionType, MethodType
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 from weakref import WeakSet
 
 import httpx
@@ -19,8 +19,6 @@ import httpx
 from ._clients import Clients
 from ._pools import GivenPool, OwnPool
 from ._transfers import Download, limit_unsent
-
-T = TypeVar("T")
 
 _TRANSFERS = (
     "send_request_headers",
@@ -157,7 +155,7 @@ class Asyncio:
     def spawn(self, work: Coroutine[Any, Any, None]) -> Task:
         return _LoopTask(self._start(work))
 
-    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def _start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -235,7 +233,7 @@ class Blocking:
         if self._owns:
             self._own_sockets().trace(event, info)
 
-    def _own_sockets(self) -> "_Sockets":
+    def _own_sockets(self) -> _Sockets:
         return self._sockets.setdefault(os.getpid(), _Sockets())
 
     async def sleep(self, seconds: float) -> None:
@@ -316,7 +314,7 @@ class _ThreadTask:
         return not self._thread.is_alive()
 
 
-def finish(work: Awaitable[T]) -> T:
+def finish[T](work: Awaitable[T]) -> T:
     """Run a coroutine whose runtime is Blocking."""
     try:
         next(work.__await__())

@@ -9,18 +9,17 @@ import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._runtime import finish
 
-T = TypeVar("T")
-Step = Callable[[], Coroutine[Any, Any, T]]
+type Step[T] = Callable[[], Coroutine[Any, Any, T]]
 
 LINGER_SECONDS = 5
 """How long a step goes on while nobody waits for it."""
 
 
-class _Lingering(Generic[T]):
+class _Lingering[T]:
     """Runs a step in a task, which the next call takes over from a cancelled one.
 
     Otherwise each heartbeat of the caller would restart the request and its timeouts.
@@ -80,7 +79,7 @@ class _Lingering(Generic[T]):
             self._task = None
 
 
-class AsyncSteps(AsyncIterator[T]):
+class AsyncSteps[T](AsyncIterator[T]):
     """Yields what step returns, until that is None. A step that raises skips nothing."""
 
     def __init__(self, step: Step[T | None]) -> None:
@@ -88,7 +87,7 @@ class AsyncSteps(AsyncIterator[T]):
         self._lingering = _Lingering(step)
 
     def __anext__(self) -> Coroutine[Any, Any, T]:
-        # The wait_for of Python 3.11 runs the coroutine in a task of its own.
+        # The caller may run the coroutine in a task of its own.
         caller = None
         with suppress(RuntimeError):  # no loop is running
             caller = asyncio.current_task()
@@ -109,7 +108,7 @@ class AsyncSteps(AsyncIterator[T]):
         self._lingering.abandon()
 
 
-class Steps(Iterator[T]):
+class Steps[T](Iterator[T]):
     """Is AsyncSteps for synchronous code."""
 
     def __init__(self, steps: AsyncSteps[T]) -> None:

@@ -258,13 +258,13 @@ class AsyncStream:
 
     async def fork(
         self,
-        target: "AsyncStream",
+        target: AsyncStream,
         *,
         offset: str | None = None,
         record: int | None = None,
         attrs: Mapping[str, object] | None = None,
         ttl_seconds: float | None = None,
-    ) -> "AsyncStream":
+    ) -> AsyncStream:
         """Create `target` as a fork of this stream, and return `target`.
 
         The fork inherits all data, or the data before `offset`, or the messages 0 to

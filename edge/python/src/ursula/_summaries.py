@@ -48,7 +48,7 @@ class Cache:
                 return cls(offset, time, _data_of(rest.get("summary")))
         return cls.empty()
 
-    def extended(self, key: SessionKey, messages: list[Any], offset: str) -> "Cache":
+    def extended(self, key: SessionKey, messages: list[Any], offset: str) -> Cache:
         """Return the cache for offset. The messages lie between the two offsets."""
         times = (m.get("time") for m in messages if isinstance(m, dict))
         time = max([self.time, *(t for t in times if isinstance(t, int))])
@@ -60,7 +60,7 @@ class Cache:
         after = fold_session_summary(before, key, entries_of(messages))
         return Cache(offset, time, after["data"])
 
-    async def advanced(self, stream: AsyncStream, key: SessionKey) -> "Cache":
+    async def advanced(self, stream: AsyncStream, key: SessionKey) -> Cache:
         """Return the cache for the tail. The read renews the stream's TTL."""
         cache = self
         try:

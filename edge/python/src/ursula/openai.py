@@ -123,7 +123,7 @@ class Session:
             before, _ = await self._appends.append(self.stream, [{"drop": 0}])
             await erase(self.stream, self._bucket._root, before)
 
-    async def fork(self, session_id: str) -> "Session":
+    async def fork(self, session_id: str) -> Session:
         """Return a new session with these options, which starts with these items.
 
         The fork gets a copy, in one append, so each session can be cleared or can
@@ -192,7 +192,7 @@ class Session:
         limit: int,
         *,
         prune_prefix: Callable[[TResponseInputItem], bool] | None = None,
-    ) -> "_CompactionSnapshot | None":
+    ) -> _CompactionSnapshot | None:
         """Return the last items for an automatic compaction, which may replace them."""
         if _CompactionSnapshot is None or _overrides_methods(self):
             return None
