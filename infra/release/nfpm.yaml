@@ -38,12 +38,6 @@ contents:
   - src: ../../docs/operate/upgrading.md
     dst: /usr/share/doc/ursula/docs/operate/upgrading.md
     file_info: {mode: 0644}
-  - src: ../../docs/operate/upgrading-earlier.md
-    dst: /usr/share/doc/ursula/docs/operate/upgrading-earlier.md
-    file_info: {mode: 0644}
-  - src: ../../docs/operate/advisories.md
-    dst: /usr/share/doc/ursula/docs/operate/advisories.md
-    file_info: {mode: 0644}
   - dst: /etc/ursula
     type: dir
     file_info: {mode: 0755}

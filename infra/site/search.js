@@ -10,8 +10,8 @@
 
   const PAGE_SIZE = 10;
   const GUIDE = /\/docs\/(use|operate)\//;
-  /** Pages about Ursula's implementation, or about earlier releases. */
-  const LAST = /\/docs\/(internals\/|operate\/(advisories|upgrading-earlier)\/)/;
+  /** Pages about Ursula's implementation. */
+  const LAST = /\/docs\/internals\//;
 
   const sendToTheme = self.onmessage;
   const sendToPage = self.postMessage.bind(self);

@@ -38,7 +38,7 @@ func files(t *testing.T, extensions ...string) (paths []string) {
 }
 
 // TestLinks checks relative links in Markdown, and the pages that code and alert rules name, also
-// those of earlier releases.
+// those of the last release.
 func TestLinks(t *testing.T) {
 	harness.Parallel(t)
 	pages := map[string]Page{}
@@ -91,8 +91,8 @@ func TestCommandsAndFlagsExist(t *testing.T) {
 	span := regexp.MustCompile("`([^`]+)`")
 	invocation := regexp.MustCompile(`(?m)(?:^|[$|(] ?|sudo )ursula ([a-z][^|;&#)\n]*)`)
 	for _, name := range files(t, ".md") {
-		if name == "CHANGELOG.md" || strings.HasPrefix(name, "docs/operate/upgrading") {
-			continue // they name deprecated flags, which the help omits
+		if name == "CHANGELOG.md" {
+			continue // its upgrade steps name removed flags
 		}
 		page, code := Read(t, name), ""
 		for _, m := range span.FindAllStringSubmatch(page.Prose, -1) {

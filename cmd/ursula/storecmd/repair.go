@@ -35,8 +35,8 @@ other objects. It uses a copy only if it can prove that the bytes are the same. 
 credentials, and only the nodes write.
 
 If an intact copy has no proof, the report calls it unproven, and prints the command with --accept-copy that takes it.
-A copy from another history gives readers wrong bytes, so first read the upgrade steps on keys that may have been used twice:
-docs/operate/upgrading-earlier.md#repairing-objects-of-06-or-earlier.
+A copy from another history gives readers wrong bytes, so first read which keys may have been used twice:
+docs/reference/object-store.md#reused-keys.
 
 Nodes that keep objects on their own disks first read all their copies and repair the damaged ones. --dry-run skips this step.
 
