@@ -73,7 +73,7 @@ paths:
           in: header
           description: |
             Name of the writer of the body, as on an append. Only a request that creates the stream records it; after a 200, append the body
-            with the same headers. It gets 400 without a first message, on a fork, and until the cluster has feature version 8.
+            with the same headers. It gets 400 without a first message, and on a fork.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: Producer-Epoch
           in: header
@@ -777,7 +777,7 @@ paths:
                     items: { $ref: "#/components/schemas/claimedStream" }
                   lease_ttl_ms: { type: integer }
                   extensions:
-                    description: Has `worker-v1` from feature version 6 on. Without that, the fields of the worker extension have no effect.
+                    description: Has `worker-v1`, which confirms that the server honours the fields of the worker extension.
                     type: array
                     items: { type: string }
                   expired: { $ref: "#/components/schemas/expiredStreams" }
@@ -1571,7 +1571,7 @@ components:
       description: The version of the stream, or of its attributes, for `If-Match`.
       schema: { type: string }
     identity:
-      description: Tells the stream from earlier and later ones of its name. Absent until the cluster has feature version 3.
+      description: Tells the stream from earlier and later ones of its name.
       schema: { $ref: "#/components/schemas/identity" }
     createdAt:
       description: When the stream was created, with milliseconds. A restore keeps it, and a copy has its own.

@@ -24,7 +24,7 @@ variable "destination" {
 }
 
 variable "max_age" {
-  description = "Age above which a backup is stale, such as 36h. Its copy then counts as failed. Needs release 0.10 or later. Default: no limit."
+  description = "Age above which a backup is stale, such as 36h. Its copy then counts as failed. Default: no limit."
   type        = string
   default     = null
 

@@ -18,8 +18,7 @@ locals {
     "trusted-proxies" = join(",", var.subnets[*].cidr)
   })
 
-  # A policy may close the admin port, and the machine's collector has no credential. The agent passes settings as
-  # environment variables, so a release that lacks this one still starts.
+  # A policy may close the admin port, and the machine's collector has no credential.
   scrapers = !contains(keys(var.settings), "policy") ? {} : {
     "trusted-scrapers" = join(",", compact(["127.0.0.1", lookup(var.settings, "trusted-scrapers", "")]))
   }
