@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -53,47 +52,47 @@ func TestConformanceThroughOneServer(t *testing.T) {
 	}
 }
 
-// TestConformanceThroughARandomNode sends each request of the suite to a node drawn by
-// chance, as a load balancer does. The nodes know the balancer's URL, for that is where
-// webhooks call back.
-func TestConformanceThroughARandomNode(t *testing.T) {
+// TestConformanceAfterGroupsMovedAndSplit sends each request of the suite to a random one of six
+// nodes, as a load balancer does. Each group of streams is on three of them, and one node has none,
+// because its disk counts as full.
+//
+// The suite begins when the groups have settled. Its appends have no producer, so it cannot resolve
+// the unknown outcome of one whose leader leaves. Package chaos and the simulation check requests
+// during moves and splits.
+func TestConformanceAfterGroupsMovedAndSplit(t *testing.T) {
 	testtier.In(t, testtier.Load)
 	harness.ParallelBusy(t)
+	const (
+		unfit  = 6  // the last node
+		groups = 20 // enough for five nodes, so only the group with the member list splits
+	)
 	balancer := httptest.NewUnstartedServer(nil)
 	t.Cleanup(balancer.Close)
-	url := "http://" + balancer.Listener.Addr().String()
-	c := Start(t, Config{Args: append(conformance.ServeFlags(), "--public-url", url)})
-	balancer.Config.Handler = balance(t, c.URLs())
-	balancer.Start()
-	conformance.RunQuick(t, url)
-}
-
-// TestConformanceWhileGroupsMoveAndSplit runs the suite through one of seven nodes that gets no
-// groups, because its disk counts as full. The others leave and join, one after the other, and
-// their groups split.
-func TestConformanceWhileGroupsMoveAndSplit(t *testing.T) {
-	testtier.In(t, testtier.Load)
-	harness.ParallelBusy(t)
-	const without = 7 // the member list is on five of the others, also while one is away
+	url := "http://" + balancer.Listener.Addr().String() // webhooks call back there
 	c := Start(t, Config{
-		Nodes: without, InitialMembers: without - 1, S3: s3server.Start(t), Args: append(conformance.ServeFlags(), "--groups", "11"),
+		Nodes:          unfit,
+		InitialMembers: unfit - 1,
+		S3:             s3server.Start(t),
+		Args:           append(conformance.ServeFlags(), "--groups", strconv.Itoa(groups), "--public-url", url),
 		Own: func(id int) []string {
-			if id == without {
+			if id == unfit {
 				return []string{"--unfit-below", "100000TiB"}
 			}
 			return nil
 		},
 	})
 	grow(t, c)
-	node := c.Node(without)
-	stop := leaveInTurn(t, c, node)
-	conformance.RunQuick(t, node.URL(), "URSULA_TEST_RETRY=2")
-	harness.Await(t, func(ctx context.Context) error { return c.AwaitLogged(ctx, `msg="split is complete"`) })
-	if stop() == 0 {
-		t.Error("no node with groups has left and joined")
+	for _, text := range []string{"msg=moved", `msg="split is complete"`} {
+		harness.Await(t, func(ctx context.Context) error { return c.AwaitLogged(ctx, text) })
 	}
-	if status, err := node.Status(t.Context()); err != nil || status.votes(node) > 0 {
-		t.Errorf("the node has %d groups, %v", status.votes(node), err)
+	harness.Await(t, c.AwaitSpread)
+
+	balancer.Config.Handler = balance(t, c.URLs())
+	balancer.Start()
+	conformance.RunQuick(t, url)
+	node := c.Node(unfit)
+	if status, err := node.Status(t.Context()); err != nil || status.votes(node) > 0 || len(status.Groups) != groups+1 {
+		t.Errorf("the unfit node votes in %d of %d groups, want 0 of %d: %v", status.votes(node), len(status.Groups), groups+1, err)
 	}
 }
 
@@ -105,48 +104,6 @@ func (s Status) votes(node *Node) (votes int) {
 		}
 	}
 	return votes
-}
-
-// leaveInTurn has the nodes that have groups leave and join, but the one that stays, until stop is
-// called. That tells how many did.
-func leaveInTurn(t *testing.T, c *Cluster, stays *Node) (stop func() int) {
-	t.Helper()
-	lend := func(lent bool) {
-		for _, node := range c.Nodes() {
-			node.SetDelegated(lent && node != stays)
-		}
-	}
-	enough, times := make(chan struct{}), make(chan int)
-	lend(true)
-	go func() {
-		n := 0
-		for i := 0; !closed(enough) && harness.Sleep(t.Context(), again); i++ {
-			node := c.Nodes()[i%len(c.Nodes())]
-			if status, err := stays.Status(t.Context()); err != nil || node == stays || status.votes(node) == 0 {
-				continue
-			}
-			if err := errors.Join(c.Remove(t.Context(), node), node.Erase(), c.Add(t.Context(), node)); err != nil {
-				t.Errorf("node %d: %v", node.ID, err)
-				break
-			}
-			n++
-		}
-		times <- n
-	}()
-	return func() int {
-		close(enough)
-		defer lend(false)
-		return <-times
-	}
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // balance is a reverse proxy to all of the addresses. It tells nodes the host that

@@ -1,9 +1,5 @@
 import { defineConfig } from "vitest/config";
 
-// Some tests of the suite run for seconds, close to the 5 s that vitest allows by itself. Where nodes leave
-// meanwhile, a test may run again: an append without producer headers gets 503 if its outcome is unknown.
-const retry = Number(process.env.URSULA_TEST_RETRY ?? 0);
-
 // The suite has the root /v1/stream/ built in. For another root, that text is replaced as the suite is loaded. A proxy
 // could not do it, because the signed body of a webhook contains a URL.
 const root = process.env.URSULA_TEST_ROOT;
@@ -18,8 +14,7 @@ export default defineConfig({
   test: {
     include: ["*.test.js"],
     passWithNoTests: false,
-    testTimeout: 60_000,
-    retry,
+    testTimeout: 60_000, // some tests take nearly the default of 5 s
     server: { deps: { inline: root ? [new RegExp(suite)] : [] } },
   },
 });
