@@ -37,6 +37,7 @@ suite = $(if $(filter $(1),$(URSULA_TEST_OMITTED)),,$(2))
 include infra/make/tools.mk
 include infra/make/dist.mk
 include infra/make/stages.mk
+include infra/make/gate.mk
 include infra/make/bench.mk
 
 MAIN_TARGETS := run cluster example-chat build install test check format docs sim dist targets
@@ -118,9 +119,11 @@ scope: ## print which suites .ci/run would leave out, and why
 # This begins a command that explores: it draws a seed unless one is given, and prints it.
 NEW_SEED = export URSULA_TEST_SEED=$${URSULA_TEST_SEED:-$$(date +%s)}; echo "URSULA_TEST_SEED=$$URSULA_TEST_SEED";
 
-.PHONY: test-long
-test-long: ## all repetitions, deployments and architectures, the simulation's coverage, large tests under the race detector, and fuzzing: before a release
-	@$(NEW_SEED) URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/tools/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz site'
+FOR ?= 1h
+
+.PHONY: hunt
+hunt: ## search for faults with new seeds, fuzzing and the largest tests for the time FOR; STEPS selects some by a regular expression
+	@go run ./integration/tools/hunt -for $(call quoted,$(FOR)) -steps $(call quoted,$(value STEPS))
 
 .PHONY: stress
 stress: build s3-server ## repeat the tests that are new or changed since STRESS_BASE under CPU load (CONTRIBUTING.md)
@@ -141,7 +144,7 @@ SIM_SEED ?= $(shell date +%s)000
 EXACT := $(GO) run ./integration/sim/exact/gotest
 EXPLORE = $(EXACT) ./integration/sim -v -run 'TestSeeds$$' -sim.dense -sim.seed $(SIM_SEED)
 
-.PHONY: sim sim-servers sim-raft sim-cold sim-recovery
+.PHONY: sim sim-servers sim-raft sim-cold sim-recovery sim-coverage
 sim: ## simulate faults with new seeds, from SIM_SEED on; with SIM_ON, only whole servers
 	@$(MAKE) --no-print-directory --keep-going SIM_SEED=$(SIM_SEED) sim-servers $(if $(SIM_ON),,sim-raft sim-cold sim-recovery)
 sim-servers: ## simulate whole servers for SIM_FOR, and reduce the seeds that fail; SIM_ON=mode/liveness forces that mode
@@ -152,6 +155,8 @@ sim-cold: ## play each kind of the cold tier's histories for SIM_COLD_FOR
 	$(EXACT) ./core/cold ./core/restore -run '^TestSeeds' -sim.seed $(SIM_SEED) -sim.for $(SIM_COLD_FOR)
 sim-recovery: ## play SIM_RECOVERIES histories of restores, recoveries and operators' mistakes
 	$(EXACT) ./integration/recovery -run 'TestHistories$$' -sim.dense -sim.seed $(SIM_SEED) -sim.seeds $(SIM_RECOVERIES)
+sim-coverage: ## simulate whole servers until every fault, operation and mark has occurred
+	URSULA_TEST_LONG=1 $(EXACT) ./integration/sim -v -run 'TestSeeds$$' -sim.seed $(SIM_SEED) -sim.cover
 
 SIM_LENGTH ?= 20s
 

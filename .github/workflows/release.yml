@@ -1,6 +1,6 @@
 name: Release
 
-# Runs all tests at the chosen commit, builds the files of `make dist`, and attaches them to a draft release.
+# Runs all tests and the gate at the chosen commit, builds the files of `make dist`, and attaches them to a draft release.
 # Nothing is public, and no tag exists, until the owner publishes the draft.
 on:
   workflow_dispatch:
@@ -13,8 +13,17 @@ jobs:
     permissions:
       contents: read
 
+  # The runners lack cgroup v1, so the stage test-kubernetes skips its test.
+  gate:
+    uses: ./.github/workflows/run.yml
+    with:
+      command: make gate
+      minutes: 240
+    permissions:
+      contents: read
+
   draft:
-    needs: test
+    needs: [test, gate]
     runs-on: ubuntu-24.04 # has gh, and Python with pip
     timeout-minutes: 45
     permissions:
@@ -28,7 +37,7 @@ jobs:
           fetch-depth: 0 # the version depends on the history
           persist-credentials: false
 
-      # Go and Node have the same versions as in test.yml, because the bytes of the files depend on them.
+      # Go and Node have the same versions as in run.yml, because the bytes of the files depend on them.
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: go.mod

@@ -1,4 +1,4 @@
-# The stages of `make test`, `make test-rest` and `make test-long`, which integration/tools/stages.sh runs.
+# The stages of `make test` and `make test-rest`, which integration/tools/stages.sh runs.
 
 # There are four sets of build flags: that of a release; the tag invariants, which compiles our own packages again; and
 # -race and the simulation's overlay, each of which compiles everything again.

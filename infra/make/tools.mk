@@ -15,8 +15,11 @@ CLAUDE_CLI_DIR := bin/python-claude-cli
 LONG_MODULES := integration/client/long/node_modules integration/relays/long/node_modules integration/sessions/long/node_modules
 TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
 
-.PHONY: e2e-tools
-e2e-tools: build s3-server $(call suite,helm,helm-tools) node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio)
+LONG_TOOLS := $(LONG_MODULES:%=%/.package-lock.json) $(CLAUDE_CLI_DIR)/.installed minio
+
+.PHONY: e2e-tools long-tools
+e2e-tools: build s3-server $(call suite,helm,helm-tools) node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_TOOLS))
+long-tools: e2e-tools $(LONG_TOOLS)
 
 .PHONY: minio
 minio: ## install the pinned MinIO, on which the long run follows the runbooks too

@@ -18,6 +18,7 @@ for package in $(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n1 dirname | s
         if ! (cd "$package" && "$work/test" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$limit" \
             -test.fuzzcachedir "$cache") >"$work/log" 2>&1; then
             cat "$work/log"
+            sed -nE "s|^ *go test -run=(.*)|rerun: go test ./$package -run \1|p" "$work/log"
             printf 'FAIL\t%s %s\n' "$package" "$target"
             exit 1
         fi

@@ -11,7 +11,7 @@ import (
 )
 
 // SeedVar names the environment variable that selects another seed than the fixed one. The targets
-// that explore, such as `make stress` and `make test-long`, draw a value and print it.
+// that explore, such as `make stress` and `make hunt`, draw a value and print it.
 const SeedVar = "URSULA_TEST_SEED"
 
 // fixedSeed is the seed of a run without SeedVar.

@@ -8,7 +8,8 @@ import (
 // LongVar names the environment variable that selects a long run if it is 1.
 const LongVar = "URSULA_TEST_LONG"
 
-// IsLong reports whether this run has all repetitions and deployments, as in `make test-long`.
+// IsLong reports whether this run has all repetitions and deployments, as in `make gate` and `make
+// hunt`.
 func IsLong() bool { return os.Getenv(LongVar) == "1" }
 
 // IsShort reports whether seeded and exhaustive tests run only a sample, as in `make check` and
@@ -48,6 +49,6 @@ func Stride() int {
 	return 1
 }
 
-// sparse reports whether this is a short run under the race detector, outside `make test-long`. The
+// sparse reports whether this is a short run under the race detector, and not a long one. The
 // detector makes a test several times slower, and further repetitions show it the same goroutines.
 func sparse() bool { return race && IsShort() && !IsLong() }

@@ -61,6 +61,6 @@ func Large(t *testing.T) {
 func LongOnly(t *testing.T) {
 	t.Helper()
 	if !IsLong() {
-		t.Skipf("runs in `make test-long`, or with %s=1", LongVar)
+		t.Skipf("runs in `make gate`, or with %s=1", LongVar)
 	}
 }

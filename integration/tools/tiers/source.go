@@ -108,7 +108,7 @@ const stagesFile = "infra/make/stages.mk"
 func (p *testPackage) checkTarget(tree fs.FS, tagged bool) error {
 	switch {
 	case p.isUnit() && p.declares("LongOnly"):
-		return fmt.Errorf("%s: testtier.LongOnly is for suites, because `make test-long` does not run all unit tests", p.dir)
+		return fmt.Errorf("%s: testtier.LongOnly is for suites, because `make gate` runs no unit tests", p.dir)
 	case p.declares("Processes") && tagged:
 		return fmt.Errorf("%s: tests on real processes are built without the tag invariants", p.dir)
 	case p.declares("OwnTarget"):
