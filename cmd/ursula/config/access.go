@@ -47,19 +47,14 @@ func isLoopback(hostPort string) bool {
 }
 
 // Audiences lists the audiences that are accepted. The items of an array are taken as they are.
-// Other text is split at commas, and also counts as a whole, because it was a single audience in
-// earlier releases.
+// Other text is split at commas.
 func (a *Access) Audiences() []string {
 	if isArray(a.Audience) {
 		items, _ := parseArray(a.Audience) // validateIssuer refuses a setting without audiences
 		texts, _ := itemTexts(items)
 		return slices.DeleteFunc(texts, func(text string) bool { return text == "" })
 	}
-	all := splitList(a.Audience)
-	if len(all) > 0 && all[0] != a.Audience && !slices.Equal(all, []string{"*"}) {
-		all = append(all, a.Audience)
-	}
-	return all
+	return splitList(a.Audience)
 }
 
 // splitsName reports whether commas split what looks like one distinguished name, such as

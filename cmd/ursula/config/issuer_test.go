@@ -42,9 +42,9 @@ func TestAudiencesWithCommas(t *testing.T) {
 		warns   bool
 	}{
 		{`"a"`, []string{"a"}, false},
-		{`"a, b,c"`, []string{"a", "b", "c", "a, b,c"}, false},
+		{`"a, b,c"`, []string{"a", "b", "c"}, false},
 		{`["a", "b"]`, []string{"a", "b"}, false},
-		{`"CN=a,O=b"`, []string{"CN=a", "O=b", "CN=a,O=b"}, true},
+		{`"CN=a,O=b"`, []string{"CN=a", "O=b"}, true},
 		{`["CN=a,O=b", "https://a/?b&c"]`, []string{"CN=a,O=b", "https://a/?b&c"}, false},
 		{`'["CN=a,O=b"]'`, []string{"CN=a,O=b"}, false}, // as in a flag or a variable
 	} {
