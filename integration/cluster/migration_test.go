@@ -31,7 +31,8 @@ func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
 		node.Kill()
 	}
 	for _, node := range c.Nodes() {
-		node.WithBinary(os.Getenv(harness.BinaryVar))
+		node.args[slices.Index(node.args, "--shed-at")] = "--evict-at"
+		node.WithBinary(os.Getenv(harness.BinaryVar)).WithArgs(node.args...)
 		node.Relaunch()
 	}
 	c.AwaitReady()

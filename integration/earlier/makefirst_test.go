@@ -20,9 +20,9 @@ var makeFirst = flag.Bool("make-first", false, "write "+firstRelease+" with a bu
 // firstRelease has data/ and answers.json only: that release had no object store.
 const firstRelease = "testdata/migrated/cdaa77f.tar.gz"
 
-// firstFlags have one of the flags that were renamed since.
-func firstFlags() []string {
-	return []string{"--groups", "3", "--hot-bytes", "4MiB", "--segment-bytes", "1MiB", "--flush-at", "0.01", "--shed-at", "0.02"}
+// firstFlags takes the name of the flag for eviction, which differs between the programs.
+func firstFlags(evictAt string) []string {
+	return []string{"--groups", "3", "--hot-bytes", "4MiB", "--segment-bytes", "1MiB", "--flush-at", "0.01", evictAt, "0.02"}
 }
 
 // TestMakeFirst writes the archive of 0.1, if it is told to. The streams of the first folder are in
@@ -31,7 +31,7 @@ func TestMakeFirst(t *testing.T) {
 	if !*makeFirst {
 		t.Skip("needs -make-first")
 	}
-	server := harness.Start(t, harness.Config{Binary: harness.Release(t, "0.1"), Args: firstFlags()})
+	server := harness.Start(t, harness.Config{Binary: harness.Release(t, "0.1"), Args: firstFlags("--shed-at")})
 	client := wire.New(server.URL())
 	first, second := writer{t, client, inBucket}, writer{t, client, onDisk}
 	first.fillCore()

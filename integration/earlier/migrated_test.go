@@ -24,7 +24,7 @@ func unpackFirst(t *testing.T) (harness.Config, []answer) {
 	if err := archive.Unpack(firstRelease, dir); err != nil {
 		t.Fatal(err)
 	}
-	return harness.Config{Dir: filepath.Join(dir, "data"), Args: firstFlags()}, load(t, filepath.Join(dir, "answers.json"))
+	return harness.Config{Dir: filepath.Join(dir, "data"), Args: firstFlags("--evict-at")}, load(t, filepath.Join(dir, "answers.json"))
 }
 
 // reads requires a status from an offset on, and with 200 a body.

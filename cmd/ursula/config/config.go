@@ -222,9 +222,6 @@ type Hot struct {
 	FlushAt  float64 // older bytes are moved to the cold store
 	EvictAt  float64 // bytes that are already cold leave memory
 	RejectAt float64 // appends are answered 503 with Retry-After
-
-	// Deprecated: use EvictAt. Unless it is zero, it takes the place of EvictAt.
-	ShedAt float64
 }
 
 // Cold configures cold storage.

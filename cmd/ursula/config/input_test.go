@@ -79,7 +79,7 @@ func TestUnknownVariables(t *testing.T) {
 		}
 	}
 	if got := UnknownVariables([]string{
-		"PATH=/bin", "URSULA_TOKEN=x", "URSULA_NODES=x", "URSULA_SHED_AT=1", "URSULA_TEST_SEED=1", "URSULA_EMPTY=",
+		"PATH=/bin", "URSULA_TOKEN=x", "URSULA_NODES=x", "URSULA_TEST_SEED=1", "URSULA_EMPTY=",
 		"URSULA_SERVICE_HOST=10.0.0.1", "URSULA_EDGE_SERVICE_PORT=80", "URSULA_SERVICE_PORT_HTTP=80", "URSULA_PORT=tcp://10.0.0.1:80",
 		"URSULA_ADMIN_PORT=tcp://10.0.0.1:80", "URSULA_PORT_80_TCP=tcp://10.0.0.1:80", "URSULA_0_PORT_80_TCP_ADDR=10.0.0.1",
 	}); len(got) > 0 {

@@ -83,6 +83,19 @@ func TestEmptyVariableCountsAsUnset(t *testing.T) {
 	}
 }
 
+func TestKeysOfTheFileIgnoreCase(t *testing.T) {
+	if c := mustLoad(t, "--config", file(t, `Data = "/Mixed"`)).Config; c.Data != "/Mixed" {
+		t.Errorf("data is %q", c.Data)
+	}
+}
+
+func TestARemovedVariableIsRefused(t *testing.T) {
+	t.Setenv(removedVariable, "0.6")
+	if l, err := load(t); err == nil || !strings.Contains(err.Error(), "URSULA_EVICT_AT") || len(l.Warnings) > 0 {
+		t.Errorf("%v, with the warnings %q", err, l.Warnings)
+	}
+}
+
 func TestEveryKindIsReadFromEverySource(t *testing.T) {
 	want := Default()
 	want.Groups, want.Hot.Bytes, want.Hot.FlushAt = 7, 96*mib, 0.25
@@ -152,6 +165,10 @@ func TestRefusals(t *testing.T) {
 		"unknown keys, all named": {
 			file: "lisen = \"x\"\n[log]\nlevel = \"info\"\n",
 			want: []string{`unknown key "lisen"`, `unknown key "log.level"`},
+		},
+		"a key in two spellings": {
+			file: "groups = 1\nGroups = 2\n",
+			want: []string{`"groups" is given twice`},
 		},
 		"bad syntax, with its place": {
 			file: "groups = 1\ndata = \n",

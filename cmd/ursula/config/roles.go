@@ -64,12 +64,6 @@ func (k key) forLambda() bool {
 	}, k.name)
 }
 
-// LoadLambda is LoadForLambda without the warnings.
-func LoadLambda() (Config, error) {
-	loaded, err := LoadForLambda()
-	return loaded.Config, err
-}
-
 // LoadForLambda is Load for a Lambda function, which has no command line.
 func LoadForLambda() (Loaded, error) {
 	flags := pflag.NewFlagSet("ursula-lambda", pflag.ContinueOnError)

@@ -186,10 +186,10 @@ func (c Config) validateTimes() error {
 
 func (c Config) validateWatermarks() error {
 	problems := []error{positive("hot-bytes", c.Hot.Bytes)}
-	if h := c.Hot; h.FlushAt <= 0 || h.FlushAt >= h.Evict() || h.Evict() >= h.RejectAt || h.RejectAt > 1 {
+	if h := c.Hot; h.FlushAt <= 0 || h.FlushAt >= h.EvictAt || h.EvictAt >= h.RejectAt || h.RejectAt > 1 {
 		problems = append(problems, fmt.Errorf(
 			"flush-at, evict-at, reject-at: want 0 < flush-at < evict-at < reject-at <= 1, got %s, %s, %s",
-			formatFraction(h.FlushAt), formatFraction(h.Evict()), formatFraction(h.RejectAt)))
+			formatFraction(h.FlushAt), formatFraction(h.EvictAt), formatFraction(h.RejectAt)))
 	}
 	return errors.Join(problems...)
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
-	"github.com/spf13/viper"
 
 	"ursula/core/cold"
 	"ursula/core/httpapi"
@@ -18,16 +17,15 @@ import (
 )
 
 // warnOfIneffective adds a warning for each setting that was given and has no effect. These are not
-// errors, because earlier releases started with them, and because one file may serve several kinds
-// of server.
-func (l *Loaded) warnOfIneffective(v *viper.Viper, flags *pflag.FlagSet, path string) {
+// errors, because one file may serve several kinds of server.
+func (l *Loaded) warnOfIneffective(from sources) {
 	defaults := Default()
 	var otherRoles []string
 	for _, k := range keys() {
-		flag := flags.Lookup(k.name)
+		flag := from.flags.Lookup(k.name)
 		if flag == nil {
-			if given, ok := givenWithoutFlag(k, v, flags); ok {
-				otherRoles = append(otherRoles, fmt.Sprintf("%s (%s)", given.name, origin(given, v, flags, path)))
+			if raw, origin := from.lookUp(k); raw != nil && !isDefault(k, raw) {
+				otherRoles = append(otherRoles, fmt.Sprintf("%s (%s)", k.name, origin))
 			}
 			continue
 		}
@@ -45,7 +43,7 @@ func (l *Loaded) warnOfIneffective(v *viper.Viper, flags *pflag.FlagSet, path st
 		l.warn("cold-interval counts as 24h, because erasure would miss its deadline with a longer one")
 	}
 	if len(otherRoles) > 0 {
-		l.warn("%s ignores these settings: %s", role(flags), strings.Join(otherRoles, ", "))
+		l.warn("%s ignores these settings: %s", role(from.flags), strings.Join(otherRoles, ", "))
 	}
 	l.Warnings = append(l.Warnings, l.Config.originWarnings()...)
 }
@@ -54,18 +52,12 @@ func (l *Loaded) warn(format string, args ...any) {
 	l.Warnings = append(l.Warnings, fmt.Sprintf(format, args...))
 }
 
-// givenWithoutFlag returns k under the name with which the environment or the file changes it from
-// its default. The output of `config print` has every key, so a default value does not count.
-func givenWithoutFlag(k key, v *viper.Viper, flags *pflag.FlagSet) (key, bool) {
-	for _, named := range []key{k, k.former()} {
-		raw, precedence := lookUp(named, v, flags)
-		scratch := Default()
-		field := named.value(&scratch)
-		if before := field.String(); precedence > 0 && (set(field, raw) != nil || field.String() != before) {
-			return named, true
-		}
-	}
-	return k, false
+// isDefault reports whether raw is the default of k. The output of `config print` has every key, so
+// a default is no reason for a warning.
+func isDefault(k key, raw any) bool {
+	field := k.value(new(Default()))
+	before := field.String()
+	return set(field, raw) == nil && field.String() == before
 }
 
 // role names the kind of server that has these flags.
@@ -127,7 +119,7 @@ func (c Config) hasRemoteFiles() (found bool) {
 func variableNames() []string {
 	names := []string{"URSULA_CONFIG", "URSULA_TOKEN", "URSULA_SOURCE_TOKEN", "URSULA_CONTEXT", "URSULA_ADMIN_SECRET"}
 	for _, k := range keys() {
-		names = append(names, k.env(), k.former().env())
+		names = append(names, k.env())
 	}
 	return names
 }
@@ -139,7 +131,7 @@ func UnknownVariables(environ []string) (warnings []string) {
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
 		upper := strings.ToUpper(name)
-		if !strings.HasPrefix(upper, envPrefix+"_") || value == "" || slices.Contains(known, name) || isForeign(name, value) {
+		if !strings.HasPrefix(upper, envPrefix+"_") || value == "" || name == removedVariable || slices.Contains(known, name) || isForeign(name, value) {
 			continue
 		}
 		warnings = append(warnings, fmt.Sprintf("unknown environment variable %+q is ignored; the nearest known name is %s",
@@ -189,8 +181,7 @@ func commonLength(a, b string) int {
 	return row[len(b)]
 }
 
-// originWarnings reports the items of cors-origin that are well-formed and allow no page. Earlier
-// releases accepted them.
+// originWarnings reports the items of cors-origin that are well-formed and allow no page.
 func (c Config) originWarnings() (warnings []string) {
 	for _, origin := range c.CORSOrigins() {
 		if _, err := origins.Normalize(origin); err != nil && !errors.Is(err, origins.ErrSyntax) && origin != httpapi.AllOrigins {
