@@ -144,7 +144,7 @@ func (c *Client) Stop(ctx context.Context, boot string) error {
 func (c *Client) change(ctx context.Context, method string, body any, path ...string) (list uint64, err error) {
 	var a accepted
 	err = c.call(ctx, method, body, &a, append([]string{"v1", "cluster", "members"}, path...)...)
-	return max(a.MemberList, a.Roster), err // release 0.2 sends only the latter
+	return a.MemberList, err
 }
 
 // call tries the nodes in turn until one succeeds or answers with a status below 500. If an earlier

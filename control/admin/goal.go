@@ -13,7 +13,7 @@ type Goal func(Status) (reached bool, progress string)
 
 // Knows reports whether the status is at least as new as a version of the member list.
 func (s Status) Knows(list uint64) bool {
-	return max(s.MemberList, s.Roster) >= list // release 0.2 sends only the latter
+	return s.MemberList >= list
 }
 
 // fromVersion defers g until the status reflects the given version of the member list. The polled

@@ -199,7 +199,7 @@ func (h *handler) change(w http.ResponseWriter, r *http.Request, change func(mem
 			return list, errNotBootstrapped
 		}
 		next, err := change(list, time.Now())
-		asked.MemberList, asked.Roster = next.Version, next.Version
+		asked.MemberList = next.Version
 		return next, err
 	})
 	if err != nil {
@@ -333,7 +333,6 @@ type Status struct {
 // accepted answers a change of the member list.
 type accepted struct {
 	MemberList uint64 `json:"member_list"` // the version that records the change
-	Roster     uint64 `json:"roster"`      // the deprecated name of MemberList
 }
 
 // memberRequest names a node to be added.

@@ -33,10 +33,9 @@ func TestAReplacementEndsWhenAllGroupsHaveTheirVoters(t *testing.T) {
 	}
 }
 
-// Release 0.2 calls the version of the member list "roster". A status from before the change has
-// the old member as active.
-func TestAReplacementOnRelease02IsAwaited(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"roster":7}`) }))
+// A status from before the change has the old member as active.
+func TestAReplacementAwaitsItsMemberList(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"member_list":7}`) }))
 	defer server.Close()
 	client, err := admin.NewClient("", server.URL)
 	if err != nil {
@@ -49,9 +48,9 @@ func TestAReplacementOnRelease02IsAwaited(t *testing.T) {
 	var s admin.Status
 	s.Members = []placement.MemberStatus{{ID: "1", State: membership.Active}}
 	s.Groups = []placement.GroupStatus{{Settled: true, Voters: []string{"1"}}}
-	for s.Roster = 6; s.Roster <= 7; s.Roster++ {
-		if reached, progress := admin.Replaced("1", "1", list)(s); reached != (s.Roster == 7) {
-			t.Errorf("with version %d of the member list: %v, %q", s.Roster, reached, progress)
+	for s.MemberList = 6; s.MemberList <= 7; s.MemberList++ {
+		if reached, progress := admin.Replaced("1", "1", list)(s); reached != (s.MemberList == 7) {
+			t.Errorf("with version %d of the member list: %v, %q", s.MemberList, reached, progress)
 		}
 	}
 }

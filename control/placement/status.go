@@ -15,7 +15,6 @@ type Status struct {
 	// Standalone means that the reporting node is not part of a cluster.
 	Standalone bool           `json:"standalone,omitempty"`
 	MemberList uint64         `json:"member_list"` // version of the member list
-	Roster     uint64         `json:"roster"`      // the deprecated name of MemberList
 	Members    []MemberStatus `json:"members"`
 	Groups     []GroupStatus  `json:"groups"`
 	// Moves lists the Raft changes that the reporting node is making; see Move.
@@ -118,7 +117,7 @@ type GroupStatus struct {
 
 // Summarize turns a view into a status. The caller fills in Status.Moves.
 func Summarize(r membership.List, v View) Status {
-	s := Status{Cluster: r.Cluster, MemberList: r.Version, Roster: r.Version, Groups: make([]GroupStatus, 0, len(v.Groups)), Moves: []string{}, Placement: v.Placement.Version}
+	s := Status{Cluster: r.Cluster, MemberList: r.Version, Groups: make([]GroupStatus, 0, len(v.Groups)), Moves: []string{}, Placement: v.Placement.Version}
 	s.FeatureVersion = r.FeatureVersion()
 	if r.Shared() {
 		s.PerGroup = r.Replicas()

@@ -81,9 +81,6 @@ func (r *rolloutFlags) run(name, short string) *cobra.Command {
 		return explain(executor.Run(cmd.Context(), plan))
 	}
 	cmd.Flags().Var(quantity.DurationFlag(&r.timeout, 5*time.Minute), "timeout", "maximum wait for each step")
-	cmd.Flags().Var(quantity.DurationFlag(&r.timeout, r.timeout), "patience", "")
-	_ = cmd.Flags().MarkDeprecated("patience", "use --timeout") // fails only for an unknown flag
-	cmd.MarkFlagsMutuallyExclusive("patience", "timeout")
 	confirm.AddFlag(cmd)
 	return cmd
 }
