@@ -12,7 +12,6 @@ import (
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
 	"ursula/core/base/lru"
-	"ursula/core/base/stats"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/objcheck"
 	"ursula/core/objstore"
@@ -30,7 +29,6 @@ type Reader struct {
 	buffers buffer.Pool
 	pins    *pins
 	damage  damageLog
-	count   ReadStats
 }
 
 // NewReader returns a Reader that keeps object indexes in up to indexMemory
@@ -82,7 +80,6 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	buf := r.buffers.Get(space)[:space]
 	parts, err := r.blocks.Read(ctx, r.source(id), id, at.Offset, size, buf)
 	r.damage.note(id, Damage{Offset: at.Offset, Length: size}, err)
-	r.count.read(length, err)
 	if err != nil {
 		r.buffers.Put(buf)
 		return nil, err
@@ -122,7 +119,6 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 	}
 	index, err := objcheck.ReadIndex(ctx, r.source(id), object.Size)
 	r.damage.note(id, Damage{Index: true}, err)
-	r.count.index(err)
 	if err != nil {
 		return nil, err
 	}
@@ -231,34 +227,6 @@ func (p *pins) settle(group uint32) {
 }
 
 func newEra() *era { return &era{drained: make(chan struct{})} }
-
-// ReadStats holds a Reader's cumulative counters.
-type ReadStats struct {
-	Reads    stats.Counter // ranges read successfully
-	Bytes    stats.Counter // stream bytes in those ranges
-	Indexes  stats.Counter // object indexes loaded from the object store
-	Failures stats.Counter // failed reads of ranges or indexes
-}
-
-// Stats returns the current values of the Reader's counters.
-func (r *Reader) Stats() ReadStats { return stats.Snapshot(&r.count) }
-
-func (c *ReadStats) read(length int, err error) {
-	if err != nil {
-		c.Failures.Add(1)
-		return
-	}
-	c.Reads.Add(1)
-	c.Bytes.Add(int64(length))
-}
-
-func (c *ReadStats) index(err error) {
-	if err != nil {
-		c.Failures.Add(1)
-		return
-	}
-	c.Indexes.Add(1)
-}
 
 // maxDamage limits the number of Damage values that a Reader keeps between calls of TakeDamage.
 const maxDamage = 64

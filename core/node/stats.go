@@ -40,7 +40,6 @@ type Stats struct {
 	Journal      journal.Stats
 	Flush        cold.FlushStats
 	Damaged      int64 // reads of damaged cold objects
-	Reads        cold.ReadStats
 
 	Background []pacer.Usage
 }
@@ -50,7 +49,7 @@ type Stats struct {
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(), StreamLimit: n.proposer.limit.current(),
-		Flush: n.store.flusher.Stats(), Damaged: n.store.reader.Damaged(), Reads: n.store.reader.Stats(),
+		Flush: n.store.flusher.Stats(), Damaged: n.store.reader.Damaged(),
 	}
 	var backlog int64
 	for _, g := range n.groups.All() {

@@ -37,7 +37,7 @@ func catalog(edge bool) []metricDef {
 	if edge {
 		return all
 	}
-	return slices.Concat(all, stateMetrics(), journalMetrics(), flushMetrics(), coldMetrics(), deprecatedMetrics())
+	return slices.Concat(all, stateMetrics(), journalMetrics(), flushMetrics(), coldMetrics())
 }
 
 func clientMetrics() []metricDef {

@@ -70,7 +70,7 @@ func TestEdgeMetrics(t *testing.T) {
 		"ursula_cold_cache_misses_total":             snapshot.Cache.Waits.Count + snapshot.Cache.Bypassed,
 	})
 	got := seriesOf(s.scrape())
-	for _, name := range []string{"ursula_streams", "ursula_groups_leaderless", "ursula_journal_segments", "ursula_shed_bytes_total", "ursula_read_questions_total"} {
+	for _, name := range []string{"ursula_streams", "ursula_groups_leaderless", "ursula_journal_segments", "ursula_evicted_bytes_total"} {
 		if _, told := got[name]; told {
 			t.Errorf("an edge tells %s", name)
 		}

@@ -29,7 +29,7 @@ func clusterCatalog(edge bool) []clusterMetric {
 	if edge {
 		return append(all, edgeSeries()...)
 	}
-	return slices.Concat(all, groupSeries(), copySeries(), deprecatedSeries())
+	return slices.Concat(all, groupSeries(), copySeries())
 }
 
 func edgeSeries() []clusterMetric {

@@ -100,12 +100,6 @@ func TestReleasedMetricsComeFromTheirFields(t *testing.T) {
 		"ursula_store_damaged_roots":              h.DamagedRoots,
 		"ursula_certificate_remaining_seconds":    h.CertificateRemaining,
 		"ursula_certificate_expiring":             h.CertificateExpiring,
-		"ursula_cold_reads_total":                 n.Reads.Reads,
-		"ursula_cold_read_bytes_total":            n.Reads.Bytes,
-		"ursula_cold_index_reads_total":           n.Reads.Indexes,
-		"ursula_cold_read_failures_total":         n.Reads.Failures,
-		"ursula_flush_put_failures_total":         put.Failures,
-		"ursula_sweep_failures_total":             del.Failures + list.Failures,
 	})
 }
 
