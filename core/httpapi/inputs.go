@@ -41,9 +41,6 @@ const (
 	lists      = getList | getStreams
 	wholeReads = getAttributes | getBootstrap | getBucket | lists | getControl
 	handleUses = streamReads | appendStream | deleteStream
-
-	// notStreamLists ignore the parameters of listings that releases up to 0.7 ignored everywhere.
-	notStreamLists = allRoutes &^ (getStreams | followPrefix)
 )
 
 const (
@@ -117,8 +114,8 @@ var knownParameters = [...]input{
 	{messagesParameter, getBootstrap, 0, "it belongs on a bootstrap"},
 	{"limit", lists, 0, onList + "; reads have max_bytes and max_records"},
 	{"attrs", getStreams | followPrefix, 0, onList + " of streams, also a live one of a prefix"},
-	{"usage", getStreams, notStreamLists, onList + " of streams that is not live"},
-	{"deleted", getStreams, notStreamLists, onList + " of streams that is not live"},
+	{"usage", getStreams, 0, onList + " of streams that is not live"},
+	{"deleted", getStreams, 0, onList + " of streams that is not live"},
 	{awarenessParameter, streamReads | streamWrites, 0, "it belongs on the URL of a stream; an entry of a list has a member for it"},
 	{"purge", deleteBucket, 0, "it belongs on the DELETE of a bucket"},
 }

@@ -110,6 +110,9 @@ func TestListingsAddUpToTheUsage(t *testing.T) {
 	for _, query := range []string{"deleted=1", "usage=", "deleted=true&attrs=true", "deleted=true&live=sse", "usage=true&usage=false"} {
 		s.expect(s.do("GET", "__ds/streams?"+query, ""), http.StatusBadRequest)
 	}
+	for _, misplaced := range []string{"chain3?usage=true", "chain3?deleted=true"} {
+		s.expect(s.do("GET", misplaced, ""), http.StatusBadRequest)
+	}
 }
 
 // refusingSecrets answers probes for names that contain "secret" with err.
