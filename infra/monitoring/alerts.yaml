@@ -50,10 +50,7 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} connections, 90% of what it takes."
           runbook: docs/operate/troubleshooting.md#too-many-connections
       - alert: UrsulaDisconnected
-        # Edges of 0.4 and earlier report the class log as down. They never use it.
-        expr: |
-          min by (cluster, job, instance, peer) (ursula_peer_up{class!="log"}
-            or ursula_peer_up unless on (cluster, job, instance) ursula_edge_members) == 0
+        expr: min by (cluster, job, instance, peer) (ursula_peer_up) == 0
         for: 5m
         labels: {severity: ticket}
         annotations:

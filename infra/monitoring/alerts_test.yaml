@@ -34,21 +34,18 @@ tests:
           - {labels: '{alertname="UrsulaDiskStalled"}', value: 60}
       - {expr: ALERTS, eval_time: 14m, exp_samples: []}
 
-  - name: only an edge may lack the connection of the class log
+  - name: a peer is disconnected if any class of connection is down
     interval: 1m
     input_series:
-      - {series: 'ursula_edge_members{instance="edge of 0.4"}', values: "3x6"}
-      - {series: 'ursula_peer_up{instance="edge of 0.4", peer="1", class="log"}', values: "0x6"}
-      - {series: 'ursula_peer_up{instance="edge of 0.4", peer="1", class="call"}', values: "1x6"}
-      - {series: 'ursula_peer_up{instance="edge of 0.4", peer="2", class="log"}', values: "0x6"}
-      - {series: 'ursula_peer_up{instance="edge of 0.4", peer="2", class="call"}', values: "0x6"}
+      - {series: 'ursula_peer_up{instance="edge", peer="1", class="call"}', values: "1x6"}
+      - {series: 'ursula_peer_up{instance="edge", peer="2", class="call"}', values: "0x6"}
       - {series: 'ursula_peer_up{instance="node", peer="1", class="log"}', values: "0x6"}
       - {series: 'ursula_peer_up{instance="node", peer="1", class="call"}', values: "1x6"}
     promql_expr_test:
       - expr: sum by (alertname, instance, peer) (ALERTS{alertstate="firing"})
         eval_time: 6m
         exp_samples:
-          - {labels: '{alertname="UrsulaDisconnected", instance="edge of 0.4", peer="2"}', value: 1}
+          - {labels: '{alertname="UrsulaDisconnected", instance="edge", peer="2"}', value: 1}
           - {labels: '{alertname="UrsulaDisconnected", instance="node", peer="1"}', value: 1}
 
   - name: a violated invariant fires for an hour, also if the first scrape has it
