@@ -131,7 +131,7 @@ func properties(assignments []string) (client.Properties, error) {
 		}
 		// The server ignores the case of names, so units and the confirmation of retention must
 		// too.
-		name = strings.ToLower(string(textfile.TrimLine([]byte(name))))
+		name = strings.ToLower(strings.TrimSpace(strings.TrimPrefix(name, textfile.BOM)))
 		encoded, err := settingValue(name, value)
 		if err != nil {
 			return nil, usage.Errorf("%s: %w", name, err)

@@ -139,8 +139,8 @@ func without(raw []byte, hashes []string) ([]byte, error) {
 		return nil, err
 	}
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
-	if mark := textfile.EncodeLike(raw, []byte("\ufeff")); bytes.HasPrefix(raw, mark) {
-		text = append([]byte("\ufeff"), text...)
+	if mark := textfile.EncodeLike(raw, []byte(textfile.BOM)); bytes.HasPrefix(raw, mark) {
+		text = append([]byte(textfile.BOM), text...)
 	}
 	return textfile.EncodeLike(raw, text), nil
 }

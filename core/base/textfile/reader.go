@@ -3,88 +3,89 @@ package textfile
 import (
 	"bufio"
 	"bytes"
-	"errors"
+	"cmp"
 	"io"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-const (
-	bom        = "\uFEFF"
-	bufferSize = 64 << 10
-)
+// pieceSize is the length from which a line is returned in pieces.
+const pieceSize = 64 << 10
 
 // NewReader returns a reader of the decoded text of r. Lines may have any length. It returns each
 // line as soon as r has delivered its end, so it is suitable for pipes and terminals.
 func NewReader(r io.Reader) io.Reader {
-	return &reader{in: bufio.NewReaderSize(r, bufferSize)}
+	return &reader{source: r}
 }
 
 type reader struct {
-	in      *bufio.Reader // UTF-8, once started
-	started bool
-	midLine bool         // the last piece did not end its line
-	out     bytes.Buffer // decoded, not yet returned
-	err     error        // returned after out
+	source io.Reader
+	pieces *bufio.Scanner // of UTF-8; nil before the first Read
+	lines  normalizer
+	out    bytes.Buffer // decoded, not yet returned
+	err    error        // returned after out
 }
 
 func (r *reader) Read(p []byte) (int, error) {
-	if !r.started {
-		r.started = true
-		r.start()
+	if r.pieces == nil && r.err == nil {
+		r.err = r.start()
 	}
-	for r.err == nil && (r.out.Len() == 0 || r.out.Len() < len(p) && bytes.IndexByte(buffered(r.in), '\n') >= 0) {
-		r.readPiece()
-	}
-	if r.out.Len() == 0 {
-		return 0, r.err
+	for r.out.Len() == 0 {
+		if r.err != nil {
+			return 0, r.err
+		}
+		r.err = r.decodePiece()
 	}
 	return r.out.Read(p)
 }
 
-// start detects the encoding from the first line.
-func (r *reader) start() {
-	var err error
-	head := buffered(r.in)
-	for err == nil && len(head) < detectBytes && (len(head) < 2 || bytes.IndexByte(head, '\n') < 0) {
-		_, err = r.in.Peek(len(head) + 1)
-		head = buffered(r.in)
+// start reads the place of the BOM. Only UTF-16 goes through the decoder, which waits for three
+// bytes, and so would hold back a first line of one character.
+func (r *reader) start() error {
+	head, err := io.ReadAll(io.LimitReader(r.source, int64(len(littleEndianBOM))))
+	if err != nil {
+		return err
 	}
-	if err != nil { // Peek has consumed the error, and a terminal reports its end only once
-		r.in = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(head), failing{err}), bufferSize)
+	var text io.Reader = bytes.NewReader(head)
+	if len(head) == len(littleEndianBOM) { // a terminal reports its end only once
+		text = io.MultiReader(text, r.source)
 	}
-	if isUTF32(head) {
-		r.err = errors.New("the text is UTF-32; save it as UTF-8")
-	} else if order := detect(head); order != nil {
-		r.in = bufio.NewReaderSize(&utf16Reader{in: r.in, order: order, line: 1}, bufferSize)
+	if HasUTF16BOM(head) {
+		r.lines.fromUTF16 = true
+		text = transform.NewReader(text, unicode.BOMOverride(transform.Nop))
 	}
+	r.pieces = bufio.NewScanner(text)
+	r.pieces.Buffer(make([]byte, pieceSize), pieceSize)
+	r.pieces.Split(scanPieces)
+	return nil
 }
 
-// readPiece decodes one line, or as much of it as fits the buffer.
-func (r *reader) readPiece() {
-	piece, err := r.in.ReadSlice('\n')
-	if errors.Is(err, bufio.ErrBufferFull) {
-		err = nil
-		if piece[len(piece)-1] == '\r' { // the next piece may start with its LF
-			piece, err = piece[:len(piece)-1], r.in.UnreadByte()
+func (r *reader) decodePiece() error {
+	if !r.pieces.Scan() {
+		return cmp.Or(r.pieces.Err(), io.EOF)
+	}
+	text, err := r.lines.append(r.out.AvailableBuffer(), r.pieces.Bytes())
+	r.out.Write(text)
+	return err
+}
+
+// scanPieces is a bufio.SplitFunc that returns all complete lines. Of a line that fills the buffer,
+// it holds back the last character, which may be incomplete, or the CR of a CRLF.
+func scanPieces(data []byte, atEOF bool) (advance int, piece []byte, err error) {
+	end := bytes.LastIndexByte(data, '\n') + 1
+	switch {
+	case atEOF:
+		end = len(data)
+	case end == 0 && len(data) == pieceSize:
+		end = len(data) - 1
+		for end > len(data)-utf8.UTFMax && !utf8.RuneStart(data[end]) {
+			end--
 		}
 	}
-	for !r.midLine && bytes.HasPrefix(piece, []byte(bom)) {
-		piece = piece[len(bom):]
+	if end == 0 {
+		return 0, nil, nil
 	}
-	r.midLine, r.err = !bytes.HasSuffix(piece, []byte("\n")), err
-	piece, crlf := bytes.CutSuffix(piece, []byte("\r\n"))
-	r.out.Write(piece)
-	if crlf {
-		r.out.WriteByte('\n')
-	}
+	return end, data[:end], nil
 }
-
-// buffered returns what in can deliver without waiting.
-func buffered(in *bufio.Reader) []byte {
-	b, _ := in.Peek(in.Buffered())
-	return b
-}
-
-// failing is a reader that only returns an error.
-type failing struct{ err error }
-
-func (f failing) Read([]byte) (int, error) { return 0, f.err }

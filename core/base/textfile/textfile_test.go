@@ -15,12 +15,15 @@ import (
 
 func TestEveryEncodingGivesTheSameText(t *testing.T) {
 	for _, want := range []string{
-		"", "\n", "a", "# comment\nkey = \"é😀\uFFFD\"\n\nlast", "ключ\nvalue\n", "# ひとつだけあいうえお\nかきくけこさしすせそ上\n", "a\rb\nmid\uFEFFline\n",
-		strings.Repeat("x", bufferSize-1) + "\nnext\n",
+		"", "\n", "a", "# comment\nkey = \"é😀\"\n\nlast", "ключ\nvalue\n", "# ひとつだけあいうえお\nかきくけこさしすせそ上\n", "a\rb\nmid\uFEFFline\n",
+		strings.Repeat("x", pieceSize-1) + "\nnext\n", strings.Repeat("x", pieceSize-2) + "😀" + strings.Repeat("日", pieceSize),
 	} {
 		for name, raw := range textfiletest.Variants(want) {
 			if got, err := Decode(raw); err != nil || string(got) != want {
 				t.Errorf("%s: Decode = %.40q, %v; want %.40q", name, got, err, want)
+			}
+			if got, err := io.ReadAll(NewReader(bytes.NewReader(raw))); err != nil || string(got) != want {
+				t.Errorf("%s: the reader gives %.40q, %v; want %.40q", name, got, err, want)
 			}
 		}
 	}
@@ -47,8 +50,8 @@ func TestReaderReturnsALineWithoutWaitingForMore(t *testing.T) {
 }
 
 func TestReaderReportsAFailureOfItsSource(t *testing.T) {
-	got, err := io.ReadAll(NewReader(iotest.TimeoutReader(strings.NewReader("abc"))))
-	if string(got) != "abc" || !errors.Is(err, iotest.ErrTimeout) {
+	got, err := io.ReadAll(NewReader(iotest.TimeoutReader(strings.NewReader("ab"))))
+	if string(got) != "ab" || !errors.Is(err, iotest.ErrTimeout) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -61,8 +64,8 @@ func TestConcatenatedFiles(t *testing.T) {
 	}
 }
 
-func TestOtherBytes(t *testing.T) {
-	for raw, want := range map[string]string{"caf\xe9\n": "caf\xe9\n", "a\rb\r": "a\nb\n"} {
+func TestReplacementCharacterAndCRLineEndings(t *testing.T) {
+	for raw, want := range map[string]string{"\uFFFD\n": "\uFFFD\n", "a\rb\r": "a\nb\n"} {
 		if got, err := Decode([]byte(raw)); err != nil || string(got) != want {
 			t.Errorf("Decode(%q) = %q, %v; want %q", raw, got, err, want)
 		}
@@ -71,17 +74,31 @@ func TestOtherBytes(t *testing.T) {
 
 func TestDamagedTextIsRefused(t *testing.T) {
 	for raw, want := range map[string]string{
-		"\xff\xfea\x00\n\x00b":             "line 2 is not valid UTF-16: the text ends",
-		"\xff\xfe\x00\xd8a\x00":            "surrogate",
-		"\xff\xfea\x00\x00\xd8":            "surrogate",
-		"\xff\xfea\x00\n\x00\xfe\xff\x00a": "byte order changes",
-		"\xff\xfe\x00\x00a\x00\x00\x00":    "UTF-32",
-		"first\n\xff\xfea\x00\n\x00":       "line 2 has a NUL byte",
-		"\xff\xfea\x00\n\x00# comment\n":   "mixes UTF-16",
+		"a\ncaf\xe9\n":                        "line 2, column 4: the byte 0xE9 is not UTF-8",
+		"\uFEFFcaf\xe9\n":                     "line 1, column 4: the byte 0xE9 is not UTF-8",
+		"\uFEFF\xef\n":                        "line 1, column 1: the byte 0xEF is not UTF-8",
+		strings.Repeat("x", 100_000) + "\xff": "line 1, column 100001: the byte 0xFF",
+		"\xff\xfea\x00\n\x00b":                "line 2, column 1: the UTF-16 is damaged",
+		"\xff\xfe\x00\xd8a\x00":               "line 1, column 1: the UTF-16 is damaged",
+		"\xff\xfea\x00\x00\xd8":               "line 1, column 2: the UTF-16 is damaged",
+		"\xff\xfea\x00\n\x00\xfe\xff\x00a":    "line 2, column 1: the UTF-16 is damaged",
+		"a\x00\n\x00":                         "line 1, column 2: a NUL byte, as in binary data or in UTF-16 without a byte order mark",
+		"\x00a\x00\n":                         "line 1, column 1: a NUL byte",
+		"\xff\xfe\x00\x00a\x00\x00\x00":       "line 1, column 1: a NUL byte", // UTF-32
+		"first\n\xff\xfea\x00\n\x00":          "line 2, column 1: the byte 0xFF",
 	} {
 		if got, err := Decode([]byte(raw)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("Decode(%q) = %q, %v; want an error with %q", raw, got, err, want)
+			t.Errorf("Decode(%.40q) = %.40q, %v; want an error with %q", raw, got, err, want)
 		}
+		if got, err := io.ReadAll(NewReader(strings.NewReader(raw))); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("reading %.40q gives %.40q, %v; want an error with %q", raw, got, err, want)
+		}
+	}
+}
+
+func TestReaderReturnsTheLinesBeforeAnInvalidOne(t *testing.T) {
+	if got, err := io.ReadAll(NewReader(strings.NewReader("1\n2\n3\xff\n4\n"))); string(got) != "1\n2\n" || err == nil {
+		t.Errorf("%q, %v", got, err)
 	}
 }
 

@@ -11,16 +11,16 @@ import (
 func Variants(text string) map[string][]byte {
 	variants := map[string][]byte{}
 	for ending, lines := range map[string]string{"LF": text, "CRLF": strings.ReplaceAll(text, "\n", "\r\n")} {
-		for mark, marked := range map[string]string{"": lines, " BOM": "\uFEFF" + lines} {
-			variants["UTF-8 "+ending+mark] = []byte(marked)
-			variants["UTF-16LE "+ending+mark] = encode(binary.LittleEndian, marked)
-			variants["UTF-16BE "+ending+mark] = encode(binary.BigEndian, marked)
-		}
+		variants["UTF-8 "+ending] = []byte(lines)
+		variants["UTF-8 "+ending+" BOM"] = []byte("\uFEFF" + lines)
+		variants["UTF-16LE "+ending+" BOM"] = UTF16(binary.LittleEndian, "\uFEFF"+lines)
+		variants["UTF-16BE "+ending+" BOM"] = UTF16(binary.BigEndian, "\uFEFF"+lines)
 	}
 	return variants
 }
 
-func encode(order binary.AppendByteOrder, text string) []byte {
+// UTF16 encodes text, and adds no byte order mark.
+func UTF16(order binary.AppendByteOrder, text string) []byte {
 	var raw []byte
 	for _, unit := range utf16.Encode([]rune(text)) {
 		raw = order.AppendUint16(raw, unit)

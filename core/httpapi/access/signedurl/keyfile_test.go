@@ -2,6 +2,7 @@ package signedurl
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -24,23 +25,37 @@ func expectKeys(t *testing.T, name string, raw []byte, want ...string) {
 }
 
 func TestKeyFileInEveryEncoding(t *testing.T) {
+	for name, raw := range textfiletest.Variants(longComment + ", café\n" + plainSecret + "\n") {
+		expectKeys(t, name, raw, plainSecret)
+		expectKeys(t, name+", concatenated", slices.Concat(raw, raw), plainSecret, plainSecret)
+	}
 	chinese := strings.Repeat("密钥", 20)
-	for text, secret := range map[string]string{longComment + "\n" + plainSecret + "\n": plainSecret, "#" + chinese + "\n" + chinese + "\n": chinese} {
-		for name, raw := range textfiletest.Variants(text) {
-			expectKeys(t, name, raw, secret)
-			expectKeys(t, name+", concatenated", slices.Concat(raw, raw), secret, secret)
+	expectKeys(t, "UTF-8 beyond ASCII", []byte("#"+chinese+"\n"+chinese+"\n"), chinese)
+}
+
+// The bytes of these files are not the secrets that an editor shows.
+func TestMisleadingKeyFilesAreRefused(t *testing.T) {
+	chinese := strings.Repeat("密钥", 20)
+	refusals := map[string]string{
+		longComment + "\r" + plainSecret + "\r":       "end in CR",
+		plainSecret + "\n" + misreadBOM + longComment: "line 2 begins with",
+		"\uFEFF" + strings.Repeat("\x80\xff", 16):     "before a binary secret",
+	}
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		for _, text := range []string{plainSecret, plainSecret + "\n", chinese + "\n", "\uFEFF" + chinese + "\n", "\uFEFFé" + plainSecret} {
+			refusals[string(textfiletest.UTF16(order, text))] = "UTF-16"
+		}
+		refusals[string(textfiletest.UTF16(order, "\uFEFF"+plainSecret))+"x"] = "damaged"
+	}
+	for raw, want := range refusals {
+		if keys, err := ParseKeys([]byte(raw)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %q, %v; want an error with %q", raw, keys, err, want)
 		}
 	}
 }
 
-func TestKeyFileWithCRLineEndings(t *testing.T) {
-	other := strings.ToUpper(plainSecret)
-	expectKeys(t, "comment first", []byte(longComment+"\r"+plainSecret+"\r"), plainSecret)
-	expectKeys(t, "two secrets", []byte(plainSecret+"\r"+longComment+"\r"+other), plainSecret, other)
-}
-
 func TestInvisibleCharactersDoNotTurnACommentIntoAKey(t *testing.T) {
-	for _, before := range []string{"\uFEFF\uFEFF", " \uFEFF ", "\u200B", "ï»¿"} {
+	for _, before := range []string{"\uFEFF\uFEFF", " \uFEFF ", "\u200B"} {
 		expectKeys(t, before, []byte(plainSecret+"\n"+before+longComment+"\n"), plainSecret)
 	}
 }
