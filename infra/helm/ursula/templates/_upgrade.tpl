@@ -16,9 +16,6 @@ Takes a list of the root and the checksum of the new pod template.
     {{- fail (printf "the Job %s-recovery has not succeeded: read its log. To repeat it, or to start the nodes without it, delete it first" $name) -}}
   {{- end }}{{ end -}}
 {{- end -}}
-{{- if and (eq $nodes.updateStrategy "OnDelete") (dig "spec" "updateStrategy" "rollingUpdate" "" $set) (not (dig "metadata" "annotations" "checksum/pod-template" "" $set)) -}}
-  {{- fail (printf `the StatefulSet of release 0.3 has a default that Kubernetes refuses with OnDelete. Remove it first: kubectl --namespace %s patch statefulset %s --type merge --patch '{"spec": {"updateStrategy": {"rollingUpdate": null}}}'` $root.Release.Namespace $name) -}}
-{{- end -}}
 {{- if and $root.Release.IsUpgrade (ne $nodes.updateStrategy "OnDelete") (not $unchanged) -}}
   {{- $count := min $nodes.count (dig "spec" "replicas" $nodes.count $set) | int -}}
   {{- $serving := false }}{{ $down := list -}}
