@@ -137,10 +137,10 @@ func TestNumericSubjectsAndGroups(t *testing.T) {
 	expect(t, p, i.token(key, object{"sub": id, "groups": []int64{id - 1}}), access.ErrHidden, "")
 }
 
-func TestAnAudienceWithACommaStaysValid(t *testing.T) {
+func TestAnAudienceWithACommaNeedsAnArray(t *testing.T) {
 	i, key := newIssuer(t), newKey(t, "a")
 	i.publish(key)
-	expect(t, open(t, i.settings()), i.token(key, object{"aud": "a,b"}), nil, "")
+	expect(t, open(t, i.settings()), i.token(key, object{"aud": "a,b"}), access.ErrUnauthenticated, "another audience")
 	exact := open(t, i.settings("--auth-audience", `["a,b"]`))
 	expect(t, exact, i.token(key, object{"aud": "a,b"}), nil, "")
 	expect(t, exact, i.token(key, object{"aud": "a"}), access.ErrUnauthenticated, "another audience")
