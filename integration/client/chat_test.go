@@ -33,24 +33,3 @@ func TestChatReplayCPU(t *testing.T) {
 	env = append(env, chromiumVar+"="+chromium(t), "URSULA_TEST_SDK="+harness.Path(t, "edge", "sdk"))
 	t.Log(runIn(t, installPacked(t, ""), env, "node", "chat-bench.js"))
 }
-
-// TestChatPageOfRelease runs the transport of release 0.8, the last one without chatHandler,
-// against that handler.
-func TestChatPageOfRelease(t *testing.T) {
-	testtier.In(t, testtier.Releases)
-	harness.Parallel(t)
-	c := credentials.New(t)
-	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)
-	runSuite(t, installPacked(t, ""), append(env, "URSULA_TEST_RELEASE="+harness.Source(t, "0.8")), "handler-release.js")
-}
-
-// TestChatRollingDeploy has backends and pages of release 0.9, the last one without the options
-// list and files, share chats with those of this tree.
-func TestChatRollingDeploy(t *testing.T) {
-	testtier.In(t, testtier.Releases)
-	harness.Parallel(t)
-	c := credentials.New(t)
-	_, env := behindProxy(t, harness.Start(t, harness.Config{Args: c.Flags()}).URL(), c)
-	env = append(env, "URSULA_TEST_RELEASE="+harness.Source(t, "0.9"))
-	runSuite(t, installPacked(t, ""), env, "handler-deploy.js")
-}

@@ -31,12 +31,10 @@ func passCheck(t *testing.T, env []string, args ...string) {
 	}
 }
 
-func TestCheckOfReleases(t *testing.T) {
+func TestCheckOfTheLastRelease(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.Parallel(t)
-	for _, release := range harness.ReleasesFrom(5) {
-		passCheck(t, nil, harness.Start(t, harness.Config{Binary: harness.Release(t, release.Commit)}).URL())
-	}
+	passCheck(t, nil, harness.Start(t, harness.Config{Binary: harness.Earlier(t)}).URL())
 }
 
 func TestCheckOfABucketAndARelay(t *testing.T) {

@@ -124,18 +124,12 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 	runOnOneNode(t, project, "", testtier.Scale(suites, append(suites, "invariants", "stored", "appends", "proxies")), modelSeeds(t, 12, 1, 4), modelHistories("^rich text|difference|shallow|^waiting|import"))
 }
 
-// TestSDKWithReleases runs against release 0.3, which has no identities, and against the last one,
-// where no test may skip itself.
-func TestSDKWithReleases(t *testing.T) {
+// TestSDKWithTheLastRelease runs against the server of the last release, as during an upgrade.
+func TestSDKWithTheLastRelease(t *testing.T) {
 	testtier.In(t, testtier.Releases)
 	harness.ParallelBusy(t)
-	project, all := installPacked(t, ""), []string{"model", "presence", "providers", "appends", "proxies", "stored"}
-	t.Run("0.3", func(t *testing.T) {
-		runOnOneNode(t, project, harness.Release(t, "0.3"), all, thirdRelease, modelSeeds(t, 16, 1, 4), modelHistories("earlier|^waiting"))
-	})
-	t.Run("last release", func(t *testing.T) {
-		runOnOneNode(t, project, harness.Earlier(t), testtier.Scale([]string{"presence", "providers", "appends"}, all), modelSeeds(t, 20, 1, 4))
-	})
+	suites := []string{"appends", "providers"}
+	runOnOneNode(t, installPacked(t, ""), harness.Earlier(t), testtier.Scale(suites, append(suites, "model", "presence", "proxies", "stored")), modelSeeds(t, 20, 1, 4))
 }
 
 // runOnOneNode runs suites, two at a time, against a program, or against the one under test if that
@@ -202,9 +196,6 @@ func TestSDKAfterARestoreAndACopy(t *testing.T) {
 // lossySuite uploads through the proxy that loses responses.
 const lossySuite = "providers"
 
-// thirdRelease in the environment makes tests skip themselves if they need a newer server.
-const thirdRelease = "URSULA_TEST_THIRD_RELEASE=1"
-
 // behindProxy returns a proxy that loses responses of a server, and the environment that names both
 // and the credentials.
 func behindProxy(t *testing.T, server string, c *credentials.Credentials) (*flaky.Proxy, []string) {
@@ -216,21 +207,14 @@ func behindProxy(t *testing.T, server string, c *credentials.Credentials) (*flak
 // runSuite requires that a file has tests, and that all of them pass.
 func runSuite(t *testing.T, project string, env []string, file string) {
 	t.Helper()
-	skipped := "0"
-	if slices.Contains(env, thirdRelease) {
-		skipped = `\d+`
-	}
 	start := time.Now()
 	env = append([]string{"URSULA_TEST_SDK=" + harness.Path(t, "edge", "sdk")}, env...)
 	report := runIn(t, project, env, "node", "--test-reporter=tap", file)
-	summary := regexp.MustCompile(`\n# pass ([1-9]\d*)\n# fail 0\n# cancelled 0\n# skipped (` + skipped + `)\n# todo 0\n`).FindStringSubmatch(report)
+	summary := regexp.MustCompile(`\n# pass ([1-9]\d*)\n# fail 0\n# cancelled 0\n# skipped 0\n# todo 0\n`).FindStringSubmatch(report)
 	if summary == nil {
 		t.Fatalf("want all tests of %s to pass:\n%s", file, report)
 	}
 	t.Logf("%s: %s passed in %.1f s", file, summary[1], time.Since(start).Seconds())
-	if summary[2] != "0" { // for the list of skipped tests
-		t.Run(summary[2]+" of its tests", func(t *testing.T) { t.Skip("needs a server newer than 0.3") })
-	}
 }
 
 // manifest is a package.json.

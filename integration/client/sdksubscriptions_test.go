@@ -35,9 +35,9 @@ func TestSDKSubscriptions(t *testing.T) {
 	project := installPacked(t, "")
 	t.Run("worker", func(t *testing.T) {
 		testtier.In(t, testtier.Clients)
-		runSubscribers(t, project, "", "worker.js")
+		runSubscribers(t, project, "worker.js")
 	})
-	t.Run("manual of workers", func(t *testing.T) { runSubscribers(t, project, "", "worker-manual.js") })
+	t.Run("manual of workers", func(t *testing.T) { runSubscribers(t, project, "worker-manual.js") })
 	t.Run("shared cases of workers", func(t *testing.T) {
 		driver := exec.CommandContext(t.Context(), "node", "worker-driver.js")
 		driver.Dir = project
@@ -45,24 +45,19 @@ func TestSDKSubscriptions(t *testing.T) {
 	})
 	t.Run("worker model", func(t *testing.T) {
 		testtier.In(t, testtier.Clients)
-		runSubscribers(t, project, "", "worker-model.js", modelSeeds(t, 0, 8, 80))
+		runSubscribers(t, project, "worker-model.js", modelSeeds(t, 0, 8, 80))
 	})
-	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "", "webhook.js") })
-	// Release 0.4 neither repeats a wake nor reports skipped data.
-	t.Run("worker with 0.4", func(t *testing.T) {
-		testtier.In(t, testtier.Releases)
-		runSubscribers(t, project, harness.Release(t, "0.4"), "worker.js", "URSULA_TEST_FOURTH_RELEASE=1")
-	})
+	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "webhook.js") })
 }
 
-// runSubscribers runs a suite against a program, or against the one under test if that is "".
-func runSubscribers(t *testing.T, project, program, file string, env ...string) {
+// runSubscribers runs a suite against a new server, which the suite may restart.
+func runSubscribers(t *testing.T, project, file string, env ...string) {
 	c := credentials.New(t)
 	args := append(c.Flags(), "--allow-loopback-webhooks")
 	if err := os.WriteFile(args[slices.Index(args, "--policy")+1], []byte(subscriberPolicy), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	server := harness.Start(t, harness.Config{Binary: program, Args: args})
+	server := harness.Start(t, harness.Config{Args: args})
 	control := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := server.Revive(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -2,7 +2,7 @@
 // a server may decline, so only the body tells what has arrived.
 import { type Bytes, concat, decodeText, hasAt } from "./bytes.js";
 import { type Connection, type Cut, header } from "./connection.js";
-import { hasStatus, isAnswer, isTemporary } from "./errors.js";
+import { hasStatus } from "./errors.js";
 import { originOf } from "./head.js";
 import { isJson } from "./media.js";
 import { parseMultipart } from "./multipart.js";
@@ -77,13 +77,6 @@ async function contentOf(response: Response): Promise<Content> {
   }
   return content;
 }
-
-/**
- * Reports whether a relay may have refused a parameter that the SDK of release 0.7 did not send. Its own errors have no
- * code.
- */
-const mayRefuseNewParameter = (error: unknown): boolean =>
-  isAnswer(error) && error.code === "" && error.status !== 401 && !isTemporary(error);
 
 /** Reads the snapshot at an offset by its own route. */
 export async function fetchSnapshot(
@@ -212,7 +205,7 @@ async function fetchBootstrap(
       response = result;
       return [response.headers, await contentOf(response)];
     } catch (error) {
-      if (lines && !response && (hasStatus(error, 400) || mayRefuseNewParameter(error))) lines = false;
+      if (lines && !response && hasStatus(error, 400)) lines = false;
       else if (gzip && (response || hasStatus(error, 400))) gzip = false;
       else throw error;
     }

@@ -204,14 +204,7 @@ export class Bucket {
     const request = pager(this.#connection, "limit");
     for (let after = "", more = true; more;) {
       const response = await request(withQuery(this.#urls.listing, { ...query, after }), { signal, proof: isListing });
-      const page = (await response.json()) as {
-        streams: Entry[];
-        next_cursor?: string;
-        has_more: boolean;
-        deleted?: boolean;
-      };
-      if ("deleted" in query && page.deleted !== true)
-        throw new Error("listing deleted streams needs a server of release 0.8");
+      const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean };
       yield* page.streams;
       [after, more] = [page.next_cursor ?? "", page.has_more];
     }

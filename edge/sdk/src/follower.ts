@@ -20,9 +20,9 @@ export interface Channel {
   readonly name: string;
   /** Where the next response continues. The follower advances it. */
   offset: string;
-  /** A response carries the channel, so its server supports presence. */
+  /** A response carries the channel. */
   opened(): void;
-  /** `ageMs` is for how long the server has retained the message. Older servers do not say, so it is 0. */
+  /** `ageMs` is for how long the server has retained the message. */
   receive(message: Uint8Array, ageMs: number): void;
   /** No messages arrive until the next `opened`. Without a reason, the stream's own read has ended. */
   lost(reason?: unknown): void;
@@ -168,12 +168,6 @@ export class Follower {
     else if (!live) failure = new Error("the browser has no connection to spare for presence");
     else failure = await this.#readList(group, readers, listeners, list.url, live, scope.signal);
     if (!failure) return true;
-    if (hasCode(failure, "invalid-stream-list"))
-      failure = new UrsulaError(
-        400,
-        "presence-unsupported",
-        `the server refuses presence, and may need an upgrade (${failure.message})`,
-      );
     for (const { place, channel } of listeners) if (group.get(place.url)?.channel === channel) channel?.lost(failure);
     for (const reader of readers) reader.current = false;
     // The next response tries again. After a temporary failure it comes early, but not so early that a large update

@@ -33,10 +33,7 @@ let lastTime = 0;
 /** Is `Date.now`, but later at each call, so that it also orders the calls of a page within one millisecond. */
 const now = (): number => (lastTime = Math.max(Date.now(), lastTime + 0.001));
 
-// The state is stored as a view of its document, which a page with release 0.3 can still load. IndexedDB keeps the
-// whole buffer.
-const narrow = (state: Uint8Array): Uint8Array => new Uint8Array(state).subarray(0, documentLength(state));
-
+/** Releases 0.4 to 0.10 stored a view of the state's document, over a buffer that has the whole state. */
 function widen(view: Uint8Array): Uint8Array {
   const whole = new Uint8Array(view.buffer);
   return view.byteOffset === 0 && documentLength(whole) === view.length ? whole : view;
@@ -52,7 +49,7 @@ function read(state: IDBObjectStore, pending: IDBObjectStore): () => Stored {
 }
 
 function write(state: IDBObjectStore, pending: IDBObjectStore, data: Uint8Array, uploaded: readonly Pending[]): void {
-  state.put(narrow(data), stateKey);
+  state.put(data, stateKey);
   for (const { producer, seq } of uploaded) pending.delete([producer, seq]);
 }
 
@@ -77,7 +74,7 @@ export function indexedDbStorage(name: string): Storage & Required<Omit<Storage,
     for (const listener of [...listeners]) listener();
   }
 
-  // The version stays 1, because an open tab of release 0.3 would block an upgrade.
+  // The version stays 1, because a frozen tab would block an upgrade.
   const open = (): Promise<IDBDatabase> =>
     new Promise((resolve, reject) => {
       const request = indexedDB.open(name, 1);

@@ -158,7 +158,7 @@ export class Stream<T = unknown> {
     const [{ identity, signal }, headers] = [options, creationHeaders(this.#connection, options)];
     const response = await this.#connection.request(this.url, { method: "PUT", headers, signal, proof: isCreated });
     if (identity !== undefined && originOf(response).identity !== identity)
-      throw new Error("the server has ignored the identity: it needs release 0.4");
+      throw new Error("the response lacks the requested identity: a proxy may drop the header Stream-Identity");
   }
 
   /**

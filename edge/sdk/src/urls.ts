@@ -65,7 +65,7 @@ export class BucketUrls {
     this.listing = name === builtIn ? `${this.root}/__ds/streams` : `${this.bucket}/streams`;
   }
 
-  /** Returns the short URL if the stream has one, because earlier releases know no other. */
+  /** Returns the short URL if the stream has one, and otherwise the one below the root. */
   stream(name: string): string {
     const path = escapeName(name);
     if (this.name === builtIn) return `${this.root}/${path}`;

@@ -189,10 +189,7 @@ const gapInNewStream = (): UrsulaError =>
     new Headers({ "Producer-Expected-Seq": "0" }),
   );
 
-/**
- * Below feature version 8, a server refuses a PUT with a producer. Every server that sees the producer does so if there
- * is no data.
- */
+/** A relay may refuse the producer headers of a PUT. The server refuses them if the PUT has no data. */
 const refusesProducer = (error: unknown): boolean =>
   hasStatus(error, 400) && ["invalid-header", ""].includes(error.code);
 

@@ -170,7 +170,7 @@ test("a follow-up has the same ID in every page, and a new one when it is retrie
 });
 
 // A backend that stores no messages. Its answers name what was posted, and it runs the approved calls. With `resumes`, it finds answers that have ended.
-function earlierBackend(resumes = true) {
+function backendWithoutMessages(resumes = true) {
   const [answers, runs] = [new Map(), []];
   const replay = (id) => streamOf([{ type: "data-ursula", data: { answer: id } }, ...answers.get(id), { type: "data-ursula", last: true }].map((chunk, seq) => ({ ...chunk, seq })));
   function generate({ parts }) {
@@ -199,7 +199,7 @@ async function followUp(transport, ...calls) {
 }
 
 test("a backend that stores no messages gets each changed result, and no repeated one", async (t) => {
-  const [backend, warn] = [earlierBackend(), t.mock.method(console, "warn", () => {})];
+  const [backend, warn] = [backendWithoutMessages(), t.mock.method(console, "warn", () => {})];
   const [page, part] = [resumable(backend), picked("Mon")];
   assert.equal(await followUp(page, part), "0:Mon");
   assert.equal(await followUp(page, { ...part, output: { hour: 9, day: "Mon" } }), "0:Mon");
@@ -214,7 +214,7 @@ test("a backend that stores no messages gets each changed result, and no repeate
 
 test("a result that changes after a later step is posted, also if the backend resumes no ended answer", async () => {
   for (const resumes of [true, false]) {
-    const page = resumable(earlierBackend(resumes));
+    const page = resumable(backendWithoutMessages(resumes));
     await followUp(page, picked("Mon"));
     await followUp(page, picked("Mon"), { type: "step-start" }, picked("Tue", "later"));
     assert.equal(await followUp(page, picked("Fri")), "2:Fri");
@@ -222,7 +222,7 @@ test("a result that changes after a later step is posted, also if the backend re
 });
 
 test("a result that is added, or that changes after an aborted request, is posted", async () => {
-  const backend = earlierBackend();
+  const backend = backendWithoutMessages();
   let failure = new Error("aborted");
   const page = resumable({ ...backend, sendMessages: (request) => backend.sendMessages(request).then((answer) => (failure ? Promise.reject(failure) : answer)) });
   await assert.rejects(followUp(page, picked("Mon"), { type: "tool-t", toolCallId: "second", state: "input-available" }), /aborted/);
@@ -231,7 +231,7 @@ test("a result that is added, or that changes after an aborted request, is poste
 });
 
 test("a changed result or approval runs an approved tool only once", async () => {
-  const backend = earlierBackend();
+  const backend = backendWithoutMessages();
   const page = resumable(backend);
   for (const [day, approved, want, runs] of [["Mon", false, "0:Mon", 0], ["Mon", true, "1:Mon", 1], ["Mon", true, "1:Mon", 1], ["Fri", true, "2:Fri", 1], ["Fri", false, "3:Fri", 1], ["Fri", true, "4:Fri", 1]]) {
     assert.deepEqual([await followUp(page, picked(day), decided(approved)), backend.runs.length], [want, runs]);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Bucket, Stream, UnknownOutcomeError, UrsulaError } from "@ursula/sdk";
-import { backoff, bucket, collect, create, fresh, json, thirdRelease, server, token, until } from "./setup.js";
+import { backoff, bucket, collect, create, fresh, json, server, token, until } from "./setup.js";
 
 const options = { contentType: json };
 const stored = async (stream) => (await stream.bootstrap()).messages;
@@ -208,7 +208,7 @@ test("timeouts and signals cover renew, whose failure is no unknown outcome", as
   await assert.rejects(new Stream(url, { backoff: { maxRetries: 0 }, renew: () => Promise.reject(signedOut) }).append("1", options), (error) => error === signedOut);
 });
 
-test("attributes, the last messages and the time of the last write", { skip: thirdRelease }, async (t) => {
+test("attributes, the last messages and the time of the last write", async (t) => {
   const prefix = `${fresh()}/`;
   const stream = bucket.stream(`${prefix}a`);
   await stream.create({ ...options, attrs: { title: "Grüße 😀" } });

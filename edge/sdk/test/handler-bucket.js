@@ -28,9 +28,9 @@ const userOf = ({ headers }) => JSON.parse(decodeURIComponent(headers.get("User"
 export const backendOptions = (options) => ({ server, token, secret, user: userOf, answer: echo, ...options });
 
 /** Returns a backend whose `request` waits for the answer's end, and throws a refusal with its `status`. */
-export function senderTo(options, createHandler = chatHandler) {
+export function senderTo(options) {
   const [work, errors] = [[], []];
-  const handler = createHandler({ ...options, waitUntil: (promise) => work.push(promise), onError: (error) => errors.push(error) });
+  const handler = chatHandler({ ...options, waitUntil: (promise) => work.push(promise), onError: (error) => errors.push(error) });
   const send = (url, init) => handler(new Request(new URL(url, base), { ...init, signal: undefined }));
   async function request(method, path, headers, body) {
     const response = await send(base + path, { method, headers: { "Content-Type": json, ...headers }, body: JSON.stringify(body) });

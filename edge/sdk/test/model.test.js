@@ -8,7 +8,6 @@ import { run } from "./model-commands.js";
 import { crdts } from "./model-crdts.js";
 import { faults } from "./model-faults.js";
 import { deviceOfTab } from "./model-world.js";
-import { thirdRelease } from "./setup.js";
 
 const [firstSeed, lastSeed = firstSeed] = (process.env.URSULA_MODEL_SEEDS ?? "1-2").split("-").map(Number);
 assert.ok(Number.isSafeInteger(firstSeed) && lastSeed >= firstSeed, "URSULA_MODEL_SEEDS is a number, or a range such as 1-100");
@@ -33,9 +32,7 @@ const [tab, device] = [fc.nat(deviceOfTab.length - 1), fc.nat(1)];
 const edit = oneOf("insert", "insert", "insert", "delete", "delete", "set", "large", "uncommitted", "import", "import in reverse", "import nothing visible", "import an orphan", "import the rest");
 const richEdit = oneOf("bold", "plain", "format", "nest", "unnest", "paragraph", "bold paragraph", "plain paragraph");
 const exportKinds = Object.keys(crdts.yjs.exports);
-// Without identities, the emulated restore is a deletion. Only a restore opens a closed stream again.
-const unsupported = (name) => thirdRelease && ["close the stream", "delete", "replace", "restore", "rollback"].includes(name);
-const step = (weight, name, ...args) => ({ weight: unsupported(name) ? 0 : weight, arbitrary: fc.tuple(fc.constant(name), ...args) });
+const step = (weight, name, ...args) => ({ weight, arbitrary: fc.tuple(fc.constant(name), ...args) });
 const steps = fc.oneof(
   step(30, "edit", tab, edit),
   step(15, "edit", tab, richEdit),
@@ -117,7 +114,7 @@ for (let events = 1; events <= 9; events++) {
 for (const [name, crdt] of Object.entries(crdts)) {
   describe(name, { concurrency: 3 }, () => {
     for (const [title, history] of Object.entries(histories).filter(([title]) => selected.test(title))) {
-      test(title, { skip: history.some(([command]) => unsupported(command)) }, () => run(crdt, { muted: true }, history, { patienceMs, count() {} }));
+      test(title, () => run(crdt, { muted: true }, history, { patienceMs, count() {} }));
     }
     for (let seed = firstSeed; seed <= lastSeed; seed++) {
       test(`seed ${seed}`, async (t) => {

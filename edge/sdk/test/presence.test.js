@@ -8,7 +8,7 @@ import { EphemeralStore } from "loro-crdt";
 import { kinds, openOfficial, read, readAnew, tool } from "./documents.js";
 import { crdts } from "./model-crdts.js";
 import { Page } from "./model-page.js";
-import { backoff, bucket, fresh, thirdRelease, secret, server, token, until } from "./setup.js";
+import { backoff, bucket, fresh, secret, server, token, until } from "./setup.js";
 import { ignoreStalls } from "./stalls.js";
 
 beforeEach(ignoreStalls);
@@ -52,7 +52,6 @@ const isPresence = (url) => new URL(url).searchParams.has("awareness");
 const hasChannel = (init) => typeof init.body === "string" && init.body.includes('"awareness"');
 const problem = (status, code) => new Response(JSON.stringify({ code }), { status, headers: { "Content-Type": "application/problem+json" } });
 const sees = (client, states) => until(() => isDeepStrictEqual(client.all(), states));
-const newer = { skip: thirdRelease };
 
 // `client.intercept` may answer a request in the server's place, and `client.cut` breaks the live read. Clients with one `page` share an SDK.
 function join(t, crdt, url, name, value, { intercept, holder, page = new Page() } = {}) {
@@ -72,7 +71,7 @@ function join(t, crdt, url, name, value, { intercept, holder, page = new Page() 
 }
 
 for (const [crdt, kind] of Object.entries(kinds)) {
-  test(`${crdt}: clients see each other come, move and go, on one live read and without a write to the stream`, newer, async (t) => {
+  test(`${crdt}: clients see each other come, move and go, on one live read and without a write to the stream`, async (t) => {
     const stream = bucket.stream(fresh());
     const ann = join(t, crdt, stream.url, "ann", 1);
     await until(() => ann.posts().length > 0);
@@ -104,7 +103,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     assert.deepEqual([ann.errors, ben.errors, again.errors, ann.provider.status.presenceError], [[], [], [], undefined]);
   });
 
-  test(`${crdt}: a client that was offline sends its latest state, and gets that of the others`, newer, async (t) => {
+  test(`${crdt}: a client that was offline sends its latest state, and gets that of the others`, async (t) => {
     const { url } = bucket.stream(fresh());
     const [ann, ben] = [join(t, crdt, url, "ann", 1), join(t, crdt, url, "ben", 1)];
     await sees(ben, { ann: 1, ben: 1 });
@@ -117,7 +116,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     await Promise.all([ann, ben].map((client) => sees(client, { ann: 2, ben: 2 })));
   });
 
-  test(`${crdt}: a client says farewell after its live read has ended, as in a page that is closed`, newer, async (t) => {
+  test(`${crdt}: a client says farewell after its live read has ended, as in a page that is closed`, async (t) => {
     const { url } = bucket.stream(fresh());
     const [ann, ben] = [join(t, crdt, url, "ann", 1), join(t, crdt, url, "ben", 1)];
     await sees(ann, { ann: 1, ben: 1 });
@@ -128,7 +127,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     await sees(ann, { ann: 1 });
   });
 
-  test(`${crdt}: edits pass while presence hangs, is refused or is garbage, and presence recovers`, newer, async (t) => {
+  test(`${crdt}: edits pass while presence hangs, is refused or is garbage, and presence recovers`, async (t) => {
     const { url } = bucket.stream(fresh());
     const [ann, ben] = [join(t, crdt, url, "ann", 0), join(t, crdt, url, "ben", 0)];
     await sees(ben, { ann: 0, ben: 0 });
@@ -152,7 +151,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     assert.deepEqual([ann.provider.status.error, ben.errors.length], [undefined, 2]);
   });
 
-  test(`${crdt}: a page whose timers never fire renews its state at heartbeats, and reconnects`, newer, async (t) => {
+  test(`${crdt}: a page whose timers never fire renews its state at heartbeats, and reconnects`, async (t) => {
     const [{ url }, page] = [bucket.stream(fresh()), new Page()];
     // The live read is replaced by one that has only heartbeats once it is `quiet`, and ends on demand.
     let line, quiet;
@@ -182,7 +181,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
   });
 
   for (const shared of [true, false]) {
-    test(`${crdt}: a provider takes over from one that is destroyed later, with ${shared ? "the same" : "another"} object`, newer, async (t) => {
+    test(`${crdt}: a provider takes over from one that is destroyed later, with ${shared ? "the same" : "another"} object`, async (t) => {
       const [{ url }, page] = [bucket.stream(fresh()), new Page()];
       const old = new Page();
       const [ann, ben] = [join(t, crdt, url, "ann", 1, { page: shared ? page : old }), join(t, crdt, url, "ben", 1)];
@@ -202,24 +201,9 @@ for (const [crdt, kind] of Object.entries(kinds)) {
       await Promise.all([next, ben, cat].map((client) => sees(client, { ann: 2, ben: 2, cat: 1 })));
     });
   }
-
-  // With release 0.3 this is the real refusal.
-  test(`${crdt}: a server without presence gets none, and the document works`, async (t) => {
-    const stream = bucket.stream(fresh());
-    const old = (_, init) => (hasChannel(init) && !thirdRelease ? problem(400, "invalid-stream-list") : undefined);
-    const [ann, ben] = ["ann", "ben"].map((name) => join(t, crdt, stream.url, name, 1, { intercept: old }));
-    kind.type(ann.doc, "a");
-    await until(() => read(ben.doc) === "a");
-    assert.deepEqual([ben.posts(), ben.provider.status.presenceError.code], [[], "presence-unsupported"]);
-    await ann.provider.destroy();
-    assert.deepEqual([ann.posts(), ann.errors.map(({ code }) => code)], [[], ["presence-unsupported"]]);
-    if (thirdRelease) return;
-    ben.intercept = undefined; // the upgrade shows when the server ends the response
-    await sees(join(t, crdt, stream.url, "cat", 1), { ben: 1, cat: 1 });
-  });
 }
 
-test("a message that a balancer sends to an older server is not appended", newer, async (t) => {
+test("a message whose query a relay has dropped is not appended", async (t) => {
   const stream = bucket.stream(fresh());
   await stream.create({ contentType: "application/octet-stream" });
   const { offset } = await stream.head();
@@ -228,7 +212,7 @@ test("a message that a balancer sends to an older server is not appended", newer
   assert.deepEqual([ann.provider.status.presenceError.status, (await stream.head()).offset], [409, offset]);
 });
 
-test("clients see each other through every URL of a stream", newer, async (t) => {
+test("clients see each other through every URL of a stream", async (t) => {
   const [own, name] = [new Bucket(server, { bucket: fresh(), token, backoff }), `${fresh()}/a%20b`];
   await own.create();
   for (const roots of [["/v1/stream/", "/v1/streams/"], [`/${own.name}/`, `/v1/buckets/${own.name}/stream/`]]) {
@@ -237,7 +221,7 @@ test("clients see each other through every URL of a stream", newer, async (t) =>
   }
 });
 
-test("the documents of a bucket share one request, and each has its own people", newer, async (t) => {
+test("the documents of a bucket share one request, and each has its own people", async (t) => {
   const [lists, names] = [[], [fresh(), fresh()]];
   const shared = new Bucket(server, { token, backoff, fetch: (to, init) => (hasChannel(init) && lists.push(JSON.parse(init.body).streams), fetch(to, init)) });
   const mine = Object.entries(kinds).map(([crdt, kind], i) => {
@@ -255,7 +239,7 @@ test("the documents of a bucket share one request, and each has its own people",
   assert.equal(lists.at(-1).length, 4);
 });
 
-test("loro: a client's keys outlive the store's timeout until it is cut off", newer, async (t) => {
+test("loro: a client's keys outlive the store's timeout until it is cut off", async (t) => {
   const { url } = bucket.stream(fresh());
   const [ann, ben] = ["ann", "ben"].map((name) => join(t, "loro", url, name, 1, { holder: new EphemeralStore(1000) }));
   await sees(ben, { ann: 1, ben: 1 });
@@ -265,13 +249,13 @@ test("loro: a client's keys outlive the store's timeout until it is cut off", ne
   await sees(ben, { ben: 1 });
 });
 
-test("loro: a client renews its keys after a third of the store's timeout", newer, (t) => {
+test("loro: a client renews its keys after a third of the store's timeout", (t) => {
   const timers = t.mock.method(globalThis, "setTimeout");
   join(t, "loro", bucket.stream(fresh()).url, "ann", 1, { holder: new EphemeralStore(3 * 4321) });
   assert.ok(timers.mock.calls.some(({ arguments: [, ms] }) => Math.round(ms) === 4321));
 });
 
-test("loro: a change that is made while the last one is sent is not ignored", newer, async (t) => {
+test("loro: a change that is made while the last one is sent is not ignored", async (t) => {
   const { url } = bucket.stream(fresh());
   const [ann, ben] = ["ann", "ben"].map((name) => join(t, "loro", url, name, 0));
   for (let n = 1; n <= 10; n++) {
@@ -283,7 +267,7 @@ test("loro: a change that is made while the last one is sent is not ignored", ne
   }
 });
 
-test("yjs: a retained state times out as if the newcomer had been there", newer, async (t) => {
+test("yjs: a retained state times out as if the newcomer had been there", async (t) => {
   const { url } = bucket.stream(fresh());
   const [ann, ben] = ["ann", "ben"].map((name) => join(t, "yjs", url, name, 1));
   await sees(ben, { ann: 1, ben: 1 });
@@ -300,7 +284,7 @@ test("yjs: a retained state times out as if the newcomer had been there", newer,
   assert.ok(Date.now() - cat.options.awareness.meta.get(ann.doc.clientID).lastUpdated >= 25_000);
 });
 
-test("yjs: an observer's exception is reported, and the state is applied", newer, async (t) => {
+test("yjs: an observer's exception is reported, and the state is applied", async (t) => {
   const [{ url }, failure] = [bucket.stream(fresh()), new Error("the observer has failed")];
   const ann = join(t, "yjs", url, "ann", 1);
   let updates = 0;
@@ -311,7 +295,7 @@ test("yjs: an observer's exception is reported, and the state is applied", newer
   assert.deepEqual([ann.errors, updates], [[failure], 1]);
 });
 
-test("yjs: the official provider and the SDK's see each other", newer, async (t) => {
+test("yjs: the official provider and the SDK's see each other", async (t) => {
   const docs = new Bucket(server, { bucket: fresh(), token, backoff });
   await docs.create({ yjs: true });
   const stream = docs.stream("docs/a/b");

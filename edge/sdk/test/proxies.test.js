@@ -75,7 +75,7 @@ for (const [name, append] of Object.entries(appends)) {
 }
 
 for (const [name, append] of Object.entries(appends)) {
-  test(`${name}: an unknown outcome is also an instance of the class that release 0.3 threw`, async (t) => {
+  test(`${name}: an unknown outcome is also an instance of its cause's class`, async (t) => {
     const problem = (status, code) => ({ status, type: "application/problem+json", body: JSON.stringify({ code }) });
     const refusal = name === "handle" ? FetchError : UrsulaError;
     const cases = [
@@ -118,7 +118,7 @@ test("after a 307, only the invalid append of a handle's batch fails", async (t)
   assert.deepEqual([results.map((r) => r.reason?.name), await stored(real)], [[undefined, "FetchError", undefined], [1, 2]]);
 });
 
-test("a write that is always redirected ends with the refusal of its GET, as in release 0.3", async (t) => {
+test("a write that is always redirected ends with the refusal of its GET", async (t) => {
   const { stream, transact } = await behind(t, Array(4).fill({ status: 303 }), { maxRetries: 1 });
   await assert.rejects(stream.trim((await stream.head()).offset), (error) => error instanceof UrsulaError && error.status === 405 && /redirect/.test(error.message));
   await assert.rejects(transact(options), (error) => error instanceof UrsulaError && error instanceof UnknownOutcomeError && error.status === 405);

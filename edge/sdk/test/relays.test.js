@@ -12,12 +12,11 @@ const name = fresh();
 await create(name, json, JSON.stringify(messages));
 
 // Reads the stream through a relay, and returns the form of each of the server's responses.
-async function formsThrough(t, { path = (url) => url, dropped = [], change = (body) => body, refusal = () => 0 }) {
+async function formsThrough(t, { path = (url) => url, dropped = [], change = (body) => body }) {
   const forms = [];
   const copy = (headers) => Object.fromEntries([...headers].filter(([key]) => !["host", "connection", "transfer-encoding", "content-length", ...dropped].includes(key)));
   const relay = createServer(async (request, response) => {
-    const status = refusal(request.url);
-    const answer = status ? new Response(null, { status }) : await fetch(server + path(request.url), { headers: copy(Object.entries(request.headers)) });
+    const answer = await fetch(server + path(request.url), { headers: copy(Object.entries(request.headers)) });
     const body = Buffer.from(await answer.arrayBuffer());
     const zipped = answer.headers.get("Content-Type") === "application/gzip";
     forms.push(answer.ok ? (zipped ? "gzip" : "plain") : answer.status);
@@ -38,10 +37,9 @@ for (const [what, relay, forms] of [
   ["copies all headers", {}, ["gzip"]],
   ["drops headers", { dropped: ["accept", "accept-encoding", "user-agent", "content-type", "content-encoding"] }, ["gzip"]],
   ["drops the query", { path: (url) => url.split("?")[0] }, ["plain"]],
-  ["drops the lines, as release 0.7 does", { path: (url) => url.split("&")[0] }, ["gzip"]],
+  ["drops the lines", { path: (url) => url.split("&")[0] }, ["gzip"]],
   ["refuses the format", { path: (url) => url.replace("=gzip", "=unknown") }, [400, 400, "plain"]],
   ["refuses the lines", { path: (url) => url.replace("=lines", "=unknown") }, [400, "gzip"]],
-  ["forbids the lines", { refusal: (url) => (url.includes("=lines") ? 403 : 0) }, [403, "gzip"]],
   ["reads the body as text", { change: String }, ["gzip", "plain"]],
   ["cuts the body short", { change: (body) => body.subarray(0, 1000) }, ["gzip", "plain"]],
   ["sends a decompression bomb", { change: huge }, ["gzip", "plain"]],

@@ -3,7 +3,6 @@ import { setTimeout as pause } from "node:timers/promises";
 import { Bucket } from "@ursula/sdk";
 
 export const { URSULA_TEST_URL: server, URSULA_TEST_PROXY_URL: lossy, URSULA_TEST_TOKEN: token, URSULA_TEST_SECRET: secret } = process.env;
-export const thirdRelease = Boolean(process.env.URSULA_TEST_THIRD_RELEASE); // the server is of release 0.3, which has no identities
 export const backoff = { initialDelay: 10, maxDelay: 100 };
 export const json = "application/json";
 export const bucket = new Bucket(server, { token, backoff });

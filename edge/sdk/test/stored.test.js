@@ -6,7 +6,7 @@ import { storagesOf } from "./fixtures/storages.js";
 import { contentOf, crdts } from "./model-crdts.js";
 import { Disk } from "./model-faults.js";
 import { disguise, storedSize } from "./model-rollback.js";
-import { backoff, bucket, fresh, json, thirdRelease, token, until } from "./setup.js";
+import { backoff, bucket, fresh, json, token, until } from "./setup.js";
 
 const bytes = (text) => text && new Uint8Array(Buffer.from(text, "base64"));
 
@@ -32,7 +32,7 @@ for (const [name, crdt] of Object.entries(crdts)) {
     const claims = fixture.pending.filter(({ producer }) => producer.startsWith("~"));
     const counted = edits.filter(({ producer }) => !producer.startsWith("__ds-tmp-0")); // status.pending leaves out the mark of history, which has the time 0
 
-    test(`${name}: ${title} opens whole, and is uploaded once`, { skip: thirdRelease && fixture.identity !== undefined }, async (t) => {
+    test(`${name}: ${title} opens whole, and is uploaded once`, async (t) => {
       const { stream, disk } = await load(fixture);
       let online = false;
       const tabs = [0, 1].map(() => open(t, stream, disk, (url, init) => (online ? fetch(url, init) : Promise.reject(new TypeError("offline")))));
@@ -50,7 +50,7 @@ for (const [name, crdt] of Object.entries(crdts)) {
       assert.deepEqual(contentOf(reader.doc), fixture.content);
     });
 
-    test(`${name}: ${title} keeps to the first identity`, { skip: thirdRelease }, async (t) => {
+    test(`${name}: ${title} keeps to the first identity`, async (t) => {
       const { stream, disk } = await load(fixture);
       const first = open(t, stream, disk).provider;
       await first.flush();
@@ -64,7 +64,7 @@ for (const [name, crdt] of Object.entries(crdts)) {
 
     if (fixture.identity === undefined) continue;
     for (const rolledBack of fixture.state ? [false, true] : []) {
-      test(`${name}: ${title} ${rolledBack ? "notices other bytes before its offset" : "resumes without a download"}`, { skip: thirdRelease }, async (t) => {
+      test(`${name}: ${title} ${rolledBack ? "notices other bytes before its offset" : "resumes without a download"}`, async (t) => {
         const state = Buffer.from(fixture.state, "base64");
         const checkpoint = JSON.parse(state.subarray(-12 - state.readUInt32BE(state.length - 12), -12));
         const other = crdt.create(1);
@@ -81,7 +81,7 @@ for (const [name, crdt] of Object.entries(crdts)) {
       });
     }
 
-    test(`${name}: ${title} knows its stream's identity without its edits`, { skip: thirdRelease }, async (t) => {
+    test(`${name}: ${title} knows its stream's identity without its edits`, async (t) => {
       const { stream, disk } = await load({ state: fixture.state, appends: [], pending: claims });
       const { provider } = open(t, stream, disk);
       await until(() => provider.status.gone || provider.status.synced);

@@ -55,19 +55,6 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.equal((await fetch(`${bucket.stream(document).url}?offset=-1`, { headers: { Authorization: `Bearer ${token}` } }).then((r) => r.json())).length, 3);
   });
 
-  further(`${name}: release 0.3 can still load the stored state`, async (t) => {
-    const [laptop, document] = [await device(t), fresh()];
-    const page = await laptop.tab(name, document, { initial: "a" });
-    await flush(page);
-    await page.evaluate(() => window.doc.provider.destroy());
-    const state = await page.evaluate((db) => new Promise((resolve) => {
-      indexedDB.open(db, 1).onsuccess = ({ target }) => (target.result.transaction("state").objectStore("state").get(0).onsuccess = (event) => resolve([...event.target.result]));
-    }), document);
-    const doc = kind.create();
-    kind.apply(doc, Uint8Array.from(state));
-    assert.equal(read(doc), "a");
-  });
-
   further(`${name}: the storages of earlier releases open from IndexedDB`, async (t) => {
     const laptop = await device(t);
     laptop.disconnect();
@@ -211,7 +198,7 @@ test("of two saves over one state only the first takes effect, and a wrapper's s
   assert.deepEqual(outcome, [[true, false], [1], 1, "undefined"]);
 });
 
-further("an open tab of release 0.3 blocks neither opening nor erasing", async (t) => {
+further("a tab that never closes its database blocks neither opening nor erasing", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   await (await laptop.tab()).evaluate((db) => new Promise((resolve) => {
     const request = (window.kept = indexedDB.open(db, 1));

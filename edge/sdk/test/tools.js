@@ -1,4 +1,4 @@
-// Seeded chats with tools, and their backends: `chatHandler`, and the handlers that the guide of release 0.8 had users paste.
+// Seeded chats with tools, and their backends: `chatHandler`, and pasted handlers that use `writeAnswer`, as docs/reference/chat-backend.md describes.
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
@@ -14,7 +14,7 @@ const aiSuffix = process.env.URSULA_TEST_AI_SUFFIX ?? "";
 export async function stackOf(name, edit = (code) => code) {
   Object.assign(process.env, { URSULA_URL: server, URSULA_TOKEN: token, URL_SECRET: secret });
   const entry = pathToFileURL(createRequire(`${checkout}/integration/client/`).resolve(name + aiSuffix)).href;
-  const code = readFileSync(new URL("fixtures/chat-backend-0.8.txt", import.meta.url), "utf8");
+  const code = readFileSync(new URL("fixtures/chat-backend.txt", import.meta.url), "utf8");
   const file = new URL(`handlers-${fresh()}.mjs`, import.meta.url);
   writeFileSync(file, edit(code).replace('from "ai"', `from "${entry}"`));
   return { ai: await import(entry), ...(await import(file)) };

@@ -514,9 +514,9 @@ for (const [version, name, isPasted] of [[6, "ai"], [7, "ai7"], ...(long ? [[6, 
   });
 
   test(`${label}: with a backend that stores no messages, a reload loses no text and runs nothing again`, async () => {
-    const earlier = await stackOf(name, (code) => code.replace("generate, { messages }", "generate"));
+    const withoutMessages = await stackOf(name, (code) => code.replace("generate, { messages }", "generate"));
     for (const [tool, saved] of [["client", false], ["guarded", false], ["guarded", true]]) {
-      const backend = new Backend(earlier, oneStep(tool));
+      const backend = new Backend(withoutMessages, oneStep(tool));
       const [first, second] = [open(backend), open(backend)];
       const want = await first.converse(saved);
       const got = await second.converse(saved);

@@ -1,6 +1,5 @@
 // What docs/use/workers.md, docs/reference/subscriptions.md and the doc comments say of workers,
 // and neither worker.js nor the shared cases in integration/client/testdata/workers.json test.
-// They need the worker extension.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
@@ -331,26 +330,6 @@ test("wakeEvents, or a pattern without a wildcard, passes wake events on", async
     await until(() => worker.batches.length > 0);
     assert.deepEqual(worker.batches[0].messages, [event, "last"]);
   }
-});
-
-test("slow retries take turns across leases, and let new work in, without the extension", async (t) => {
-  const [id, calls, realNow] = [await subscribe(600_000), [], performance.now.bind(performance)];
-  t.mock.method(performance, "now", () => realNow() + 2000 * calls.length); // each call takes 2 s
-  for (const n of range(4)) await create(`${id}/${n}`, json, String(n));
-  const worker = start(t, id, {
-    concurrency: 1, leaseMs: 600_000,
-    async handler({ messages: [job] }) {
-      if (calls.push(job) === 5) await create(`${id}/new`, json, '"new"');
-      if (job !== "new") throw new Error("down");
-    },
-    async fetch(url, init) {
-      const response = await fetch(url, init);
-      return !response.ok || !String(url).endsWith("/claim") ? response : Response.json({ ...(await response.json()), extensions: undefined });
-    },
-  });
-  await until(() => calls.length >= 9);
-  await worker.stop();
-  assert.deepEqual(calls.slice(0, 9), [0, 1, 2, 3, 0, "new", 1, 2, 3]);
 });
 
 test("a trim during a long lease is reported in skippedBytes", async (t) => {

@@ -7,8 +7,6 @@ import { Bucket } from "@ursula/sdk";
 import { backoff, bucket, create, fresh, json, killNode, server, token, until } from "./setup.js";
 import { aborted, acknowledged, append, call, cursors, range, start, subscribe, trim } from "./worker-setup.js";
 
-const reportsSkips = !process.env.URSULA_TEST_FOURTH_RELEASE;
-
 test("a worker creates its subscription in a bucket, and handles JSON and bytes", async (t) => {
   const [id, from] = [fresh(), new Bucket(server, { bucket: fresh(), token, backoff })];
   await from.create();
@@ -200,7 +198,7 @@ test("the handler learns of a trim before or after the claim, also if no message
   await until(() => worker.batches.length >= 3);
   for (const name in streams) await acknowledged(id, `${id}/${name}`);
   const seen = worker.batches.map((b) => [b.name.split("/")[1], b.skippedBytes, new TextDecoder().decode(b.bytes)]);
-  assert.deepEqual([seen.sort(), reported, worker.errors], [[["after", 4, "kept"], ["before", 4, "kept"], ["empty", 4, ""]], reportsSkips ? 2 : 0, []]);
+  assert.deepEqual([seen.sort(), reported, worker.errors], [[["after", 4, "kept"], ["before", 4, "kept"], ["empty", 4, ""]], 2, []]);
   const warned = warn.mock.calls.map((c) => /\/(\w+): 4 bytes .* trimmed/.exec(c.arguments[0])?.[1]);
   assert.deepEqual(warned.sort(), ["after", "before", "empty"]);
 });
@@ -254,12 +252,15 @@ test("a refusal, a deleted subscription, or an onError that throws ends the call
   await assert.rejects(start(t, short, { leaseMs: 1000, handler: () => call("DELETE", `__ds/subscriptions/${short}`) }).done, { code: "subscription-not-found" });
 });
 
-test("a server without the worker extension keeps the waiting jobs, and onError says which options it ignores", async (t) => {
-  const [id, other] = [await subscribe(), fresh()];
-  for (const name of [id, other]) await create(`${name}/a`, json, "1");
-  const [worker, late] = [start(t, id, { leaseMs: 60_000, batch: false, handler: ({ attempt }) => assert.equal(attempt, 2) }), start(t, other, { start: "beginning" })];
-  await acknowledged(id, `${id}/a`);
-  await late.done.ready;
-  const ignored = [worker, late].map(({ errors }) => errors.filter(({ error }) => /release 0\.5/.test(error.message)).length);
-  assert.deepEqual([worker.messages(`${id}/a`), ignored], [[1], reportsSkips ? [0, 0] : [1, 1]]);
+test("a worker fails if the server lacks the worker extension, and handles nothing", async (t) => {
+  const id = await subscribe();
+  await create(`${id}/a`, json, "1");
+  const worker = start(t, id, {
+    async fetch(url, init) {
+      const response = await fetch(url, init);
+      return response.ok && String(url).endsWith("/claim") ? Response.json({ ...(await response.json()), extensions: undefined }) : response;
+    },
+  });
+  await assert.rejects(worker.done, /lacks the worker extension/);
+  assert.deepEqual([worker.batches, worker.errors.length], [[], 1]);
 });

@@ -67,7 +67,7 @@ const beforePost: Lookup = { meansAbsent: isLasting };
 
 const midMessage: Lookup = { meansAbsent: (error) => hasStatus(refusalIn(error), 404, 410), midMessage: true };
 
-/** For an earlier backend, whose lookups may always fail. */
+/** For a backend that stores no messages, whose lookups may always fail. */
 const lenient: Lookup = { meansAbsent: (error) => !isTimeout(error) };
 
 /** What a transport has learnt. */
@@ -75,7 +75,7 @@ export interface Recent {
   /** The application's ID in the last request. */
   named: string | null;
   readonly posts: Posts;
-  /** An answer had its message, so the backend is no earlier one, whose lookups may always fail. */
+  /** An answer had its message, so the backend's lookups are not `lenient`. */
   storesMessages?: boolean;
 }
 

@@ -1,5 +1,5 @@
-// What a transport remembers of its own follow-ups. An earlier backend stores no messages, and may not resume an answer
-// that has ended.
+// What a transport remembers of its own follow-ups. A backend need not store messages, nor resume an answer that has
+// ended.
 import { hasNewInput } from "./decisions.js";
 import { attemptOf } from "./followup.js";
 import type { Message } from "./format.js";

@@ -74,8 +74,6 @@ export interface ChatHandlerOptions<M = never, T extends Tools = Tools> extends 
    * Stores attachments beside the chat's log, and deletes them with the chat. Pages get signed URLs. The value says
    * what the model gets: `"bytes"` for `data:` URLs, or `"urls"` for signed URLs, which its provider must be able to
    * reach. With this option, the files of a new question must have `data:` URLs.
-   *
-   * Release 0.9 cannot read a chat that has such a file, so upgrade all backends before you set the option.
    */
   files?: "bytes" | "urls";
   /** The origins of pages, if they differ from the backend's. */

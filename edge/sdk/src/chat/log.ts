@@ -4,9 +4,7 @@ import { isObject, type Outcome } from "./fold.js";
 
 export const version = 1;
 
-/**
- * The version of an entry that refers to stored files. Release 0.9 refuses it, instead of hiding a file from the model.
- */
+/** The version of an entry that refers to stored files. */
 export const filesVersion = 2;
 
 /** How many characters of the first question are a chat's default title. */

@@ -66,7 +66,7 @@ class Source {
 
   /**
    * A stream with steps comes from `streamText`, which ends every part, so an end inside a part is a cut. An
-   * application's own chunks need neither the end of a part nor `finish`, as in release 0.9.
+   * application's own chunks need neither the end of a part nor `finish`.
    */
   async read(): Promise<IteratorResult<Chunk, undefined>> {
     for (;;) {

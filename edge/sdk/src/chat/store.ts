@@ -65,7 +65,7 @@ export class StoredChat {
     this.#log = bucket.stream(this.logName);
   }
 
-  /** Files are among the answers, so that every release deletes them with the chat. */
+  /** Files are among the answers, so that they are deleted with the chat. */
   files(cancel = this.cancel): ChatFiles {
     return new ChatFiles(this.bucket, this.answerName("~files/"), cancel);
   }

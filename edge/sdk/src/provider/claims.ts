@@ -4,7 +4,7 @@
 import type { Pending } from "../storage.js";
 import { identityOf, newProducerId } from "./outbox.js";
 
-/** Earlier releases take a claim for an update that came from the stream, and has no identity. */
+/** Begins the producer of a claim, which is stored among the pending updates. */
 const mark = "~";
 
 export const isClaim = ({ producer }: Pending): boolean => producer.startsWith(mark);

@@ -24,7 +24,7 @@ export const replaced = (): Error =>
 export function checkIdentity(ledger: Ledger, { identity }: Origin): void {
   if (identity !== undefined && !ledger.claim(identity)) throw replaced();
   if (identity === undefined && ledger.identity !== undefined)
-    throw new Error("the server does not report the stream's identity: upgrade it to release 0.4");
+    throw new Error("the response lacks the stream's identity: a proxy may drop the header Stream-Identity");
 }
 
 /** Returns the stream's HEAD. It creates a missing stream first, if `mayCreate` says so. */

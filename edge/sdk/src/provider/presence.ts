@@ -50,10 +50,7 @@ export const greeting = Uint8Array.of(0);
 
 const isGreeting = (update: Uint8Array): boolean => update.length === 1 && update[0] === 0;
 
-/**
- * No document has this type. A load balancer may send a message to an older server than the one that has shown support,
- * which then refuses it instead of appending it.
- */
+/** No document has this type, so a message whose query a relay has dropped is refused instead of appended. */
 const headers = { "Content-Type": "application/x-awareness" };
 
 /** The least time between two messages. A 429 doubles it, up to `slowestMs`. */

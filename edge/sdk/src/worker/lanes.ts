@@ -5,10 +5,10 @@ import type { Batch } from "../live.js";
 import { escapeName } from "../urls.js";
 import { abortable, Condition } from "../wait.js";
 import { type Attempts, crashed, excused, failed, fromJson, started } from "./attempts.js";
-import { type Ack, type Claim, type ClaimedStream, type Holder, isExtended, Lease, pollMs } from "./lease.js";
+import { type Ack, type Claim, type ClaimedStream, type Holder, Lease, pollMs } from "./lease.js";
 import type { Work, WorkOptions } from "./options.js";
 import { type Cursor, Queue } from "./queue.js";
-import { pastTrim, readWork } from "./read.js";
+import { readWork } from "./read.js";
 import type { Failure } from "./subscribe.js";
 import { withoutWakes } from "./wakes.js";
 
@@ -38,10 +38,7 @@ export interface Grant {
 export interface Outcome {
   /** Whether any work was finished. */
   succeeded: boolean;
-  /**
-   * If the last turn has failed, when its stream is retried. It is set only with the extension, which lets any worker
-   * wait for that.
-   */
+  /** If the last turn has failed, when its stream is retried. Any worker waits for that time. */
   retryAt?: number;
 }
 
@@ -128,23 +125,22 @@ export class Lanes<T> {
   /** Works until nothing is pending, a failure leaves nothing to do, the lease is lost, or the worker has stopped. */
   async serve(grant: Grant): Promise<Outcome> {
     const { stop, options } = this.context;
-    const [term, claimedAt] = [this.#begin(grant), now()];
+    const term = this.#begin(grant);
     const { lease, queue } = term;
     while (lease.held()) {
-      // Without the extension, new work waits for the next claim, so retries must not prolong this one.
-      const time = lease.extended ? now() : claimedAt;
+      const time = now();
       const holds = time < term.holdUntil;
       const hasRoom = (): boolean => !stop.aborted && this.#turns.size < options.concurrency;
       for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns, holds));) this.#start(term, cursor);
       const busy = [...this.#turns.values()].some((turn) => turn.term === term);
       if (term.retryAt !== undefined && this.#turns.size === 0) break; // this worker may be what is broken
       const lingers = now() < term.keepUntil;
-      if (!busy && (stop.aborted || !(lingers || (lease.extended && queue.waiting > 0)))) break;
+      if (!busy && (stop.aborted || !(lingers || queue.waiting > 0))) break;
       // A handler that ignores its signal must not keep the standbys waiting.
       const releaseAt = this.#graceEndedAt + grant.claim.lease_ttl_ms;
       if (now() >= releaseAt) break;
       const next = Math.min(
-        lease.extended && hasRoom() ? queue.nextDue(time) : Infinity,
+        hasRoom() ? queue.nextDue(time) : Infinity,
         holds ? term.holdUntil : Infinity,
         lingers ? term.keepUntil : Infinity,
         releaseAt,
@@ -164,7 +160,7 @@ export class Lanes<T> {
       if (ack?.from === stream.acked_offset && !stream.skipped_bytes) finished.push(ack);
       else pending.push(stream);
     }
-    const queue = new Queue(pending, isExtended(claim), this.#last?.queue);
+    const queue = new Queue(pending, this.#last?.queue);
     const holder: Holder = {
       listEveryMs: () => (stop.aborted ? Infinity : queue.healthy), // a long queue needs no news for a while
       onList: ({ streams = [], failure }) => {
@@ -235,8 +231,7 @@ export class Lanes<T> {
         failures: 0,
         failedInLease: false,
       });
-      // Without the extension, a busy stream must not prolong the claim.
-      return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
+      return !batch.upToDate;
     } catch (error) {
       if (!turn.called) cursor.attempts = before;
       if (term.lease.lost.aborted) return true; // the next claim finds the call marked as running
@@ -247,30 +242,20 @@ export class Lanes<T> {
       // The next list or claim has other offsets for a stream that was deleted, replaced or trimmed, or lacks it.
       const changed =
         !turn.called && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained");
-      if (changed && term.lease.extended) return false;
+      if (changed) return false;
       record(term, cursor, failed(cursor.attempts, ++cursor.failures, error));
-      if (term.lease.extended) {
-        term.holdUntil = Math.max(term.holdUntil, now() + holdMs(turn));
-        [term.retryAt, cursor.failedInLease] = [cursor.attempts.due, true];
-      }
-      if (!changed || cursor.failures > 1) this.context.report(error, cursor.name);
+      term.holdUntil = Math.max(term.holdUntil, now() + holdMs(turn));
+      [term.retryAt, cursor.failedInLease] = [cursor.attempts.due, true];
+      this.context.report(error, cursor.name);
       return true;
     }
   }
 
   /** Returns the stream's next batch, unless that has no news. */
-  async #read({ term, cursor, controller: { signal } }: Turn): Promise<Batch | undefined> {
+  async #read({ cursor, controller: { signal } }: Turn): Promise<Batch | undefined> {
     const { root, options } = this.context;
-    const read = (): Promise<Batch> =>
-      readWork(this.#reader, `${root}/${escapeName(cursor.name)}`, cursor.offset, options.batch === false, signal);
-    const batch = await read().catch((error: unknown) => {
-      // The server counts what a trim has deleted, and moves the cursor. That of release 0.4 does not, so a retry skips
-      // the bytes itself.
-      const skip = !term.lease.extended && cursor.failures > 0 && pastTrim(error, cursor.offset);
-      if (!skip) throw error;
-      [cursor.offset, cursor.skippedBytes] = [skip[0], cursor.skippedBytes + skip[1]];
-      return read();
-    });
+    const url = `${root}/${escapeName(cursor.name)}`;
+    const batch = await readWork(this.#reader, url, cursor.offset, options.batch === false, signal);
     return this.#hasNews(batch, cursor) ? batch : undefined;
   }
 
@@ -289,7 +274,7 @@ export class Lanes<T> {
     record(term, cursor, started(cursor.attempts), () => {
       if (abortOnDelete || !turn.called) controller.abort(deletedError(name));
     });
-    if (lease.extended || lease.acks.has(name)) await abortable(lease.flush(), signal);
+    await abortable(lease.flush(), signal);
     while (lease.held() && lease.aged()) await abortable(lease.flush(), signal);
     signal.throwIfAborted();
     const all = { ...batch, name, skippedBytes, attempt: cursor.attempts.count, signal } as Work<T>;

@@ -25,8 +25,6 @@ export interface Claim extends Wake {
   expired?: Expired[];
 }
 
-export const isExtended = ({ extensions }: Claim): boolean => extensions?.includes("worker-v1") ?? false;
-
 /** The response to an ack. */
 export interface Reply {
   stale?: string[];
@@ -65,10 +63,7 @@ export interface Holder {
   isCalling(): boolean;
 }
 
-/**
- * How long after the last answer with news a lease with the worker extension asks again, as for the deletion of a
- * running stream.
- */
+/** How long after the last answer with news a lease asks again, as for the deletion of a running stream. */
 export const pollMs = 400;
 
 /** How long an ack waits for the request that starts the next call. Each request is a synced write on the server. */
@@ -105,8 +100,6 @@ export class Lease {
   readonly #lost = new AbortController();
   /** Aborts when the lease may have ended. */
   readonly lost = this.#lost.signal;
-  /** Whether the server has the worker extension. Without it, only a claim shows new work, and notes are not sent. */
-  extended: boolean;
   readonly #timeoutMs: number;
   readonly #notes = new Map<string, Note>();
   readonly #running = new Map<string, Note>();
@@ -135,7 +128,6 @@ export class Lease {
   ) {
     // A request that hangs must leave time for another.
     this.#timeoutMs = Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000));
-    this.extended = isExtended(claim);
     this.#renewed(sentAt);
     this.#reportExpired(claim);
     this.#keeping = this.#keep().catch((error: unknown) => {
@@ -164,7 +156,6 @@ export class Lease {
   }
 
   note(note: Note): void {
-    if (!this.extended) return;
     this.#notes.set(note.stream, note);
     if (note.attempts.running) this.#running.set(note.stream, note);
     else this.#running.delete(note.stream);
@@ -207,7 +198,7 @@ export class Lease {
   async #keep(): Promise<void> {
     const at = this.#at;
     for (let done = false; !done && this.held();) {
-      const [time, pollAt] = [now(), this.extended ? at.polled + pollMs : Infinity];
+      const [time, pollAt] = [now(), at.polled + pollMs];
       const pause = Math.min(at.due, pollAt, at.renewed + this.claim.lease_ttl_ms / 3) - time;
       if (pause > 0) {
         await this.#staged.wait(this.lost, pause);
@@ -227,8 +218,6 @@ export class Lease {
       for (const ack of acks) if (this.acks.get(ack.stream) === ack) this.acks.delete(ack.stream);
       const stale = new Set(reply.stale);
       for (const note of notes) if (stale.has(note.stream)) note.onStale?.();
-      // A proxy of an earlier release may drop the request's fields.
-      if (list) this.extended = reply.streams !== undefined;
       if (list) this.holder.onList(reply);
       this.#requests.answered++;
       at.answered = now();

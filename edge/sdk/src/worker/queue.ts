@@ -6,8 +6,6 @@ import type { ClaimedStream } from "./lease.js";
 export interface Cursor {
   readonly name: string;
   offset: string;
-  /** The tail when the server last listed the stream. */
-  tail: string;
   skippedBytes: number;
   attempts: Attempts;
   /** How often this worker has failed at the offset, in a read or a call. */
@@ -16,9 +14,6 @@ export interface Cursor {
   failedInLease?: boolean;
 }
 
-/** For how long a lease without the worker extension begins retries. New work waits for the next claim. */
-const retryingMs = 1000;
-
 /** The pending streams of one lease, in the order of their turns. */
 export class Queue {
   /** Also those whose turn it is. */
@@ -26,23 +21,15 @@ export class Queue {
   readonly #healthy = new Set<Cursor>();
   readonly #retries = new Set<Cursor>();
   #retryFirst = false;
-  #retryUntil = Infinity;
 
-  /**
-   * `previous` is the queue of the worker's last lease. It may know how an attempt has ended, and it alone counts them
-   * unless they are `recorded`.
-   */
-  constructor(
-    streams: readonly ClaimedStream[],
-    private readonly recorded: boolean,
-    previous?: Queue,
-  ) {
+  /** `previous` is the queue of the worker's last lease. It may know how an attempt has ended. */
+  constructor(streams: readonly ClaimedStream[], previous?: Queue) {
     const cursors = streams.map((stream) => {
       const [cursor, known] = [cursorOf(stream), previous && previous.#cursors.get(stream.path)];
-      if (known?.offset === cursor.offset && (!recorded || known.attempts.count === cursor.attempts.count)) {
+      if (known?.offset === cursor.offset && known.attempts.count === cursor.attempts.count) {
         const due = Math.max(known.attempts.due, cursor.attempts.due); // another worker's read may have failed since
         // Another worker may have excused that call, and made its own.
-        const { attempts } = recorded && known.attempts.running ? cursor : known;
+        const { attempts } = known.attempts.running ? cursor : known;
         [cursor.attempts, cursor.failures] = [{ ...attempts, due }, known.failures];
       } else if (known?.offset === cursor.offset) {
         // it has had its turn in another worker
@@ -73,9 +60,8 @@ export class Queue {
    */
   add(stream: ClaimedStream): void {
     const known = this.#cursors.get(stream.path);
-    if (known?.offset === stream.acked_offset && known.attempts.count <= (stream.attempt?.count ?? 0))
-      known.tail = stream.tail_offset;
-    else if (!known || this.#healthy.delete(known) || this.#retries.delete(known)) this.put(cursorOf(stream));
+    if (known?.offset === stream.acked_offset && known.attempts.count <= (stream.attempt?.count ?? 0)) return;
+    if (!known || this.#healthy.delete(known) || this.#retries.delete(known)) this.put(cursorOf(stream));
   }
 
   /** Puts a stream at the end. */
@@ -97,14 +83,11 @@ export class Queue {
   take(time: number, running: ReadonlyMap<string, { cursor: Cursor }>, holds: boolean): Cursor | undefined {
     const hasSuspect = this.#retries.size > 0 && [...running.values()].some(({ cursor }) => isSuspect(cursor.attempts));
     for (const waiting of this.#retryFirst ? [this.#retries, this.#healthy] : [this.#healthy, this.#retries]) {
-      if (waiting === this.#retries && now() > this.#retryUntil) continue;
       for (const cursor of waiting) {
         if (cursor.attempts.due > time || (holds && cursor.failedInLease)) continue;
         if (running.has(cursor.name) || (hasSuspect && isSuspect(cursor.attempts))) continue;
         waiting.delete(cursor);
         this.#retryFirst = waiting === this.#healthy;
-        if (waiting === this.#retries && !this.recorded)
-          this.#retryUntil = Math.min(this.#retryUntil, now() + retryingMs);
         return cursor;
       }
     }
@@ -125,7 +108,6 @@ export class Queue {
 const cursorOf = (s: ClaimedStream): Cursor => ({
   name: s.path,
   offset: s.acked_offset,
-  tail: s.tail_offset,
   skippedBytes: s.skipped_bytes ?? 0,
   attempts: fromJson(s.attempt),
   failures: 0,

@@ -1,6 +1,5 @@
 // Reads the work of one call of the handler.
 import { type Connection, header } from "../connection.js";
-import { hasCode, type UrsulaError } from "../errors.js";
 import { type Batch, readBatch } from "../live.js";
 import { isJson } from "../media.js";
 import { withQuery } from "../urls.js";
@@ -41,16 +40,4 @@ export async function readWork(
     if (upToDate || limit === longestLine) return batch;
     limit = Math.min(Math.max(limit * 16, shortLine), longestLine);
   }
-}
-
-/**
- * Returns where a stream can be read again and how many bytes that skips, if the error says that `offset` was trimmed.
- */
-export function pastTrim(error: unknown, offset: string): [string, number] | undefined {
-  const earliest = hasCode(error, "offset-not-retained") && (error as UrsulaError).headers.get("Stream-Next-Offset");
-  if (!earliest || earliest <= offset) return undefined;
-  // An offset's byte position is its first number. In the offsets of release 0.1 that is 0, and the position is the
-  // second.
-  const difference = (part: number): number => Number(earliest.split("_")[part]) - Number(offset.split("_")[part]);
-  return [earliest, difference(0) || difference(1)];
 }

@@ -13,7 +13,6 @@ export interface Failure {
 
 interface Subscription {
   lease_ttl_ms: number;
-  start?: string;
   streams: { path: string; acked_offset: string }[];
   failure?: Failure;
 }
@@ -55,7 +54,7 @@ export async function subscribe(
       proof: isSubscription,
     });
     const created = (await response.json()) as Subscription;
-    if (response.status !== 201 || created.start === "beginning") return [];
+    if (response.status !== 201) return [];
     return created.streams
       .filter(({ path, acked_offset: offset }) => path !== wakeStream && parseInt(offset) > 0)
       .map(({ path }) => path);

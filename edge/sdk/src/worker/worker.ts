@@ -9,7 +9,7 @@ import { Stream, withoutRetries } from "../stream.js";
 import { escapeName } from "../urls.js";
 import { Condition, Scope, sleep } from "../wait.js";
 import { type Grant, Lanes, type Outcome } from "./lanes.js";
-import { type Claim, isExtended, releaseMs } from "./lease.js";
+import { type Claim, releaseMs } from "./lease.js";
 import { checkOptions, type Work, type WorkOptions } from "./options.js";
 import { type Failure, readSubscription, subscribe } from "./subscribe.js";
 import { ensureWakeStream, followWakes, trimEvery, trimWakes, wakeStreamPrefix } from "./wakes.js";
@@ -162,11 +162,10 @@ export class Worker<T> {
     const [{ start }, { signal }] = [this.#options, this.#scope];
     await ensureWakeStream(this.#wakeStream, signal);
     const skipped = await subscribe(this.#connection, this.#url, this.#options, signal);
-    if (skipped.length === 0 || start === "tail") return;
-    const news = `the new subscription ${this.id} skips the existing data of its streams, such as ${JSON.stringify(skipped[0])}`;
-    if (start)
-      this.#report(new Error(`${news}: the server is of release 0.5 or earlier, and ignores the option start`));
-    else console.warn(`${news}. To choose, set the option start to "beginning" or "tail".`);
+    if (skipped.length === 0 || start !== undefined) return;
+    console.warn(
+      `the new subscription ${this.id} skips the existing data of its streams, such as ${JSON.stringify(skipped[0])}. To choose, set the option start to "beginning" or "tail".`,
+    );
   }
 
   async #listen(): Promise<void> {
@@ -222,8 +221,9 @@ export class Worker<T> {
   }
 
   async #hold(grant: Grant): Promise<Outcome> {
+    if (!grant.claim.extensions?.includes("worker-v1")) throw new Error("the server lacks the worker extension");
     const held = new Scope(); // the lease outlasts a stop by the handlers' grace
-    if (isExtended(grant.claim)) void this.#renewToken(grant.claim, held.signal);
+    void this.#renewToken(grant.claim, held.signal);
     try {
       return await this.#lanes.serve(grant);
     } finally {
@@ -241,7 +241,7 @@ export class Worker<T> {
           if (wake_id === claim.wake_id) claim.token = token;
         },
         (error: unknown) => {
-          // The lease notices its own end. A server that ignores `wake_id` refuses this like any claim.
+          // The lease notices its own end.
           if (signal.aborted || hasCode(error, "fenced", "already-claimed", "no-pending-work")) return;
           if (isPermanent(error)) this.#end(error);
           else this.#report(error);
@@ -278,12 +278,6 @@ export class Worker<T> {
     this.#scope.signal.addEventListener("abort", giveUp);
     try {
       const claim = await this.#postClaim({ lease_ttl_ms: leaseMs, report_closes: reportClose }, request.signal);
-      if (!claim.extensions && (reportClose === true || claim.lease_ttl_ms !== leaseMs)) {
-        this.#reportOnce(
-          "extension",
-          new Error("reportClose and a changed leaseMs have no effect while a server is of release 0.5 or earlier"),
-        );
-      }
       this.#answered(sentAt);
       // A server that comes back may let the last lease run out first.
       return { claim, sentAt, afterOutage: now() < this.#outageEnd + 2 * leaseMs };
