@@ -41,7 +41,6 @@ function wholeBatches(closureApart: boolean): TransformStream<Uint8Array, Uint8A
   const decoder = new TextDecoder();
   const held: string[] = [];
   let parser: EventSourceParser;
-  let afterReturn = false;
   return new TransformStream({
     start(controller) {
       parser = createParser({
@@ -55,10 +54,7 @@ function wholeBatches(closureApart: boolean): TransformStream<Uint8Array, Uint8A
       });
     },
     transform(chunk) {
-      // The parser would hold back a line that ends with a carriage return until more arrives.
-      const text = decoder.decode(chunk, { stream: true });
-      parser.feed(text.slice(afterReturn && text.startsWith("\n") ? 1 : 0).replace(/\r\n?/g, "\n"));
-      if (text) afterReturn = text.endsWith("\r");
+      parser.feed(decoder.decode(chunk, { stream: true }));
     },
   });
 }
