@@ -192,7 +192,7 @@ async function fetchBootstrap(
   needsParts: boolean,
 ): Promise<[Headers, Content]> {
   const { href } = extensionUrl(stream, "bootstrap");
-  for (let gzip = typeof DecompressionStream === "function", lines = true; ;) {
+  for (let gzip = true, lines = true; ;) {
     const download = new Download(connection, stream.url, { signal });
     let response: Response | undefined;
     try {

@@ -1,5 +1,5 @@
 import { type Attempt, type Producer, writeWithOwnProducers } from "./appender.js";
-import { toBase64, toBytes } from "./bytes.js";
+import { toBytes } from "./bytes.js";
 import { interruptible } from "./cancel.js";
 import { Client } from "./client.js";
 import type { Cancel, Connection, ConnectionOptions } from "./connection.js";
@@ -289,7 +289,7 @@ export class Bucket {
     if (operations.some((o) => !Number.isSafeInteger(o.recordMatch ?? 0)))
       throw new TypeError("recordMatch is an integer");
     const base = `${this.#urls.bucket}/${escapeName(key)}/`;
-    const payloads = operations.map((o) => toBase64(toBytes(o.data)));
+    const payloads = operations.map((o) => toBytes(o.data).toBase64());
     const request = (lent: Producer[]): RequestInit => ({
       method: "POST",
       headers: asJson,
@@ -357,10 +357,7 @@ export class Bucket {
    * another configuration.
    */
   work<T = unknown>(id: string, options: WorkOptions, handler: (work: Work<T>) => unknown): Working {
-    let onReady = (): void => undefined;
-    const subscribed = new Promise<void>((resolve) => {
-      onReady = resolve;
-    });
+    const { promise: subscribed, resolve: onReady }: PromiseWithResolvers<void> = Promise.withResolvers();
     const run = async (): Promise<void> => new Worker(this.#client, this.#urls.root, id, options, handler).run(onReady);
     const running = run();
     const ready = Promise.race([

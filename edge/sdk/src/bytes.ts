@@ -24,22 +24,9 @@ export function toBytes(data: string | Uint8Array): Bytes {
   return new Uint8Array(data);
 }
 
-export function toBase64(bytes: Uint8Array): string {
-  const step = 0x4000; // arguments of one call
-  let text = "";
-  for (let at = 0; at < bytes.length; at += step) text += String.fromCharCode(...bytes.subarray(at, at + step));
-  return btoa(text);
-}
+export const toBase64Url = (bytes: Uint8Array): string => bytes.toBase64({ alphabet: "base64url", omitPadding: true });
 
-export const toBase64Url = (bytes: Uint8Array): string =>
-  toBase64(bytes).replace(/=+$/, "").replaceAll("+", "-").replaceAll("/", "_");
-
-export function fromBase64(text: string): Bytes {
-  const binary = atob(text);
-  const bytes = new Uint8Array(binary.length);
-  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
-  return bytes;
-}
+export const fromBase64Url = (text: string): Bytes => Uint8Array.fromBase64(text, { alphabet: "base64url" });
 
 export function concat(parts: readonly Uint8Array[]): Bytes {
   const all = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));

@@ -1,6 +1,6 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { type Bytes, concat } from "./bytes.js";
+import { concat } from "./bytes.js";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
 import { isProblem, isTemporary, isTimeout, mayBeMistake, PageError, RedirectError, UrsulaError } from "./errors.js";
@@ -59,9 +59,8 @@ export interface ConnectionOptions {
    * Browsers allow six connections to an `http://` server. Live reads use up to four of them, and further live reads
    * poll every second. In a secure context, all tabs share those four. With `https://`, the SDK expects HTTP/2.
    *
-   * Node's `fetch` ignores `HTTP_PROXY`, unless you set `NODE_USE_ENV_PROXY=1` in a version that supports it, such as
-   * Node 24. The proxy then also receives requests to loopback addresses, with their tokens, unless `NO_PROXY` names
-   * the host.
+   * Node's `fetch` ignores `HTTP_PROXY`, unless you set `NODE_USE_ENV_PROXY=1`. The proxy then also receives requests
+   * to loopback addresses, with their tokens, unless `NO_PROXY` names the host.
    */
   fetch?: typeof fetch;
 }
@@ -121,24 +120,6 @@ const lineFeed = 10;
 /** Returns the length of the line that is unfinished after a chunk, given that length before it. */
 const unfinished = (chunk: Uint8Array, before: number): number =>
   chunk.includes(lineFeed) ? chunk.length - chunk.lastIndexOf(lineFeed) - 1 : before + chunk.length;
-
-/**
- * Returns bytes as a body for Node's `fetch`. Before Node 24, and in older releases of the package undici, that can
- * send only a `Blob` again after a 307 or 308.
- *
- * Node 26 ends a `Blob`'s own stream in a later turn of the event loop than its data. If the response arrives in
- * between, `fetch` takes the upload for unfinished, and closes the connection. So this one has a stream that ends at
- * once. That stream reads `bytes` later, so they must be the SDK's own copy.
- */
-const resendable = (bytes: Bytes): Blob => Object.assign(new Blob([bytes]), { stream: () => new Response(bytes).body });
-
-const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
-  fetch(
-    url,
-    "process" in globalThis && init.body instanceof Uint8Array
-      ? { ...init, body: resendable(init.body as Bytes) }
-      : init,
-  );
 
 /**
  * Reports whether a read must bypass the browser's cache. That would keep what a credential has read after signing out,
@@ -290,7 +271,7 @@ export class Connection {
       });
       let response: Response;
       try {
-        response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
+        response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
       } finally {
         answered();
       }
@@ -468,8 +449,7 @@ export class Connection {
   ): Promise<Response> {
     scope.signal.throwIfAborted();
     // A body that the proof reads is timed by its pauses, as every other is.
-    let onBody = (): void => undefined;
-    const hasBody = new Promise<void>((resolve) => (onBody = resolve));
+    const { promise: hasBody, resolve: onBody }: PromiseWithResolvers<void> = Promise.withResolvers();
     const timed: Proof = (answer) => proof(answer, () => (onBody(), this.whole(answer.clone(), scope, onCut)));
     const sent = this.fetch(url, { ...init, proof: timed, signal: scope.signal }, delivery);
     await this.#upload(init.body, Promise.race([sent, hasBody]), scope);

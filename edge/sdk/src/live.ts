@@ -1,6 +1,6 @@
 // The two event formats of live reads: that of one stream, and that of a list.
 import type { EventSourceMessage } from "eventsource-parser";
-import { concat, encodeText, fromBase64 } from "./bytes.js";
+import { concat, encodeText } from "./bytes.js";
 import { header } from "./connection.js";
 import { UrsulaError } from "./errors.js";
 import { isJson, json } from "./media.js";
@@ -64,7 +64,7 @@ export async function* streamBatches<T>(
     const texts = held.splice(0);
     yield {
       messages: hasMessages ? texts.flatMap((text) => JSON.parse(text) as T[]) : [],
-      bytes: concat(hasMessages ? [] : texts.map(fromBase64)),
+      bytes: concat(hasMessages ? [] : texts.map((text) => Uint8Array.fromBase64(text))),
       offset: control.streamNextOffset,
       upToDate: control.upToDate ?? false,
       closed: control.streamClosed ?? false,
@@ -116,7 +116,7 @@ export function channelEvent({ event, data }: EventSourceMessage): ChannelEvent 
   if (event !== "awareness") return { type: event, name, error: new UrsulaError(e.status, e.code, e.detail ?? "") };
   return e.base64 === undefined
     ? { type: "open", name, offset }
-    : { type: "message", name, offset, message: fromBase64(e.base64), ageMs: e.age_ms ?? 0 };
+    : { type: "message", name, offset, message: Uint8Array.fromBase64(e.base64), ageMs: e.age_ms ?? 0 };
 }
 
 /** Parses a `data`, `error` or `delayed` event of a list. Only the first batch of a stream has a content type. */
@@ -134,7 +134,7 @@ export function listUpdate<T>({ event, data }: EventSourceMessage): Update<T> {
     name: e.stream_id,
     contentType: e.content_type ?? "",
     messages: e.messages ?? [],
-    bytes: e.text === undefined ? fromBase64(e.base64 ?? "") : encodeText(e.text),
+    bytes: e.text === undefined ? Uint8Array.fromBase64(e.base64 ?? "") : encodeText(e.text),
     offset: e.next_offset,
     upToDate: e.up_to_date ?? false,
     closed: e.closed ?? false,

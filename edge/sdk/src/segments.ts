@@ -14,11 +14,8 @@ export function unescape(segment: string): string | undefined {
   return escape(text) === segment ? text : undefined;
 }
 
-export const toHex = (bytes: Uint8Array): string =>
-  Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-
 export const sha256 = async (text: string): Promise<string> =>
-  toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text))));
+  new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text))).toHex();
 
 export function checkText(name: string, value: unknown): void {
   if (typeof value !== "string") throw new TypeError(`${name} is a string, not ${typeof value}`);

@@ -1,4 +1,4 @@
-import { concat, decodeText, encodeText, fromBase64, toBytes } from "./bytes.js";
+import { concat, decodeText, encodeText, fromBase64Url, toBytes } from "./bytes.js";
 import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { bodyHas } from "./proofs.js";
@@ -57,7 +57,7 @@ export class WebhookVerifier {
       throw new Error("the webhook's timestamp is more than five minutes from this clock");
     const key = await this.#key(id);
     if (!key) throw new Error(`the webhook's key is not in ${this.url}`);
-    const decoded = fromBase64(signature.replaceAll("-", "+").replaceAll("_", "/"));
+    const decoded = fromBase64Url(signature);
     if (!(await crypto.subtle.verify("Ed25519", key, decoded, concat([encodeText(`${time}.`), bytes]))))
       throw new Error("the webhook's signature does not match its body");
     const wake = JSON.parse(decodeText(bytes)) as Wake & {

@@ -106,5 +106,5 @@ function isSound(Y: Yjs, { structs, ds }: Update, ends: Map<number, number>): bo
       return false;
     ends.set(client, (clock += struct.length));
   }
-  return [...ds.clients.values()].every((items) => items.every(({ len }) => len > 0));
+  return ds.clients.values().every((items) => items.every(({ len }) => len > 0));
 }

@@ -46,10 +46,3 @@ for (const [what, relay, forms] of [
 ]) {
   test(`a bootstrap passes a relay that ${what}`, async (t) => assert.deepEqual(await formsThrough(t, relay), forms));
 }
-
-test("a runtime without DecompressionStream gets a plain bootstrap", async (t) => {
-  const { DecompressionStream } = globalThis;
-  t.after(() => Object.assign(globalThis, { DecompressionStream }));
-  delete globalThis.DecompressionStream;
-  assert.deepEqual(await formsThrough(t, {}), ["plain"]);
-});

@@ -72,8 +72,7 @@ export async function download(
   from: Position | undefined,
   signal?: AbortSignal,
 ): Promise<ReadableStream<Stored>> {
-  let accept = (): void => undefined;
-  const accepted = new Promise<void>((resolve) => (accept = resolve));
+  const { promise: accepted, resolve: accept }: PromiseWithResolvers<void> = Promise.withResolvers();
   const connection = new Connection({
     backoff: {
       maxRetries: 0,

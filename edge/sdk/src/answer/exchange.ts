@@ -24,8 +24,7 @@ const unverifiedJoin =
   "ursula: another page has already answered these tool calls, so the results of this page are not sent, although they may differ. To get that page's results, pass messages to writeAnswer in the backend.";
 
 /** Pages without HTTPS have no `crypto.randomUUID`. */
-const randomId = (): string =>
-  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+const randomId = (): string => crypto.getRandomValues(new Uint8Array(16)).toHex();
 
 /** Returns the message that a request continues. */
 function continuedBy({

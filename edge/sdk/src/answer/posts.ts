@@ -24,7 +24,7 @@ export class Posts {
 
   /** Reports whether the transport has posted that answer itself. */
   has(id: string | undefined): boolean {
-    return [...this.#byKey.values()].some((post) => post.id === id);
+    return this.#byKey.values().some((post) => post.id === id);
   }
 
   /** Reports whether an attempt's ID is known to be used, whatever a lookup says. */

@@ -2,8 +2,8 @@ export const timedOut = Symbol("timed out");
 
 /** Waits for `work`, but no longer than `ms`, and throws when the signal aborts. */
 export async function within<T>(ms: number, work: Promise<T>, signal?: AbortSignal): Promise<T | typeof timedOut> {
-  let stop = (): void => undefined;
-  const expired = new Promise<typeof timedOut>((resolve) => (stop = resolve.bind(null, timedOut)));
+  const { promise: expired, resolve } = Promise.withResolvers<typeof timedOut>();
+  const stop = resolve.bind(null, timedOut);
   const timer = setTimeout(stop, signal?.aborted ? 0 : ms);
   signal?.addEventListener("abort", stop);
   try {

@@ -1,5 +1,5 @@
 // Converts between files and the `data:` URLs in which pages and models pass them.
-import { type Bytes, encodeText, fromBase64, toBase64 } from "../bytes.js";
+import { type Bytes, encodeText } from "../bytes.js";
 
 /** The most characters before a URL's data. */
 const maxHeader = 512;
@@ -41,11 +41,12 @@ export function parseDataUrl(url: string): DataFile | undefined {
   try {
     return {
       mediaType: header.slice("data:".length, end),
-      bytes: isBase64 ? fromBase64(data) : fromPercentEncoding(data),
+      bytes: isBase64 ? Uint8Array.fromBase64(data) : fromPercentEncoding(data),
     };
   } catch {
     return undefined;
   }
 }
 
-export const toDataUrl = ({ mediaType, bytes }: DataFile): string => `data:${mediaType}${base64Mark}${toBase64(bytes)}`;
+export const toDataUrl = ({ mediaType, bytes }: DataFile): string =>
+  `data:${mediaType}${base64Mark}${bytes.toBase64()}`;

@@ -1,5 +1,5 @@
 // Divides a user's list of chats into pages.
-import { decodeText, encodeText, fromBase64, toBase64Url } from "../bytes.js";
+import { decodeText, encodeText, fromBase64Url, toBase64Url } from "../bytes.js";
 import type { Row } from "./list.js";
 import { Refusal } from "./refusal.js";
 
@@ -37,7 +37,7 @@ const formatCursor = ({ time, id }: Cursor): string => toBase64Url(encodeText(JS
 export function parseCursor(text: string): Cursor {
   let value: unknown;
   try {
-    value = JSON.parse(decodeText(fromBase64(text.replaceAll("-", "+").replaceAll("_", "/"))));
+    value = JSON.parse(decodeText(fromBase64Url(text)));
   } catch {
     value = undefined;
   }

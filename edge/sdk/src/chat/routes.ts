@@ -21,7 +21,7 @@ export class Routes {
 
   url(chatId: string, action: string): string {
     // No URL can have such an ID. A refusal, unlike the error of `encodeURIComponent`, is not retried.
-    if (/\p{Surrogate}/u.test(chatId))
+    if (!chatId.isWellFormed())
       throw new BackendError(new Response(null, { status: 400 }), "The chat's ID has an unpaired surrogate.");
     return (this.options.api ?? "/api/chat").replace(/\/?(?=[?#]|$)/, () => `/${encodeURIComponent(chatId)}/${action}`);
   }

@@ -2,7 +2,6 @@
 import type { Fields, Message } from "../answer/format.js";
 import { type Bytes, concat, encodeText } from "../bytes.js";
 import { binary } from "../media.js";
-import { toHex } from "../segments.js";
 import { parseDataUrl } from "./dataurl.js";
 import { checkFileCount, essenceOf, filesIn, isFilePart, messagesIn, type StoredFile } from "./fileparts.js";
 import type { Entry } from "./log.js";
@@ -48,7 +47,7 @@ function isUtf8(bytes: Bytes): boolean {
 
 async function hashOf(contentType: string, bytes: Bytes): Promise<string> {
   const digest = await crypto.subtle.digest("SHA-256", concat([encodeText(`${contentType}\n`), bytes]));
-  return toHex(new Uint8Array(digest));
+  return new Uint8Array(digest).toHex();
 }
 
 const nameOf = ({ filename }: Fields): string =>

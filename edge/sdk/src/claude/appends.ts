@@ -1,7 +1,7 @@
 // Stores a batch of entries once, also if the framework repeats it after a failure.
 import { hasStatus } from "../errors.js";
 import type { Head } from "../results.js";
-import { sha256, toHex } from "../segments.js";
+import { sha256 } from "../segments.js";
 import type { Stream } from "../stream.js";
 import type { WriteOptions } from "../writing.js";
 import { ownMessages, type SessionEntry } from "./format.js";
@@ -48,7 +48,7 @@ export class Appends {
     const write =
       failed?.content === content
         ? failed
-        : { id: toHex(crypto.getRandomValues(new Uint8Array(16))), content, record: Infinity };
+        : { id: crypto.getRandomValues(new Uint8Array(16)).toHex(), content, record: Infinity };
     this.forget(stream);
     try {
       return await send(stream, write, entries, create);

@@ -45,7 +45,7 @@ export function initialAttrs({ sessionId, subpath }: SessionKey): Attrs | undefi
     throw new TypeError(`a session ID or subpath has at most ${String(maxId)} characters`);
   const id = subpath ?? sessionId;
   if (escape(id).length <= maxSegment) return undefined;
-  if (/\p{Surrogate}/u.test(id)) throw new TypeError("a long session ID or subpath cannot have a lone surrogate");
+  if (!id.isWellFormed()) throw new TypeError("a long session ID or subpath cannot have a lone surrogate");
   return { metadata: { id } };
 }
 

@@ -1,5 +1,5 @@
 // How a stream holds the updates of a document. docs/internals/formats/document.md describes both formats.
-import { concat, decodeText, toBase64 } from "../bytes.js";
+import { concat, decodeText } from "../bytes.js";
 import { fromFrames, toFrames } from "../frames.js";
 import type { Batch } from "../live.js";
 import { binary, json } from "../media.js";
@@ -38,7 +38,7 @@ export interface Destination {
 export const jsonFormat: Format = {
   contentType: json,
   foreignWriters: false,
-  encode: (updates) => JSON.stringify(updates.map(toBase64)),
+  encode: (updates) => JSON.stringify(updates.map((update) => update.toBase64())),
   decode: ({ messages }) => messages,
   live:
     () =>

@@ -1,4 +1,4 @@
-import { concat, decodeText, encodeText, fromBase64, toBase64 } from "../bytes.js";
+import { concat, decodeText, encodeText } from "../bytes.js";
 import { distance, isStart, type Position } from "../offsets.js";
 import type { Snapshot } from "../stream.js";
 import type { Replica } from "./crdt.js";
@@ -225,7 +225,7 @@ export class Mirror implements Position {
   #applyMessage(message: unknown): Uint8Array {
     if (typeof message !== "string" && !(message instanceof Uint8Array))
       throw new TypeError("it is neither a string nor a frame");
-    const update = typeof message === "string" ? fromBase64(message) : message;
+    const update = typeof message === "string" ? Uint8Array.fromBase64(message) : message;
     this.unmeasured += this.apply(update, true).size;
     return update;
   }
@@ -249,7 +249,7 @@ export class Mirror implements Position {
       createdAt,
       offset,
       snapshot,
-      waiting: this.replica.waiting().map(toBase64),
+      waiting: this.replica.waiting().map((update) => update.toBase64()),
       base,
       trail,
       unverified,
@@ -278,5 +278,6 @@ export function decodeState(state: Uint8Array): { updates: Uint8Array[]; checkpo
   if (found !== mark) throw new Error("the storage was written by a later release of the SDK");
   const [start, end] = [documentLength(state), state.length - mark.length - 4];
   const checkpoint = JSON.parse(decodeText(state.subarray(start, end))) as Checkpoint;
-  return { updates: [state.subarray(0, start), ...checkpoint.waiting.map(fromBase64)], checkpoint };
+  const waiting = checkpoint.waiting.map((text) => Uint8Array.fromBase64(text));
+  return { updates: [state.subarray(0, start), ...waiting], checkpoint };
 }

@@ -1,5 +1,5 @@
 // Checks that a stream still has what a mirror has read. Offsets alone do not show that.
-import { concat, fromBase64 } from "../bytes.js";
+import { concat } from "../bytes.js";
 import { hasStatus, isErrorPage } from "../errors.js";
 import { type Batch, readBatch } from "../live.js";
 import { distance, rewind, sameIncarnation } from "../offsets.js";
@@ -155,7 +155,8 @@ export class Verifier {
   #has({ received }: Mirror, message: unknown): boolean {
     try {
       return received.covers(
-        this.ledger.local.inspect(message instanceof Uint8Array ? message : fromBase64(String(message))).ranges,
+        this.ledger.local.inspect(message instanceof Uint8Array ? message : Uint8Array.fromBase64(String(message)))
+          .ranges,
       );
     } catch {
       return true; // every client skips it

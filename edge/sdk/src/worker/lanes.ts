@@ -132,7 +132,7 @@ export class Lanes<T> {
       const holds = time < term.holdUntil;
       const hasRoom = (): boolean => !stop.aborted && this.#turns.size < options.concurrency;
       for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns, holds));) this.#start(term, cursor);
-      const busy = [...this.#turns.values()].some((turn) => turn.term === term);
+      const busy = this.#turns.values().some((turn) => turn.term === term);
       if (term.retryAt !== undefined && this.#turns.size === 0) break; // this worker may be what is broken
       const lingers = now() < term.keepUntil;
       if (!busy && (stop.aborted || !(lingers || queue.waiting > 0))) break;
@@ -169,7 +169,7 @@ export class Lanes<T> {
         this.#changed.notify();
       },
       onError: report,
-      isCalling: () => [...this.#turns.values()].some((turn) => turn.called && turn.term.queue === queue),
+      isCalling: () => this.#turns.values().some((turn) => turn.called && turn.term.queue === queue),
     };
     const lease = new Lease(connection, `${url}/ack`, claim, sentAt, holder);
     const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0, holdUntil: 0 });

@@ -81,7 +81,7 @@ export class Queue {
    * in this lease.
    */
   take(time: number, running: ReadonlyMap<string, { cursor: Cursor }>, holds: boolean): Cursor | undefined {
-    const hasSuspect = this.#retries.size > 0 && [...running.values()].some(({ cursor }) => isSuspect(cursor.attempts));
+    const hasSuspect = this.#retries.size > 0 && running.values().some(({ cursor }) => isSuspect(cursor.attempts));
     for (const waiting of this.#retryFirst ? [this.#retries, this.#healthy] : [this.#healthy, this.#retries]) {
       for (const cursor of waiting) {
         if (cursor.attempts.due > time || (holds && cursor.failedInLease)) continue;

@@ -129,9 +129,7 @@ export class Worker<T> {
         console.error(`subscription ${this.id}${name === undefined ? "" : `, stream ${name}`}:`, error);
       },
     } = this.#options;
-    new Promise((resolve) => {
-      resolve(onError(error, name));
-    }).catch(this.#fail);
+    Promise.try(onError, error, name).catch(this.#fail);
   };
 
   #reportOnce(kind: string, error: unknown, name?: string): void {
