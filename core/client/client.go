@@ -57,7 +57,7 @@ const (
 type Options struct {
 	// HTTP sends the requests. The default is a client without an overall timeout, which would
 	// interrupt live reads. The default transport uses HTTP_PROXY and HTTPS_PROXY, except for
-	// loopback addresses, and errors name the proxy.
+	// loopback addresses.
 	//
 	// Each live read holds a connection or an HTTP/2 stream. If your transport sets
 	// MaxConnsPerHost, live reads can block writes, and the client warns: give the live reads

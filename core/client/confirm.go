@@ -56,6 +56,6 @@ func emptyOrWith(names ...string) func([]byte) bool {
 
 // unconfirmed returns the error for a 2xx response that is not the server's answer to r.
 func (s *Stream) unconfirmed(r request, resp *http.Response) error {
-	return withProxy(fmt.Errorf("%s %s: status %d with content type %.100q: %w",
-		r.op, s.url.Redacted(), resp.StatusCode, resp.Header.Get(headerContentType), ErrUnconfirmed), proxyOf(resp))
+	return fmt.Errorf("%s %s: status %d with content type %.100q: %w",
+		r.op, s.url.Redacted(), resp.StatusCode, resp.Header.Get(headerContentType), ErrUnconfirmed)
 }

@@ -135,9 +135,6 @@ func refusal(op, url string, r *http.Response) *Error {
 	if why := redirect.Explain(r); why != "" {
 		e.Detail = strings.TrimPrefix(e.Detail+"; "+why, "; ")
 	}
-	if proxy := proxyOf(r); proxy != "" && e.Code == "" { // the refusal may be the proxy's own
-		e.Detail = strings.TrimPrefix(e.Detail+"; "+throughProxy+proxy, "; ")
-	}
 	return e
 }
 

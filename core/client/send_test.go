@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,25 +24,6 @@ func TestAnInvalidHeaderIsNotRetried(t *testing.T) {
 		if err == nil || strings.Contains(err.Error(), "SECRET") || f.sent() > 0 {
 			t.Errorf("%q: %v after %d requests", c, err, f.sent())
 		}
-	}
-}
-
-func TestErrorsNameTheProxy(t *testing.T) {
-	for name, answer := range map[string]http.Handler{
-		"refusal":     refusalCase{Status: 502},
-		"unconfirmed": refusalCase{Status: 200},
-		"no answer":   http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }),
-	} {
-		server := httptest.NewServer(answer)
-		proxy := &url.URL{Scheme: "http", User: url.UserPassword("me", "SECRET"), Host: server.Listener.Addr().String()}
-		for target, transport := range map[string]*http.Transport{"http://127.0.0.1:1": {Proxy: http.ProxyURL(proxy)}, server.URL: {}} {
-			s, _ := Open(target, Options{HTTP: &http.Client{Transport: transport}, Retry: Retry{Attempts: 1}})
-			_, err := s.Page(t.Context(), Start, 0)
-			if err == nil || strings.Contains(err.Error(), "the proxy "+proxy.Host) != (transport.Proxy != nil) || strings.Contains(err.Error(), "SECRET") {
-				t.Errorf("%s from %s: %v", name, target, err)
-			}
-		}
-		server.Close()
 	}
 }
 

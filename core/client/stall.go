@@ -34,8 +34,7 @@ var (
 // exchange sends a request. It aborts with errStalled if the upload, the response's header or its
 // body stalls. The header of a live read has no timeout, because the server may hold it back.
 func (s *Stream) exchange(req *http.Request) (*http.Response, error) {
-	var route route
-	ctx, cancel := context.WithCancelCause(route.trace(req.Context()))
+	ctx, cancel := context.WithCancelCause(req.Context())
 	body := &watchedBody{ctx: ctx, cancel: cancel, timer: time.AfterFunc(stallTimeout, func() {
 		s.stalled.Store(true)
 		cancel(errStalled)
@@ -57,10 +56,7 @@ func (s *Stream) exchange(req *http.Request) (*http.Response, error) {
 	sending.end()
 	if err = body.waited(err); err != nil {
 		cancel(nil)
-		return nil, route.explain(err, req.URL)
-	}
-	if resp.Request != nil {
-		body.proxy = route.proxy(resp.Request.URL)
+		return nil, err
 	}
 	body.ReadCloser, resp.Body = resp.Body, body
 	return resp, nil
@@ -132,16 +128,12 @@ type watchedBody struct {
 	ctx    context.Context // the request's context
 	cancel context.CancelCauseFunc
 	timer  *time.Timer
-	proxy  string // see route.proxy
 }
 
 func (b *watchedBody) Read(p []byte) (int, error) {
 	b.timer.Reset(stallTimeout)
 	n, err := b.ReadCloser.Read(p)
-	if err = b.waited(err); err != nil && err != io.EOF {
-		err = withProxy(err, b.proxy)
-	}
-	return n, err
+	return n, b.waited(err)
 }
 
 // waited stops the timer, and returns errStalled in place of the error that the timer has caused.
