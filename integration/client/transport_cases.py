@@ -6,6 +6,7 @@ import socket
 import ssl
 import sys
 import threading
+import traceback
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial, wraps
@@ -19,8 +20,8 @@ import httpcore
 import httpx
 from case_setup import Case, fail, forward, messages, server
 from ursula import AsyncBucket, Bucket, UnavailableError, UrsulaError
-from ursula._proxies import proxy_for
 from ursula._transfers import NOTSENT_LOWAT
+from ursula._urls import is_loopback
 
 
 class Exceptions(Case):
@@ -276,34 +277,11 @@ class Proxies(Case):
         with Bucket(server, bucket=self.name, on_retry=self.unexpected) as bucket:
             bucket.stream(self.stream.name).head()
 
-    def test_the_choice_of_a_proxy(self) -> None:
-        direct = (
-            "a.test, .b.test,c.test:81,10.0.0.1,fd00::1,[fd00::2],https://d.test,x:y"
-        )
-        for host, proxied in {
-            "LOCALHOST:1": False,
-            "127.9.9.9": False,
-            "[::1]": False,
-            "[::ffff:127.0.0.1]": False,
-            "localhost.test": True,
-            "a.test": False,
-            "x.a.test": False,
-            "xa.test": True,
-            "b.test": True,
-            "x.b.test": False,
-            "c.test": True,
-            "c.test:81": False,
-            "10.0.0.1": False,
-            "110.0.0.1": True,
-            "[fd00::1]": False,
-            "[fd00::2]": False,
-            "[fd00::3]": True,
-            "d.test": True,
-        }.items():
-            url = httpx.URL(f"http://{host}")
-            chosen = proxy_for(url, {"http": "p:1", "all": "q:1", "no": direct})
-            self.assertEqual(chosen, "http://p:1" if proxied else None, host)
-            self.assertIsNone(proxy_for(url, {"all": "q:1", "no": "a,*"}))
+    def test_which_servers_are_loopback(self) -> None:
+        for host in "LOCALHOST:1", "127.9.9.9", "[::1]:1", "[::ffff:127.0.0.1]":
+            self.assertTrue(is_loopback(f"http://{host}/path"), host)
+        for host in "localhost.test", "127.0.0.1.test", "10.0.0.1", "[fd00::1]":
+            self.assertFalse(is_loopback(f"http://{host}/path"), host)
 
     def test_errors_name_the_proxy_without_its_password(self) -> None:
         class Refuse(BaseHTTPRequestHandler):
@@ -321,30 +299,35 @@ class Proxies(Case):
         self.addCleanup(proxy.shutdown)
         address = f"127.0.0.1:{proxy.server_port}"
         # The server is on loopback too, so that nothing could leave this machine.
-        self.enterContext(
-            mock.patch("ursula._proxies._is_loopback", return_value=False)
-        )
-        for scheme, given in (
-            ("http", False),
-            ("http", True),
-            ("socks5", False),
-            ("x", False),
-        ):
-            self.environment(ALL_PROXY=f"{scheme}://ann:secret@{address}")
-            http = self.enterContext(httpx.Client(timeout=None)) if given else None
-            stream = self.enterContext(Bucket(server, retry_for=0, http=http)).stream(
-                "s"
-            )
+        self.enterContext(mock.patch("ursula._clients.is_loopback", return_value=False))
+        self.environment(ALL_PROXY=f"http://ann:secret@{address}")
+        for http in None, self.enterContext(httpx.Client(timeout=None)):
+            bucket = self.enterContext(Bucket(server, retry_for=0, http=http))
             for call, kind in (
-                (stream.head, UrsulaError),
-                (stream.attrs, UnavailableError),
+                (bucket.stream("s").head, UrsulaError),
+                (bucket.stream("s").attrs, UnavailableError),
             ):
-                with self.assertRaises(
-                    kind if scheme == "http" else ValueError
-                ) as caught:
+                with self.assertRaises(kind) as caught:
                     call()
-                self.assertIn(f"proxy {scheme}://{address}", str(caught.exception))
+                self.assertIn(f"proxy http://{address}", str(caught.exception))
                 self.assertNotIn("secret", str(caught.exception))
+
+    def test_an_unusable_setting_is_refused_without_its_password(self) -> None:
+        self.enterContext(mock.patch("ursula._clients.is_loopback", return_value=False))
+        for variables in (
+            {"ALL_PROXY": "socks5://ann:secret@127.0.0.1:1"},
+            {"ALL_PROXY": "x://ann:secret@127.0.0.1:1"},
+            {"ALL_PROXY": "http://ann:secret/@127.0.0.1:1"},
+            {"NO_PROXY": "fd00::/8"},
+        ):
+            self.environment(**variables)
+            with (
+                Bucket(server, on_retry=self.unexpected) as bucket,
+                self.assertRaisesRegex(ValueError, "NO_PROXY") as caught,
+            ):
+                bucket.stream("s").head()
+            shown = traceback.format_exception(caught.exception)
+            self.assertNotIn("secret", "".join(shown))
 
 
 unittest.main(argv=sys.argv[:1])

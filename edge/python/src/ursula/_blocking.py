@@ -106,8 +106,9 @@ class Bucket:
         json_default: Default | None = None,
     ) -> None:
         self._async = AsyncBucket.__new__(AsyncBucket)  # with another runtime
+        runtime = Blocking(http, server)
         self._async._open(
-            Blocking(http), server, bucket, token, retry_for, on_retry, json_default
+            runtime, server, bucket, token, retry_for, on_retry, json_default
         )
 
     def __enter__(self) -> Self:

@@ -45,9 +45,9 @@ class AsyncBucket:
     makes one attempt with the whole timeout. To retry after a silence, choose a
     `timeout` below `retry_for`.
 
-    The package uses `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`, but always
-    reaches `localhost` and loopback addresses directly. Errors name the proxy, and an
-    unusable proxy setting raises `ValueError`. SOCKS needs `httpx[socks]`.
+    The package uses `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` as httpx
+    does, unless the server is `localhost` or a loopback address. Errors name the proxy,
+    and a setting that httpx cannot use raises `ValueError`. SOCKS needs `httpx[socks]`.
 
     If you pass your own httpx client as `http`, mind these points:
 
@@ -79,9 +79,8 @@ class AsyncBucket:
         http: httpx.AsyncClient | None = None,
         json_default: Default | None = None,
     ) -> None:
-        self._open(
-            Asyncio(http), server, bucket, token, retry_for, on_retry, json_default
-        )
+        runtime = Asyncio(http, server)
+        self._open(runtime, server, bucket, token, retry_for, on_retry, json_default)
 
     def _open(
         self,

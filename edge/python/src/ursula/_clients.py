@@ -6,6 +6,7 @@ import os
 import httpx
 
 from ._pools import GivenPool, OwnPool
+from ._urls import is_loopback
 
 Loop = asyncio.AbstractEventLoop | None
 
@@ -16,11 +17,13 @@ class Clients[C: (httpx.Client, httpx.AsyncClient)]:
     A parent's clients are kept untouched, because closing them could end its requests.
     """
 
-    def __init__(self, given: C | None, make: type[C]) -> None:
+    def __init__(self, given: C | None, make: type[C], server: str) -> None:
         if given is not None and not isinstance(given, make):
             raise TypeError(f"this bucket takes an httpx.{make.__name__}")
         self._given: GivenPool[C] | None = None if given is None else GivenPool(given)
         self._make: type[C] = make
+        # httpx would send a loopback request, with its token, to HTTP_PROXY.
+        self._trust_env = not is_loopback(server)
         self._made: dict[tuple[int, Loop], OwnPool[C]] = {}
         self._process, self._loop = os.getpid(), dict[int, Loop]()
         self.closed = False
@@ -47,7 +50,8 @@ class Clients[C: (httpx.Client, httpx.AsyncClient)]:
         for owner, other in self._made.copy():
             if owner == process and other and other.is_closed():
                 self._made.pop((owner, other), None)
-        return self._made.setdefault((process, loop), OwnPool(self._make))
+        pool = OwnPool(self._make, self._trust_env)
+        return self._made.setdefault((process, loop), pool)
 
     def close(self, loop: Loop = None) -> list[C]:
         """Refuse further use, and return the clients that the caller is to close."""

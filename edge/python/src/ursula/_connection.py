@@ -25,6 +25,7 @@ from ._errors import (
 )
 from ._json import Default
 from ._libraries import translated
+from ._pools import proxy_of
 from ._runtime import Runtime
 from ._transfers import PIECE_BYTES, Download, Upload
 
@@ -131,7 +132,7 @@ class Connection:
         try:
             return await self._exchange(request, proof, download or Download())
         except FAILURES as error:
-            if proxy := pool.proxy(request.url):
+            if proxy := proxy_of(pool.http, request.url):
                 name_proxy(error, proxy)
             raise
 

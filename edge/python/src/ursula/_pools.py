@@ -13,11 +13,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.cookiejar import CookieJar
 from typing import Any
-from urllib.request import getproxies
 
 import httpx
 
-from ._proxies import Router, proxy_for, without_credentials
+from ._errors import InvalidRequestError
 
 log = logging.getLogger("ursula")
 
@@ -36,9 +35,9 @@ DEFAULT_CONNECTIONS = 100
 class OwnPool[C: (httpx.Client, httpx.AsyncClient)]:
     """Lends each long-poll a client of its own. All other requests share one."""
 
-    def __init__(self, make: type[C]) -> None:
+    def __init__(self, make: type[C], trust_env: bool) -> None:
         self._make: type[C] = make
-        self._proxies, self._tls = getproxies(), httpx.create_ssl_context()
+        self._trust_env, self._tls = trust_env, httpx.create_ssl_context()
         self._cookies = CookieJar()
         self._lock = threading.Lock()  # for the fields below
         self._open: set[C] = set()
@@ -46,13 +45,18 @@ class OwnPool[C: (httpx.Client, httpx.AsyncClient)]:
         self.http: C = self._new()
 
     def _new(self) -> C:
-        options = OPTIONS.copy()
-        # Otherwise the transport is httpx's choice, which a program's tests may patch.
-        if self._proxies.keys() & {"http", "https", "all"}:
-            options["transport"] = Router(self._proxies, self._tls, OPTIONS["limits"])
-        client = self._make(
-            **options, cookies=self._cookies, verify=self._tls, trust_env=False
-        )
+        try:
+            client = self._make(
+                **OPTIONS,
+                cookies=self._cookies,
+                verify=self._tls,
+                trust_env=self._trust_env,
+            )
+        except ImportError, httpx.InvalidURL, ValueError:
+            raise InvalidRequestError(
+                "httpx cannot use HTTP_PROXY, HTTPS_PROXY, ALL_PROXY or NO_PROXY:"
+                " check their syntax, and for SOCKS run `pip install 'httpx[socks]'`"
+            ) from None  # the cause may show the proxy's password
         self._open.add(client)
         return client
 
@@ -86,10 +90,6 @@ class OwnPool[C: (httpx.Client, httpx.AsyncClient)]:
             clients, self._open = self._open, set()
         return list(clients)
 
-    def proxy(self, url: httpx.URL) -> str | None:
-        proxy = proxy_for(url, self._proxies)
-        return proxy and without_credentials(proxy)
-
 
 class GivenPool[C: (httpx.Client, httpx.AsyncClient)]:
     """The application's client. It warns once when long-polls fill the client's pool."""
@@ -111,7 +111,7 @@ class GivenPool[C: (httpx.Client, httpx.AsyncClient)]:
             running.discard(key)
 
     def _check(self, url: httpx.URL, polls: int) -> None:
-        pool = self._httpcore_pool(url)
+        pool = _httpcore_pool(self.http, url)
         # httpcore lowers this limit to max_connections.
         limit = getattr(pool, "_max_keepalive_connections", DEFAULT_CONNECTIONS)
         remedy = (
@@ -134,14 +134,17 @@ class GivenPool[C: (httpx.Client, httpx.AsyncClient)]:
     def expired(self) -> list[C]:
         return []
 
-    def proxy(self, url: httpx.URL) -> str | None:
-        proxy = getattr(self._httpcore_pool(url), "_proxy_url", None)
-        return None if proxy is None else str(proxy.origin)
 
-    def _httpcore_pool(self, url: httpx.URL) -> Any:
-        """httpx has no API for a client's settings. A custom transport gives None."""
-        choose = getattr(self.http, "_transport_for_url", None)
-        return getattr(choose and choose(url), "_pool", None)
+def proxy_of(http: httpx.Client | httpx.AsyncClient, url: httpx.URL) -> str | None:
+    """Return the proxy that a client uses for a URL, without its credentials."""
+    proxy = getattr(_httpcore_pool(http, url), "_proxy_url", None)
+    return None if proxy is None else str(proxy.origin)
+
+
+def _httpcore_pool(http: httpx.Client | httpx.AsyncClient, url: httpx.URL) -> Any:
+    """httpx has no API for a client's settings. A custom transport gives None."""
+    choose = getattr(http, "_transport_for_url", None)
+    return getattr(choose and choose(url), "_pool", None)
 
 
 class _Polls:

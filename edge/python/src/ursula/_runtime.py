@@ -85,8 +85,8 @@ class Runtime(Protocol):
 class Asyncio:
     interrupts = True
 
-    def __init__(self, http: httpx.AsyncClient | None) -> None:
-        self._clients = Clients(http, httpx.AsyncClient)
+    def __init__(self, http: httpx.AsyncClient | None, server: str) -> None:
+        self._clients = Clients(http, httpx.AsyncClient, server)
         self._tasks: set[asyncio.Task[Any]] = set()  # the loop has weak references
 
     @property
@@ -200,8 +200,8 @@ class Blocking:
 
     interrupts = False
 
-    def __init__(self, http: httpx.Client | None) -> None:
-        self._clients, self._owns = Clients(http, httpx.Client), http is None
+    def __init__(self, http: httpx.Client | None, server: str) -> None:
+        self._clients, self._owns = Clients(http, httpx.Client, server), http is None
         self._sockets: dict[int, _Sockets] = {}  # by process
 
     @property

@@ -1,5 +1,6 @@
 """The paths of buckets and streams on a server."""
 
+import ipaddress
 import re
 from urllib.parse import quote, unquote, urlsplit
 
@@ -16,6 +17,14 @@ def server_url(server: str) -> str:
     if "?" in server or "#" in server or "@" in url.netloc:
         raise ValueError("the URL of a server has no query, fragment or user")
     return server.rstrip("/")
+
+
+def is_loopback(server: str) -> bool:
+    host = urlsplit(server).hostname or ""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 def trailing_root(server: str) -> str | None:
