@@ -255,11 +255,7 @@ func entries[T any](ctx context.Context, b *Bucket, selection url.Values) iter.S
 		for {
 			var page listingPage[T]
 			r := request{op: "list", method: http.MethodGet, query: query, document: objectWith("streams", "has_more")}
-			err := b.listing.doJSON(ctx, r, nil, &page)
-			if err == nil && query.Has("deleted") && !page.Deleted {
-				err = errNoDeleted
-			}
-			if err != nil {
+			if err := b.listing.doJSON(ctx, r, nil, &page); err != nil {
 				yield(*new(T), err)
 				return
 			}
@@ -280,5 +276,4 @@ type listingPage[T any] struct {
 	Streams []T    `json:"streams"`
 	Next    string `json:"next_cursor"`
 	More    bool   `json:"has_more"`
-	Deleted bool   `json:"deleted"`
 }

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"net/url"
 )
@@ -18,11 +16,8 @@ type DeletedStream struct {
 	Forks []string `json:"forks"`
 }
 
-var errNoDeleted = fmt.Errorf("listing deleted streams needs a server of release 0.8: %w", errors.ErrUnsupported)
-
 // DeletedStreams is like Streams, for the deleted or expired streams that forks still read and that
-// the client may read. It reports no attributes. If the server cannot list deleted streams, the
-// error matches errors.ErrUnsupported.
+// the client may read. It reports no attributes.
 func (b *Bucket) DeletedStreams(ctx context.Context, prefix string) iter.Seq2[DeletedStream, error] {
 	return entries[DeletedStream](ctx, b, url.Values{"prefix": {prefix}, "deleted": {"true"}})
 }

@@ -44,7 +44,7 @@ func warnOfRoot(w *warner, server string) {
 var rootAtEnd = regexp.MustCompile(`/v1/(streams?|buckets/[^/]+/stream)$`)
 
 // streamURL returns the URL of a stream on a server. That is the short URL if the stream has one,
-// because every release serves those, and otherwise the one below the bucket's root.
+// and otherwise the one below the bucket's root.
 func streamURL(server, bucket, name string) string {
 	root, _ := bucketURLs(server, bucket)
 	if bucket != BuiltIn && bucket != "" && !HasShortURL(bucket, name) {

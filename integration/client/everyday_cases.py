@@ -36,7 +36,7 @@ def after(action: Any, fault: Fault = forward) -> Fault:
 
 
 def anonymous(request: httpx.Request, fault: Fault = forward) -> httpx.Response:
-    """Ignore the producer of a PUT, as releases 0.1 and 0.2 and some relays do."""
+    """Ignore the producer of a PUT, as some relays do."""
     if request.method == "PUT":
         for name in "Id", "Epoch", "Seq":
             del request.headers[f"Producer-{name}"]

@@ -365,18 +365,12 @@ class Streams(Case):
         self.bucket.stream("z").create()
 
         def one(request: httpx.Request) -> httpx.Response:
-            request.url = request.url.copy_remove_param("deleted").copy_add_param(
-                "limit", 1
-            )
+            request.url = request.url.copy_add_param("limit", 1)
             return forward(request)
 
         self.link.faults = [one]
         names = [entry["stream_id"] for entry in self.bucket.streams()]
         self.assertEqual(names, [self.stream.name, "z"])
-        for prefix in "", "none":
-            self.link.faults = [one]
-            with self.assertRaisesRegex(RuntimeError, "0.8"):
-                list(self.bucket.streams(prefix, deleted=True))
 
     def test_signed_urls(self) -> None:
         bucket, name = Bucket(signed_server, http=client), f"u/é {self.name}"

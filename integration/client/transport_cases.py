@@ -80,18 +80,15 @@ class Exceptions(Case):
                 httpx.Client(http1=not http2, http2=http2, timeout=None) as http,
             ):
                 bucket = Bucket(server, http=http, on_retry=self.unexpected)
-                with self.assertRaises(httpx.LocalProtocolError) as caught:
+                with self.assertRaises(ValueError) as caught:
                     bucket.stream("s").append_bytes(b"1", value)
-                self.assertIsInstance(caught.exception, ValueError)
                 self.assertNotIn("secret", str(caught.exception))
-        for kind in ValueError, httpx.InvalidURL:
-            self.assertRaises(kind, self.bucket.stream("s" * 70_000).head)
+        self.assertRaises(ValueError, self.bucket.stream("s" * 70_000).head)
 
     def test_a_redirect_loop_fails_at_once(self) -> None:
         redirect = {"Location": self.stream.url}
-        for kind in UnavailableError, httpx.TooManyRedirects:
-            self.link.faults = [lambda _: httpx.Response(307, headers=redirect)] * 21
-            self.assertRaises(kind, self.stream.head)
+        self.link.faults = [lambda _: httpx.Response(307, headers=redirect)] * 21
+        self.assertRaises(UnavailableError, self.stream.head)
         self.assertEqual(self.causes, [])
 
 

@@ -44,7 +44,7 @@ func startProxy(t *testing.T, target string, s scenario, call string, certificat
 		if isAuxiliary(r, call) {
 			return flaky.Pass
 		}
-		if s.OldServer && r.Method == http.MethodPut && r.Header.Get("Producer-Id") != "" {
+		if s.StrictRelay && r.Method == http.MethodPut && r.Header.Get("Producer-Id") != "" {
 			return flaky.Answer(http.StatusBadRequest, "invalid-header")
 		}
 		if n := p.count(r); n < len(faults) || s.Repeat {

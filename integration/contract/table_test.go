@@ -44,12 +44,12 @@ type scenario struct {
 	// Exists says whether the stream exists before the call. By default it does, unless the call
 	// creates it.
 	Exists *bool
-	// OldServer refuses every PUT that has a producer, as before feature version 8. Faults and
+	// StrictRelay refuses every PUT that has a producer. Faults and
 	// Requests do not count those.
-	OldServer bool
-	Link      flaky.Link
-	Server    string // how the client reaches the proxy: see serverURL
-	Options   options
+	StrictRelay bool
+	Link        flaky.Link
+	Server      string // how the client reaches the proxy: see serverURL
+	Options     options
 	// Environment is added to the client's. $DEAD is an address that refuses connections.
 	Environment []string
 	Want        want

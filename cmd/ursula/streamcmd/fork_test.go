@@ -1,7 +1,6 @@
 package streamcmd
 
 import (
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -129,19 +128,4 @@ func TestADeletedSourceIsListedWithItsForks(t *testing.T) {
 		t.Errorf("other listings: %s", got)
 	}
 	s.refuses("ls --deleted --json --attrs", "exclude each other")
-}
-
-// An earlier server lists nothing if only a deleted stream has the prefix.
-func TestAnEarlierServersStreamsAreNotListedAsDeleted(t *testing.T) {
-	for _, streams := range []string{`{"stream_id":"chat","status":"Open"}`, ""} {
-		earlier := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			_, _ = io.WriteString(w, `{"streams":[`+streams+`],"has_more":false}`)
-		}))
-		defer earlier.Close()
-		var out strings.Builder
-		if _, err := runCommand(t.Context(), nil, &out, "ls", "--deleted", "chat", "--server", earlier.URL); !errors.Is(err, errors.ErrUnsupported) || out.Len() > 0 {
-			t.Errorf("[%s]: %v, printed %q", streams, err, &out)
-		}
-	}
 }

@@ -141,7 +141,7 @@ class _Append:
                 if response.status_code == 201:
                     return response
             except UrsulaError as error:
-                if not _refuses_producer(error):  # as before feature version 8
+                if not _refuses_producer(error):  # a relay may refuse its headers
                     raise
                 await self._send("PUT", creation, has_offset, with_data=False)
         except UrsulaError as error:
@@ -156,8 +156,8 @@ class _Append:
     async def _check_deduplication(self, creation: Mapping[str, object]) -> None:
         """Raise UnknownOutcomeError if a POST could store a lost PUT's data again.
 
-        Releases 0.1 and 0.2 ignore the producer of a PUT, and a relay may drop it.
-        Any server that sees the producer refuses a PUT without data.
+        A relay may drop the producer of a PUT. If the server sees the producer, it
+        refuses a PUT without data.
         """
         headers = {**creation, **self.producer.headers()}
         try:

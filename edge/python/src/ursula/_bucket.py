@@ -173,8 +173,6 @@ class AsyncBucket:
                 page = (
                     await self._connection.request(request, has_fields("streams"))
                 ).json()
-                if deleted and not page.get("deleted"):
-                    raise RuntimeError("listing deleted streams needs a server of 0.8")
                 if more := page["has_more"]:
                     query["after"] = page["next_cursor"]
                 entries.extend(page["streams"])

@@ -41,15 +41,21 @@ class ForeignAnswerError(Exception):
     """A successful response that is not the server's, or that a proxy has damaged."""
 
 
-class InvalidRequestError(httpx.LocalProtocolError, httpx.InvalidURL, ValueError):
-    """A request that cannot be sent. Programs may also catch it by httpx's types."""
+class InvalidRequestError(ValueError):
+    """A request that cannot be sent."""
 
 
-class RedirectLoopError(httpx.TooManyRedirects, UnavailableError):
-    """A read is redirected without end. Programs may also catch it by httpx's type."""
+class RedirectLoopError(UnavailableError):
+    """A read is redirected without end."""
 
 
-FAILURES = (UrsulaError, ForeignAnswerError, httpx.RequestError)
+FAILURES = (
+    UrsulaError,
+    ForeignAnswerError,
+    InvalidRequestError,
+    RedirectLoopError,
+    httpx.RequestError,
+)
 """What one attempt at a request raises."""
 
 

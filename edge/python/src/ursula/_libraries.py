@@ -24,18 +24,18 @@ def translated(request: httpx.Request) -> Iterator[None]:
     for name, value in request.headers.raw:  # h2 would send it, and get a reset
         if re.search(rb"[\0\r\n]", value.strip()):
             reason = f"the header {name.decode('latin-1')} has a line end or a NUL"
-            raise InvalidRequestError(reason, request=request)
+            raise InvalidRequestError(reason)
     try:
         yield
     except InvalidRequestError:
         raise
     except httpx.TooManyRedirects as error:
-        raise RedirectLoopError(str(error), request=request) from error
+        raise RedirectLoopError(str(error)) from error
     except httpx.LocalProtocolError as error:
         if _is_refused_by_h11(error):
             # The header's value may be a secret.
             reason = re.sub(r" (bytearray\()?b['\"].*", "", str(error))
-            raise InvalidRequestError(reason, request=request) from None
+            raise InvalidRequestError(reason) from None
         raise  # as from an HTTP/2 connection that another request saw closed
     except Exception as error:
         if not _is_from_library(error):
