@@ -42,13 +42,11 @@ func TestPythonStores(t *testing.T) {
 		return flaky.Pass
 	}))
 	defer lossy.Close()
-	released := filepath.Join(harness.Source(t, "0.9"), "edge", "python", "src", "ursula")
 	env := []string{
 		"URSULA_URL=" + open.URL(),
 		"LOSSY_URL=" + lossy.URL,
 		"SIGNED_URL=" + signed.URL(),
 		"URL_SECRET=" + secret,
-		"PACKAGE_0_9=" + released,
 	}
 	runPython(t, nil, env, "-m", "unittest", "claude_cases", "openai_cases", "wrapper_cases")
 	if requests.Load() < 7 {

@@ -35,6 +35,9 @@ OPENAI_SESSIONS = {
     "cleared and used": ["new"],
     "fork of nothing": [],
 }
+# The archive of 0.9 has no compactions.
+if os.environ.get("URSULA_TEST_ARCHIVE") != "90f6bb6":
+    OPENAI_SESSIONS["compacted"] = ["a", "summary", "d"]
 
 
 def items(*texts: str) -> list[Any]:
@@ -63,6 +66,12 @@ async def check_claude(store: SessionStore, project: str) -> None:
         assert await store.load(key) == [REIMPORTED, TITLE, LATER]
 
 
+async def compact(session: Session, count: int) -> None:
+    """Replace the last items by a summary, as the framework's compaction does."""
+    snapshot = await session._get_compaction_snapshot(count)
+    assert snapshot and await snapshot.replace_suffix(0, items("summary"))
+
+
 async def write_openai(bucket: AsyncBucket) -> None:
     for name in IDS:
         session = Session(name, bucket)
@@ -85,6 +94,11 @@ async def write_openai(bucket: AsyncBucket) -> None:
         await session.clear_session()
     await Session("cleared and used", bucket).add_items(items("new"))
 
+    compacted = Session("compacted", bucket)
+    await compacted.add_items(items("a", "b", "c"))
+    await compact(compacted, 2)
+    await compacted.add_items(items("d"))
+
 
 async def check_openai(session: Session, texts: list[str]) -> None:
     stored, name = items(*texts), session.session_id
@@ -94,6 +108,8 @@ async def check_openai(session: Session, texts: list[str]) -> None:
     assert await session.pop_item() == (stored[-1] if stored else None), name
     await session.add_items(items("later"))
     assert await session.get_items() == stored[:-1] + items("later"), name
+    await compact(session, 1)
+    assert await session.get_items() == stored[:-1] + items("summary"), name
     await session.clear_session()
     assert await session.get_items() == [], name
 

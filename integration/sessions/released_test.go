@@ -23,7 +23,8 @@ func TestWhatReleasesHaveStoredIsContinued(t *testing.T) {
 		t.Fatalf("no archives: %v", err)
 	}
 	for _, path := range archives {
-		t.Run(strings.TrimSuffix(filepath.Base(path), ".tar.gz"), func(t *testing.T) {
+		commit := strings.TrimSuffix(filepath.Base(path), ".tar.gz")
+		t.Run(commit, func(t *testing.T) {
 			harness.Parallel(t)
 			dir := t.TempDir()
 			if err := archive.Unpack(path, dir); err != nil {
@@ -33,7 +34,10 @@ func TestWhatReleasesHaveStoredIsContinued(t *testing.T) {
 			project := nodeProject(t, ".")
 			runNode(t, project, "released-chats", url)
 			runNode(t, project, "released-claude", url)
-			runPython(t, nil, []string{url}, "-m", "released", "check")
+			if commit != "90f6bb6" { // 0.9 stored no lists or files
+				runNode(t, project, "released-lists", url)
+			}
+			runPython(t, nil, []string{url, "URSULA_TEST_ARCHIVE=" + commit}, "-m", "released", "check")
 		})
 	}
 }
@@ -49,8 +53,9 @@ func TestMake(t *testing.T) {
 	replaceSDK(t, project, filepath.Join(source, "edge", "sdk"))
 	server := harness.Start(t, harness.Config{Binary: harness.Release(t, *made), Args: []string{"--groups", "1", "--segment-bytes", "1MiB"}})
 	url := "URSULA_URL=" + server.URL()
-	runNode(t, project, "released-chats", url, "URSULA_TEST_PHASE=write")
-	runNode(t, project, "released-claude", url, "URSULA_TEST_PHASE=write")
+	for _, suite := range []string{"released-chats", "released-claude", "released-lists"} {
+		runNode(t, project, suite, url, "URSULA_TEST_PHASE=write")
+	}
 	runPython(t, []string{filepath.Join(source, "edge", "python", "src")}, []string{url}, "-m", "released", "write")
 	server.Kill()
 	if err := archive.Pack(filepath.Join("testdata", (*made)[:7]+".tar.gz"), server.Dir()); err != nil {

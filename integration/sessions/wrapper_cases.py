@@ -4,14 +4,12 @@ import asyncio
 import importlib.util
 import json
 import logging
-import os
-import sys
 import time
 import uuid
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
-from types import ModuleType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
@@ -21,22 +19,10 @@ import ursula.openai
 from agents.extensions.memory import EncryptedSession
 from agents.testing import ScriptedModel, assistant_message
 from cryptography.fernet import InvalidToken
-from store_setup import Case, messages, server
+from store_setup import Case, messages
 from ursula import UnknownOutcomeError
 from ursula.openai import Session
 
-
-def import_release() -> tuple[ModuleType, ModuleType]:
-    """Return the package of release 0.9 and its module openai, under another name."""
-    path = os.path.join(os.environ["PACKAGE_0_9"], "__init__.py")
-    spec = importlib.util.spec_from_file_location("ursula_0_9", path)
-    assert spec and spec.loader
-    package = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(package)
-    return package, importlib.import_module("ursula_0_9.openai")
-
-
-released, released_openai = import_release()
 logging.getLogger("openai-agents").setLevel(logging.ERROR)  # it warns of each race
 
 # The last two items have a tool's output without its call.
@@ -120,9 +106,8 @@ class WrapperCase(Case):
         name = str(uuid.uuid4())
         return reference, Session(name, self.bucket, session_settings=settings)
 
-    def released_worker(self, session: Session) -> Any:
-        bucket = released.AsyncBucket(server, bucket=self.name, http=self.http)
-        return released_openai.Session(session.session_id, bucket)
+    def other_worker(self, session: Session) -> Any:
+        return Session(session.session_id, self.other)
 
     async def stored(self, session: Session) -> list[Any]:
         """Return all items that the server has, including removed ones."""
@@ -208,8 +193,8 @@ class Scenario:
 class Interruptions(WrapperCase):
     """Every history that we leave is one that SQLiteSession can leave.
 
-    A step is a request to the server, or a transaction of SQLite. The second worker,
-    which also reads the results, runs release 0.9.
+    A step is a request to the server, or a transaction of SQLite. A second worker
+    reads the results.
     """
 
     async def run_steps(
@@ -217,7 +202,7 @@ class Interruptions(WrapperCase):
     ) -> list[Any]:
         """Await interrupt before each step and after the last. Return the history."""
         reference, store = self.stores(scenario.limit)
-        second = self.released_worker(store) if ours else reference
+        second = self.other_worker(store) if ours else reference
         second = plain_view(second, scenario.wrappers)
         await second.add_items(HISTORY)
         steps, interrupting, to_thread = 0, False, asyncio.to_thread
@@ -241,9 +226,6 @@ class Interruptions(WrapperCase):
             await scenario.operation(session)
         await step()
         history: list[Any] = await second.get_items(100)
-        if ours:
-            current = plain_view(store, scenario.wrappers)
-            self.assertEqual(await current.get_items(100), history)
         return history
 
     async def after_crashes(self, scenario: Scenario, ours: bool) -> list[Any]:
@@ -319,7 +301,7 @@ class Interruptions(WrapperCase):
 class Replacements(WrapperCase):
     async def filled(self, limit: int | None = None) -> Any:
         _, store = self.stores(limit)
-        await self.released_worker(store).add_items(HISTORY)
+        await self.other_worker(store).add_items(HISTORY)
         return store
 
     async def test_one_append_replaces_and_then_erases(self) -> None:
@@ -355,7 +337,7 @@ class Replacements(WrapperCase):
 
         async def recreate() -> None:
             await self.other.stream(store.stream.name).delete()
-            await self.released_worker(store).add_items(later)
+            await self.other_worker(store).add_items(later)
 
         self.link.on("POST", "", self.link.after(recreate))
         with self.assertLogs("ursula", "WARNING"):
@@ -365,7 +347,7 @@ class Replacements(WrapperCase):
     async def test_compaction_that_another_one_overtakes(self) -> None:
         for method, part in ("POST", ""), ("PUT", "/snapshot/"), ("PUT", "/retention/"):
             store = await self.filled()
-            second = compacting(Session(store.session_id, self.other))
+            second = compacting(self.other_worker(store))
             self.link.on(method, part, self.link.after(partial(compact, second)))
             await compact(compacting(store))
             [summary] = await self.stored(store)
@@ -373,20 +355,13 @@ class Replacements(WrapperCase):
             self.assertIn("seven", summary["encrypted_content"])
 
     async def test_read_that_a_compaction_overtakes(self) -> None:
-        for is_released in False, True:
-            store = await self.filled()
-            await store.pop_item()  # so that a read takes a second request
-            second = compacting(Session(store.session_id, self.other))
-            self.link.on(
-                "GET", "max_records", self.link.after(partial(compact, second))
-            )
-            if is_released:
-                http = self.client(self.link)
-                bucket = released.AsyncBucket(server, bucket=self.name, http=http)
-                store = released_openai.Session(store.session_id, bucket)
-            with self.assertNoLogs("ursula", "WARNING"):
-                [summary] = await store.get_items(2)
-            self.assertEqual(summary["type"], "compaction")
+        store = await self.filled()
+        await store.pop_item()  # so that a read takes a second request
+        second = compacting(self.other_worker(store))
+        self.link.on("GET", "max_records", self.link.after(partial(compact, second)))
+        with self.assertNoLogs("ursula", "WARNING"):
+            [summary] = await store.get_items(2)
+        self.assertEqual(summary["type"], "compaction")
 
     async def test_unknown_outcome_leaves_the_old_or_the_new_history(self) -> None:
         for fault, count in (self.link.lose, 1), (self.link.hold, len(HISTORY)):
@@ -395,7 +370,7 @@ class Replacements(WrapperCase):
             with self.assertRaises(UnknownOutcomeError):
                 await compact(compacting(store))
             self.assertEqual(len(await store.get_items()), count)
-        await self.released_worker(store).add_items([OTHER])
+        await self.other_worker(store).add_items([OTHER])
         await self.link.forward(self.link.held[0])
         self.assertEqual(await store.get_items(), [*HISTORY, OTHER])
 
@@ -418,8 +393,7 @@ class Replacements(WrapperCase):
         self.link.on("POST", "", refuse)
         with self.assertLogs("ursula", "WARNING"):
             self.assertTrue(await snapshot.replace_suffix(0, [SUMMARY]))
-        for reader in store, self.released_worker(store):
-            self.assertEqual(await reader.get_items(), [*HISTORY[:-2], SUMMARY])
+        self.assertEqual(await store.get_items(), [*HISTORY[:-2], SUMMARY])
         self.assertEqual(len(await messages(store.stream)), len(HISTORY) + 2)
 
     async def test_override_of_a_subclass_is_not_bypassed(self) -> None:

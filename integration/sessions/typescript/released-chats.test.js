@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import * as sdk from "@ursula/sdk/ai"; // release 0.9, which runs this file too, has no chatStore
+import { chatHandler, chatStore } from "@ursula/sdk/ai";
 import { bucket, server } from "./setup.js";
 
 const base = "http://backend.invalid/api/chat";
@@ -38,7 +38,7 @@ const options = {
     if (error.message !== modelFailure) console.error(error);
   },
 };
-let handler = sdk.chatHandler(options);
+let handler = chatHandler(options);
 
 function send(method, path, headers, body) {
   return handler(new Request(base + path, { method, headers: { "Content-Type": "application/json", ...headers }, body }));
@@ -99,7 +99,7 @@ if (process.env.URSULA_TEST_PHASE === "write") {
     assert.equal((await post(deleted, "b", question("again"))).status, 410);
   });
 
-  const store = sdk.chatStore({ server });
+  const store = chatStore({ server });
   const messagesOf = async (chat) => JSON.parse(JSON.stringify((await store.read(user, chat)).messages));
   const titles = async () => Object.fromEntries((await store.list(user)).chats.map(({ id, title }) => [id, title]));
 
@@ -110,7 +110,7 @@ if (process.env.URSULA_TEST_PHASE === "write") {
   });
 
   test("a log of version 1 is continued with a stored file, which lists its chat", async () => {
-    handler = sdk.chatHandler({ ...options, list: true, files: "bytes" });
+    handler = chatHandler({ ...options, list: true, files: "bytes" });
     const before = await messagesOf(stopped);
     const photo = question("photo");
     photo.parts.push({ type: "file", mediaType: "image/png", url: "data:image/png;base64,cGhvdG8=" });
