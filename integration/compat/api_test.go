@@ -26,9 +26,7 @@ func languages() []language {
 
 func TestTheAPIsOfTheLastReleaseAreKept(t *testing.T) {
 	t.Parallel()
-	old := checkOut(t, harness.LastRelease())
-	// The types of two versions would differ.
-	relink(t, filepath.Join(old, sdkDir), "loro-crdt", sdkDir)
+	old := checkOut(t)
 	buildSDK(t, old)
 	for _, l := range languages() {
 		t.Run(l.name, func(t *testing.T) {

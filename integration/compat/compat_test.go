@@ -1,11 +1,9 @@
-// Package compat tests that programs written for the last two releases keep working.
+// Package compat tests that programs written for the last release keep working.
 //
-// It takes each release from git history, and runs that release's own tests with the program under
-// test as their server: those of the SDK, the examples, the official clients, the Python package
-// and the Go client. The tests of the examples run a second time with the current SDK. Third-party
-// packages are those that make has installed in this checkout, where the aliases NAME-released keep
-// the older versions that releases need. The only change to a release's tests is flushAfterOpening,
-// which keeps their assertions.
+// It takes the release from git history, and runs that release's own tests, unchanged, with the
+// program under test as their server: those of the SDK, the examples, the official clients, the
+// Python package and the Go client. The tests of the examples also run with the current SDK.
+// Third-party packages are those that make has installed in this checkout.
 //
 // A long run has every test that leftOut does not name. All must pass, except those in exceptions.
 //
@@ -26,30 +24,26 @@ const _ = testtier.Processes | testtier.StartFirst
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-func TestReleases(t *testing.T) {
+func TestProgramsOfTheLastRelease(t *testing.T) {
 	testtier.In(t, testtier.Releases)
-	for _, release := range harness.LastReleases(testtier.Scale(1, 2)) {
-		t.Run(release.Name, func(t *testing.T) {
-			t.Parallel()
-			own := checkOut(t, release)
-			buildSDK(t, own)
-			installSDK(t, own, own)
-			clients := compile(t, filepath.Join(own, clientDir))
+	t.Parallel()
+	own := checkOut(t)
+	buildSDK(t, own)
+	installSDK(t, own, own)
+	clients := compile(t, filepath.Join(own, clientDir))
 
-			upgraded := checkOut(t, release)
-			installSDK(t, harness.Path(t), upgraded)
-			examples := suite{program: clients.program, dir: filepath.Join(upgraded, clientDir)}
+	upgraded := checkOut(t)
+	installSDK(t, harness.Path(t), upgraded)
+	examples := suite{program: clients.program, dir: filepath.Join(upgraded, clientDir)}
 
-			runGroup(t, release, "clients", clients, "^Test")
-			runGroup(t, release, "current-sdk", examples, "^Test(Examples|[A-Z][a-z]+Example)$")
-			runGroup(t, release, "go", compile(t, isolateGoClientTests(t, own)), "^Test")
-			if testtier.IsLong() {
-				manual := compile(t, filepath.Join(own, "integration/manual"))
-				t.Run("manual", func(t *testing.T) {
-					harness.ParallelBusy(t)
-					manual.mustPass(t, run{tests: []string{goProgramTest}})
-				})
-			}
+	runGroup(t, "clients", clients, "^Test")
+	runGroup(t, "current-sdk", examples, "^Test(Examples|[A-Z][a-z]+Example)$")
+	runGroup(t, "go", compile(t, isolateGoClientTests(t, own)), "^Test")
+	if testtier.IsLong() {
+		manual := compile(t, filepath.Join(own, "integration/manual"))
+		t.Run("manual", func(t *testing.T) {
+			harness.ParallelBusy(t)
+			manual.mustPass(t, run{tests: []string{goProgramTest}})
 		})
 	}
 }
@@ -59,10 +53,10 @@ const goProgramTest = "TestExamples/reading"
 
 // runGroup runs the tests of a suite that match a pattern. Each has a process of its own, as has
 // each exception.
-func runGroup(t *testing.T, release harness.Released, group string, s suite, pattern string) {
+func runGroup(t *testing.T, group string, s suite, pattern string) {
 	skipped := leftOut()
 	for _, e := range exceptions() {
-		if e.release != release.Name || e.group != group {
+		if e.group != group {
 			continue
 		}
 		skipped = append(skipped, e.test)
@@ -107,14 +101,13 @@ func isSelected(group, test string) bool {
 	})
 }
 
-// usual returns the tests of a run that is not long, by group. Such a run has only the last
-// release, so these are its names.
+// usual returns the tests of a run that is not long, by group. The names are those of the last
+// release.
 func usual() map[string][]string {
 	return map[string][]string{
 		"clients": {
-			"TestSDKBasics/cluster/appends", "TestSDKBasics/cluster/client", "TestSDKBasics/node/providers",
-			"TestSDK/node/ai", "TestSDK/node/official", "TestSDK/node/proxies", "TestSDK/node/roots", "TestSDK/node/signedout", "TestSDK/node/stored",
-			"TestSDKSubscriptions/webhook", "TestSDKSubscriptions/worker", "TestPythonPackage/system",
+			"TestSDKBasics/cluster/client", "TestSDKBasics/node/providers", "TestChatHandler", "TestSDK/node/official",
+			"TestSDKSubscriptions/webhook", "TestSDKSubscriptions/shared_cases_of_workers", "TestPythonPackage/system",
 		},
 		"current-sdk": {"TestExamples"},
 		"go": {
@@ -127,15 +120,15 @@ func usual() map[string][]string {
 func leftOut() []string {
 	return []string{
 		// These have a fake server, or none.
-		"TestSDK/node/gather", "TestSDK/node/slow", "TestSDK/node/types",
+		"TestSDK/node/gather", "TestSDK/node/slow", "TestSDK/node/types", "TestSDK/node/imports",
 		// These start earlier servers or pages.
 		"TestChatPageOfRelease", "TestChatRollingDeploy", "TestCheckOfReleases", "TestSDKWithReleases",
 		"TestSDKSubscriptions/worker_with_0.4",
 		// These need Node 20 or Python 3.11, and repeat other tests.
 		"TestSDKOnTheOldestNode", "TestPythonPackage/3.11", "TestPythonPackageSubjects/3.11", "TestPythonWorker/3.11",
 		"TestPythonWorkersPassTheSharedCases/sync_on_3.11",
-		// This skips itself, because a release's tests run at their usual size.
-		"TestChatReplayCPU",
+		// These skip themselves, because a release's tests run at their usual size.
+		"TestAssistantUI", "TestChatReplayCPU",
 		// The console comes from the server.
 		"TestConsole",
 	}

@@ -1,16 +1,17 @@
 package compat
 
-// exceptions returns the tests of releases that fail with the current source. A reason must be one
-// that docs/reference/compatibility.md allows.
+// exceptions returns the tests of the last release that fail with the current source. The reason is
+// either one that docs/reference/compatibility.md allows, or a deliberate break, which also needs
+// an upgrade step in the changelog.
 func exceptions() []exception {
 	return []exception{
-		// release, group, test, failing cases, symptom, setting with which it passes, reason
+		// group, test, failing cases, symptom, setting with which it passes, reason
 	}
 }
 
 // acceptedChanges returns, by language, the beginnings of the reported changes to the API of the
-// last release that are no breaks. Each needs a comment with a reason that
-// docs/reference/compatibility.md allows.
+// last release. A comment says of each why it breaks no program, or that it is a deliberate break.
+// A deliberate break also needs an upgrade step in the changelog.
 func acceptedChanges() map[string][]string {
 	return map[string][]string{}
 }

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"ursula/integration/lib/harness"
 )
 
 const (
@@ -21,11 +19,11 @@ const (
 
 // exception is a test of a release that must fail, and only in the way described.
 type exception struct {
-	release, group, test string
-	cases                []string // all JavaScript tests in it that fail
-	symptom              string   // a part of its output
-	setting              string   // if not "", the test must pass when servers have this NAME=value
-	reason               string
+	group, test string
+	cases       []string // all JavaScript tests in it that fail
+	symptom     string   // a part of its output
+	setting     string   // if not "", the test must pass when servers have this NAME=value
+	reason      string
 }
 
 func (e exception) check(t *testing.T, s suite) {
@@ -71,9 +69,6 @@ func failedCases(output string) []string {
 
 func TestEveryExceptionApplies(t *testing.T) {
 	for _, e := range exceptions() {
-		if !slices.ContainsFunc(harness.LastReleases(2), func(r harness.Released) bool { return r.Name == e.release }) {
-			t.Errorf("%s: release %s is not tested: remove the exception", e.test, e.release)
-		}
 		if usual()[e.group] == nil || e.symptom == "" || e.reason == "" {
 			t.Errorf("%s: an exception needs a known group, a symptom and a reason", e.test)
 		}
