@@ -122,6 +122,11 @@ func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 // compactor validates a JSON text (RFC 8259) and copies its messages without the white space
 // between tokens, in one pass. Its parsing methods return false at the first invalid byte, and
 // leave c.at pointing to that byte.
+//
+// Package jsontext would need a second pass: its one option for lone surrogate escapes, which
+// bodies may have, also admits invalid UTF-8. It then takes 1.1 to 1.2 times the CPU time for a
+// message of 250 bytes or more, and twice the time for a tiny message or an array
+// (BenchmarkFrameJSON).
 type compactor struct {
 	src    []byte
 	at     int // next byte to read

@@ -2,10 +2,8 @@ package stream
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"runtime"
-	"strings"
 	"testing"
 	"unsafe"
 )
@@ -73,34 +71,6 @@ func populated(streams, size int) *Machine {
 		}
 	}
 	return m
-}
-
-func BenchmarkFrameJSON(b *testing.B) {
-	message := `{"user":"someone","text":"` + strings.Repeat("hello, ", 30) + `","n":12345}`
-	for name, body := range map[string]string{
-		"one":   message,
-		"array": "[" + strings.Repeat(message+",", 99) + message + "]",
-	} {
-		b.Run(name, func(b *testing.B) {
-			b.SetBytes(int64(len(body)))
-			b.ReportAllocs()
-			var dst []byte
-			for b.Loop() {
-				var err error
-				if dst, err = FrameJSON(dst[:0], []byte(body), false); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-		b.Run(name+"/valid-only", func(b *testing.B) {
-			b.SetBytes(int64(len(body)))
-			for b.Loop() {
-				if !json.Valid([]byte(body)) {
-					b.Fatal("invalid")
-				}
-			}
-		})
-	}
 }
 
 // BenchmarkFreeze is the pause that a snapshot costs, and what the first append
