@@ -2,7 +2,8 @@
 //
 // go-toml alone does not: it recurses for each level of nesting, searches the keys of a table one
 // by one, reads the whole text again for each unknown key, and panics on some input. This package
-// checks limits before go-toml sees the text, and finds unknown keys itself.
+// checks limits before go-toml sees the text, and finds unknown keys itself. Newer versions and
+// other libraries need the limits too: see docs/internals/dependencies.md.
 package tomlfile
 
 import (

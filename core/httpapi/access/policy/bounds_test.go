@@ -2,10 +2,13 @@ package policy_test
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
+	"ursula/core/base/textfile"
 	"ursula/core/httpapi/access/policy"
+	"ursula/integration/lib/testtier"
 )
 
 func TestCostlyFilesAreRefusedBriefly(t *testing.T) {
@@ -19,6 +22,32 @@ func TestCostlyFilesAreRefusedBriefly(t *testing.T) {
 	} {
 		if _, err := policy.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 20_000 {
 			t.Errorf("%.200v, want %q", err, want)
+		}
+	}
+}
+
+// Each of these files would take a TOML library minutes, gigabytes or its whole stack.
+func TestHostileFilesAtTheSizeLimitAreRefused(t *testing.T) {
+	testtier.Slow(t)
+	for _, c := range []struct{ name, start, repeated, refusal string }{
+		{"nested arrays", "claims.a = ", "[", "nested more than"},
+		{"nested tables", "claims = ", "{a=", "nested more than"},
+		{"keys", "[allow.claims]\n", "kNUMBER = 1\n", "a table has more than"},
+		{"tables", "", "[allow.claims.tNUMBER]\n", "different table headers"},
+		{"rules", "", "[[allow]]\n", "keys and array items"},
+		{"array items", "claims.a = [", "{},", "keys and array items"},
+		{"dotted key", "claims", ".a", "key is longer"},
+	} {
+		text := []byte("[[allow]]\n" + c.start)
+		before, after, numbered := strings.Cut(c.repeated, "NUMBER")
+		for i := int64(0); len(text) < textfile.MaxSize-100; i++ {
+			text = append(text, before...)
+			if numbered {
+				text = append(strconv.AppendInt(text, i, 10), after...)
+			}
+		}
+		if _, err := policy.Parse(text); err == nil || !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%s: %.200v, want %q", c.name, err, c.refusal)
 		}
 	}
 }
