@@ -36,6 +36,7 @@ import (
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
 	"ursula/control/placement/reconciler"
+	"ursula/core/base/feature"
 	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
@@ -60,8 +61,6 @@ type Options struct {
 	// Transit is the number of bytes of memory for large entries from other nodes, and half as many
 	// for calls; 0: no limit.
 	Transit int64
-
-	AwaitAgent bool // see reconciler.Options
 
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
@@ -122,7 +121,8 @@ type Member struct {
 }
 
 // Open returns once the directory belongs to a cluster: its previous one, that of its peers, or one
-// that it bootstraps with them. It waits for the peers until ctx ends.
+// that it bootstraps with them, and all members have recorded feature.Oldest. It waits for the
+// peers until ctx ends.
 func Open(ctx context.Context, o Options) (_ *Member, err error) {
 	m := &Member{options: o, newDisk: o.Directory.Identity().Cluster == ""}
 	if m.Secret, err = admin.OpenSecret(o.Directory, o.Log); err != nil {
@@ -212,7 +212,8 @@ func (d directory) Describe() membership.Hello {
 	}
 	return membership.Hello{
 		Node: id.NodeID, Disk: id.Disk, Cluster: id.Cluster, Groups: id.Groups, Empty: !id.Begun,
-		Origin: membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
+		Unrecorded: id.FeatureVersion() < feature.Oldest,
+		Origin:     membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
 	}
 }
 
@@ -254,7 +255,7 @@ func (m *Member) Connect() *node.Cluster {
 		Excluded:       m.excluded,
 		Replicas:       m.Members.Replicas,
 		InitialVoters:  m.Members.initialVoters(),
-		FeatureVersion: func() uint64 { return m.Members.listOrInitial().FeatureVersion() },
+		FeatureVersion: m.featureVersion,
 		HasMemberList:  func() bool { return m.Members.listOrInitial().Version > 0 },
 		Compress:       func() bool { return m.Members.List().Compress },
 		Configurable:   func() bool { return m.Members.listOrInitial().Configurable() },
@@ -263,6 +264,12 @@ func (m *Member) Connect() *node.Cluster {
 		Count:          askCount(m.Links),
 		Metadata:       AskMetadata(m.Links),
 	}
+}
+
+// featureVersion returns the cluster's feature version. Open has established that all members
+// support feature.Oldest, even if the member list does not say so yet.
+func (m *Member) featureVersion() uint64 {
+	return max(m.Members.listOrInitial().FeatureVersion(), feature.Oldest)
 }
 
 // reportPerGroup stretches the interval between reports, so that they take about 1% of a core with
@@ -287,7 +294,6 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 		First:        m.Members.initialList(),
 		Traits:       o.Traits,
 		Directory:    o.Directory,
-		AwaitAgent:   o.AwaitAgent,
 		ReplaceAfter: o.ReplaceAfter,
 		Cold:         reports.Cold,
 		Bill:         reports.Bill,

@@ -3,8 +3,7 @@ package membership
 import "cmp"
 
 // Budget is what a member can hold in memory, in bytes. A follower cannot refuse committed entries,
-// so the leaders of its groups enforce it. A field is 0 if it has its default, which is also what
-// releases up to 0.4 assume.
+// so the leaders of its groups enforce it. A field is 0 if it has its default.
 type Budget struct {
 	Hot    int64 `json:"hot,omitempty"`    // unflushed bytes of all its groups
 	Write  int64 `json:"write,omitempty"`  // data of one command

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/shellquote"
 )
 
@@ -212,7 +213,7 @@ func (r List) Join(p Peer, disk string, t Traits) (List, error) {
 	if err := r.checkCompatible(p.ID, t); err != nil {
 		return List{}, err
 	}
-	m.Disk, m.Traits = disk, r.Claim(t)
+	m.Disk, m.Traits = disk, t
 	return r.put(m)
 }
 
@@ -295,6 +296,8 @@ func (c cluster) decide(self Hello) Decision {
 		return c.resume(self)
 	case m.State == Joining && m.Disk == "" && m.Address != self.Address:
 		return refused("cluster %s expects node %s at %s, and this one is at %s", c.id, m.ID, m.Address, self.Address)
+	case m.State == Joining && m.Disk == "" && c.list.Decided < feature.Oldest:
+		return waiting("cluster %s must reach feature version %d before this node joins: see ursula ctl cluster status", c.id, feature.Oldest)
 	case m.State == Joining && m.Disk == "":
 		return Decision{Do: Join, Cluster: c.id, Groups: c.groups, Reason: "joining cluster " + c.id}
 	case m.Successor != nil:

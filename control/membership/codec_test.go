@@ -20,7 +20,10 @@ func TestGoldenFilesAreStillRead(t *testing.T) {
 	if !r.Compress {
 		t.Error("a new cluster does not compress")
 	}
-	r.Compress = false // as in a cluster that release 0.2 has created
+	r.Compress, r.Decided = false, 0 // the files have no optional fields
+	for i := range r.Members {
+		r.Members[i].Traits = membership.Traits{}
+	}
 	text, err := r.Encode()
 	golden(t, "member_list.v1.json", text, err)
 	read, err := membership.DecodeList(text)
@@ -29,6 +32,10 @@ func TestGoldenFilesAreStillRead(t *testing.T) {
 	}
 
 	h := part("1", r)
+	h.Traits = membership.Traits{}
+	for i := range h.InitialMembers {
+		h.InitialMembers[i].Traits = membership.Traits{}
+	}
 	text, err = h.Encode()
 	golden(t, "hello.v1.json", text, err)
 	hello, err := membership.DecodeHello(text)

@@ -21,10 +21,11 @@ const (
 	// groups.
 	Proceed
 	Refuse // exit with Reason
+	Record // record feature.Oldest in the data directory, then ask again
 )
 
 func (a Action) String() string {
-	return [...]string{"wait", "found", "join", "proceed", "refuse"}[a]
+	return [...]string{"wait", "found", "join", "proceed", "refuse", "record"}[a]
 }
 
 // Decision is what a starting node does next. It must be persisted before it is acted on, so that a
@@ -48,6 +49,9 @@ func Decide(self Hello, answers map[string]Hello) Decision {
 	}
 	if d, wrong := misidentified(self, answers); wrong {
 		return d
+	}
+	if outdated := outdatedPeers(self, answers); len(outdated) > 0 {
+		return waiting("all members must run release 0.10 or later (%s): %s", awaited(nil, outdated), UpgradeAdvice)
 	}
 	if c, exists, err := existing(answers); err != nil {
 		return refused("%v", err)

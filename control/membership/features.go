@@ -29,17 +29,6 @@ func (r List) lowestClaim() (lowest uint64) {
 	return lowest
 }
 
-// Claim returns a node's traits as the member list records them: without a feature version above
-// the cluster's. Members and edges of release 0.3 would start to use that version, although the
-// node could still be rolled back.
-func (r List) Claim(t Traits) Traits {
-	t.FeatureVersion = min(t.FeatureVersion, r.FeatureVersion())
-	if t.FeatureVersion < feature.Index {
-		t.FeatureVersion = 0
-	}
-	return t
-}
-
 // Lowest returns the lowest feature version that the function gives for a member that has joined.
 func (r List) Lowest(version func(id string) uint64) uint64 {
 	var versions []uint64
@@ -66,7 +55,7 @@ func (r List) Raise(featureVersion, asked uint64) (List, error) {
 }
 
 // InitialFeatureVersion returns the version that a new cluster decides on, which each initial
-// member records before it starts a group. It is 0 if one of them runs a release that records none.
+// member records before it starts a group. It is 0 if their stored traits have none.
 func InitialFeatureVersion(initialMembers []InitialMember) uint64 {
 	if version := initialList(initialMembers).lowestClaim(); version > lastInferred {
 		return version

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"ursula/control/membership"
+	"ursula/core/base/feature"
 	"ursula/integration/lib/scenario"
 )
 
@@ -55,7 +55,7 @@ func (b *board) change(t *testing.T, f []string) (membership.List, error) {
 	case "first":
 		var initialMembers []membership.InitialMember
 		for _, id := range f[1:] {
-			initialMembers = append(initialMembers, membership.InitialMember{ID: id, Address: "host-" + id + ":1", Disk: "disk-" + id})
+			initialMembers = append(initialMembers, membership.InitialMember{ID: id, Address: "host-" + id + ":1", Disk: "disk-" + id, Traits: current()})
 		}
 		return membership.First("c", 8, initialMembers, now)
 	case "add":
@@ -72,17 +72,12 @@ func (b *board) change(t *testing.T, f []string) (membership.List, error) {
 		return r.Join(peer(t, f[1]), f[2], traits(t, f[3:]))
 	case "describe":
 		return r.Describe(f[1], traits(t, f[2:]))
-	case "claim": // as releases up to 0.3 describe themselves
-		r.Members = slices.Clone(r.Members)
-		r.Members[slices.IndexFunc(r.Members, func(m membership.Member) bool { return m.ID == f[1] })].Traits = traits(t, f[2:])
-		r.Version++
-		return r, nil
 	case "raise":
 		asked, err := strconv.ParseUint(strings.TrimPrefix(f[1], "v"), 10, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.Raise(3, asked)
+		return r.Raise(feature.Oldest+1, asked)
 	case "activate":
 		return r.Activate(f[1], now)
 	case "removed":
@@ -94,22 +89,21 @@ func (b *board) change(t *testing.T, f []string) (membership.List, error) {
 	}
 }
 
-// traits reads "s3://a 3 splits extensions": a store, --replicas, and what the version knows.
-func traits(t *testing.T, f []string) (traits membership.Traits) {
-	if len(f) == 0 {
-		return traits
+// traits reads "s3://a 3 10": a store, --replicas, and optionally the supported feature version.
+func traits(t *testing.T, f []string) membership.Traits {
+	number := func(text string) int {
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
 	}
-	replicas, err := strconv.Atoi(f[1])
-	if err != nil {
-		t.Fatal(err)
+	traits := current()
+	if len(f) > 1 {
+		traits.Store, traits.Replicas = f[0], number(f[1])
 	}
-	has := func(trait string) bool { return slices.Contains(f, trait) }
-	traits = membership.Traits{Store: f[0], Replicas: replicas, Splits: has("splits"), Extensions: has("extensions"), Settings: has("settings")}
-	if has("level2") {
-		traits.FeatureVersion = 2
-	}
-	if has("level3") {
-		traits.FeatureVersion = 3
+	if len(f) > 2 {
+		traits.FeatureVersion = uint64(number(f[2]))
 	}
 	return traits
 }
@@ -140,14 +134,8 @@ func show(r membership.List) string {
 	if r.Spread() {
 		out += fmt.Sprintf(" groups on %d", r.Replicas())
 	}
-	if r.Divisible() {
-		out += " may split"
-	}
-	if r.FeatureVersion() > 0 {
-		out += " extended"
-	}
-	if r.FeatureVersion() > 1 {
-		out += fmt.Sprintf(" to level %d", r.FeatureVersion())
+	if r.FeatureVersion() != feature.Oldest {
+		out += fmt.Sprintf(" feature version %d", r.FeatureVersion())
 	}
 	return out + "\n"
 }

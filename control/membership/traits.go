@@ -23,10 +23,9 @@ type Traits struct {
 	// keep for them.
 	Settings bool `json:"settings,omitempty"`
 	// FeatureVersion is the highest feature version that the node supports, or 0 below version 2.
-	// In a member list, see List.Claim.
+	// In a member list it can outlive a rollback of the program.
 	FeatureVersion uint64 `json:"level,omitempty"`
-	// Budget is what the node can hold in memory. A member of release 0.4 drops it when it changes
-	// the list, and the node then adds it again.
+	// Budget is what the node can hold in memory.
 	Budget Budget `json:"budget,omitzero"`
 }
 
@@ -100,7 +99,6 @@ func (r List) settled() []Member {
 // Describe updates a member's traits.
 func (r List) Describe(id string, t Traits) (List, error) {
 	m, err := r.member(id)
-	t = r.Claim(t)
 	if err != nil || m.Traits == t {
 		return r, err
 	}
@@ -112,7 +110,7 @@ func (r List) Describe(id string, t Traits) (List, error) {
 // cluster's features. If the groups are spread, or must be with one more member, it must also use
 // the others' object store.
 func (r List) checkCompatible(id string, t Traits) error {
-	if r.Divisible() && !t.Splits || t.featureVersion() < r.FeatureVersion() || r.Configurable() && !t.Settings {
+	if t.FeatureVersion < max(r.FeatureVersion(), feature.Oldest) {
 		return refuse(ErrVersion,
 			"node %s runs an earlier version, which cannot read what the others write: start it with the version of the other members", id)
 	}

@@ -150,9 +150,8 @@ func (n *Node) open(ctx context.Context) error {
 		}
 	}
 	if n.options.Cluster == nil {
-		// A node on a full disk must start, so that streams can be deleted.
-		if err := n.directory.RecordFeatureVersion(feature.Newest); err != nil {
-			n.options.Logger.Warn("the feature version is not raised before the next start", "error", err)
+		if err := n.raiseFeatureVersion(); err != nil {
+			return err
 		}
 	}
 	if err := n.host.start(ctx); err != nil {
@@ -177,9 +176,20 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-// unrecordedFeatureVersion is the highest feature version that a standalone node uses without
-// recording it in its directory.
-const unrecordedFeatureVersion = feature.Index
+// raiseFeatureVersion records feature.Newest in the directory of a standalone node. A node on a
+// full disk must start, so that streams can be deleted. It then keeps the recorded version, unless
+// that is below feature.Oldest.
+func (n *Node) raiseFeatureVersion() error {
+	err := n.directory.RecordFeatureVersion(feature.Newest)
+	switch {
+	case err == nil:
+	case n.directory.FeatureVersion() < feature.Oldest:
+		return fmt.Errorf("record feature version %d: %w", feature.Newest, err)
+	default:
+		n.options.Logger.Warn("the feature version is not raised before the next start", "error", err)
+	}
+	return nil
+}
 
 // wire builds the parts, and opens the object store. It opens no replica and starts no goroutine.
 func (n *Node) wire(id datadir.NodeIdentity) error {
@@ -199,7 +209,7 @@ func (n *Node) wire(id datadir.NodeIdentity) error {
 		set.Forwarded, set.Excluded, set.HasMemberList = &n.counts.Forward, c.Excluded, c.HasMemberList
 		set.Plans, set.Peers, set.Replicas, set.FeatureVersion = n.plans, c.Peers, c.Replicas, c.FeatureVersion
 	} else {
-		set.FeatureVersion = func() uint64 { return max(n.directory.FeatureVersion(), unrecordedFeatureVersion) }
+		set.FeatureVersion = n.directory.FeatureVersion
 	}
 	n.groups = replica.NewSet(set)
 	n.journal = &journals{groups: n.groups, self: id.NodeID, files: o.FS, dir: o.Dir, watermarks: o.Room, pacer: o.Pacer, loads: make([]atomic.Int64, o.Shards)}

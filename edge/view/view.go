@@ -16,6 +16,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/base/backoff"
+	"ursula/core/base/feature"
 )
 
 // Nodes are the nodes of the cluster.
@@ -97,7 +98,7 @@ func (v *View) Find(ctx context.Context) error {
 		}
 		if text := err.Error(); text != last && ctx.Err() == nil {
 			last = text
-			v.options.Log.Warn("no node has told the members of the cluster yet", "error", err)
+			v.options.Log.Warn("waiting for the cluster's member list", "error", err)
 		}
 		if err := backoff.Sleep(ctx, refreshEvery); err != nil {
 			return err
@@ -187,7 +188,7 @@ func (v *View) ask(ctx context.Context, id string) error {
 }
 
 // learn adopts a newer list. It refuses that of another cluster, because the number of groups
-// determines where a stream is.
+// determines where a stream is, and that of a cluster below feature.Oldest.
 func (v *View) learn(list membership.List) error {
 	known := v.List()
 	switch {
@@ -195,6 +196,8 @@ func (v *View) learn(list membership.List) error {
 		return fmt.Errorf("the node is of cluster %s, and this edge serves cluster %s", list.Cluster, known.Cluster)
 	case list.Version <= known.Version:
 		return nil
+	case list.FeatureVersion() < feature.Oldest:
+		return fmt.Errorf("the cluster has feature version %d, and this edge needs %d: %s", list.FeatureVersion(), feature.Oldest, membership.UpgradeAdvice)
 	}
 	v.list.Store(&list)
 	v.options.Nodes.Reach(v.List().Addresses())

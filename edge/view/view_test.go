@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/feature"
 )
 
 // cluster is some nodes by address, which all know the same list.
@@ -47,7 +49,7 @@ func (c *cluster) Hello(_ context.Context, id string, known uint64) (h membershi
 func (c *cluster) Reach(addresses map[string]string) { c.reached = addresses }
 
 func list(version uint64, members ...membership.Member) membership.List {
-	return membership.List{Cluster: "c", Groups: 3, Version: version, Members: members}
+	return membership.List{Cluster: "c", Groups: 3, Version: version, Members: members, Decided: feature.Oldest}
 }
 
 func at(id, address string) membership.Member { return membership.Member{ID: id, Address: address} }
@@ -75,6 +77,19 @@ func TestTheViewFollowsTheCluster(t *testing.T) {
 	c.nodes = map[string]string{"b": "4"}
 	c.list = list(3, at("4", "b"))
 	settle(t, v, 3)
+}
+
+func TestAnEdgeWaitsForAnOlderCluster(t *testing.T) {
+	c := &cluster{nodes: map[string]string{"a": "1"}, list: list(1, at("1", "a"))}
+	c.list.Decided = feature.Oldest - 1
+	v := New(Options{Nodes: c, Addresses: []string{"a"}, Log: slog.New(slog.DiscardHandler)})
+	if err := v.search(t.Context()); err == nil || !strings.Contains(err.Error(), "has feature version 8") || v.List().Version != 0 {
+		t.Errorf("got the error %v and the list %+v, want a refusal", err, v.List())
+	}
+	c.list = list(2, at("1", "a"))
+	if err := v.search(t.Context()); err != nil || v.List().Version != 2 {
+		t.Errorf("after the upgrade: got the error %v and the list %+v", err, v.List())
+	}
 }
 
 // TestTheAgeOfTheView grows from the last answer on, and not while members say nothing new.

@@ -11,7 +11,6 @@ import (
 	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
-	"ursula/integration/lib/harness"
 )
 
 // Plan is the cluster that a seed stands for. A test may change it before it calls Run.
@@ -101,7 +100,7 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 }
 
 // NewSwarmPlan is NewPlan for the exploration of seeds. Every third seed has five nodes, a shared
-// store and edges, and some clusters begin with the feature version of a release.
+// store and edges, and some clusters begin below the newest feature version.
 func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	p := NewPlan(seed, length)
 	r := p.Rand("swarm")
@@ -110,8 +109,10 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	}
 	p.Config.Hot.Bytes *= 4 // a burst of large appends must fit, or the server rightly refuses some
 	if p.Nodes > 1 && r.IntN(4) == 0 {
-		// Release 0.1 has no rolling upgrade.
-		p.FeatureVersion = pick(p.Rand("release"), harness.Outdated(harness.DistinctReleases())[1:]...).FeatureVersion
+		// This selects none while the two versions are equal.
+		if version := feature.Oldest + p.Rand("release").Uint64N(feature.Newest-feature.Oldest+1); version < feature.Newest {
+			p.FeatureVersion = version
+		}
 	}
 	if p.Edges > 0 && r.IntN(2) == 0 {
 		// Edges serve from checkpoints, so short-lived streams must get into one.

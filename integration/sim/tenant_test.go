@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/integration/lib/wire"
 )
 
@@ -267,8 +266,7 @@ func (t *tenant) work(finishes bool) (idle bool, _ error) {
 			continue
 		}
 		acked, _ := wire.Position(s.Acked)
-		reportsSkips := t.Plan.FeatureVersion == 0 || t.Plan.FeatureVersion >= feature.Recovery
-		if acked < position(before, "Retained") || reportsSkips && acked-s.Skipped > t.acked {
+		if acked < position(before, "Retained") || acked-s.Skipped > t.acked {
 			return false, fmt.Errorf("a claim has %+v; the stream began at %d, and the worker is at %d", s, position(before, "Retained"), t.acked)
 		}
 		if s.Skipped > 0 {

@@ -198,9 +198,6 @@ type Cluster struct {
 	Zone     string // failure domain of this node; empty: it is not known
 	// ReplaceAfter is how long a member may be unreachable before its replicas are reassigned.
 	ReplaceAfter time.Duration
-
-	// MayHaveAgent is no setting. It says that the node is configured as `ursula agent` does it.
-	MayHaveAgent bool
 }
 
 // Enabled says whether the node takes part in a cluster.

@@ -74,18 +74,10 @@ func loadSources(flags *pflag.FlagSet) (Loaded, error) {
 		return Loaded{}, err
 	}
 	l.defaultDrainDelay()
-	l.Config.Cluster.MayHaveAgent = hasAgentVariables()
 	l.applyOTel(os.Environ())
 	l.Config.Cold.Local = l.Config.Cold.Local || emptyColdFlag(flags)
 	l.warnOfIneffective(from)
 	return l, errors.Join(l.Config.Validate(), l.checkEmptyAccess(flags, file.text), l.checkBackupKeep(), refuseRemovedVariable())
-}
-
-// hasAgentVariables reports whether the environment has the variables that every agent sets for its
-// node. Released agents identify themselves in no other way.
-func hasAgentVariables() bool {
-	names := []string{"data", "node-id", "peers", "listen", "admin-listen", "cluster-listen"}
-	return !slices.ContainsFunc(names, func(name string) bool { return os.Getenv(key{name: name}.env()) == "" })
 }
 
 // Loaded is a configuration together with where each of its values came from.

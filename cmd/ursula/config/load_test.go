@@ -280,22 +280,3 @@ func TestListenForOtherHosts(t *testing.T) {
 func TestEqualAddressesWithAFreePortDoNotMeet(t *testing.T) {
 	mustLoad(t, "--listen=127.0.0.1:0", "--admin-listen=127.0.0.1:0")
 }
-
-func TestAnAgentIsInferredFromAllOfItsVariables(t *testing.T) {
-	for name, value := range map[string]string{
-		"URSULA_DATA":           "data",
-		"URSULA_NODE_ID":        "a",
-		"URSULA_PEERS":          "a=127.0.0.1:5437",
-		"URSULA_LISTEN":         "127.0.0.1:4437",
-		"URSULA_ADMIN_LISTEN":   "127.0.0.1:4438",
-		"URSULA_CLUSTER_LISTEN": "127.0.0.1:5437",
-	} {
-		if hasAgentVariables() {
-			t.Errorf("an agent is inferred without %s", name)
-		}
-		t.Setenv(name, value)
-	}
-	if !mustLoad(t).Config.Cluster.MayHaveAgent {
-		t.Error("no agent is inferred")
-	}
-}

@@ -78,6 +78,8 @@ func (m *member) joinCluster(ctx context.Context, o *node.Options) (err error) {
 		Engine: c.Engine,
 		Groups: c.Groups,
 		Logger: m.log,
+
+		DeferMigration: true,
 	})
 	if err != nil {
 		return err
@@ -94,12 +96,8 @@ func (m *member) joinCluster(ctx context.Context, o *node.Options) (err error) {
 			Budget:         m.memberBudget(),
 		}
 	}
-	// Only an upgrade from release 0.7 or earlier has an agent that needs the wait.
-	identity := o.Directory.Identity()
-	upgraded := identity.Begun && identity.FeatureVersion() < feature.LargeGroups
 	m.Member, err = cluster.Open(ctx, cluster.Options{
 		Directory:    o.Directory,
-		AwaitAgent:   upgraded && c.Cluster.MayHaveAgent,
 		Address:      c.Cluster.Listen,
 		Peers:        c.Cluster.Peers.Addresses(),
 		Groups:       cmp.Or(c.Groups, datadir.DefaultGroups()),

@@ -12,6 +12,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/feature"
 )
 
 // ErrNoMajority is returned by Update after SetBroken(true).
@@ -32,7 +33,7 @@ func New(nodes, groups int) *Cluster {
 	var initialMembers []membership.InitialMember
 	for i := range nodes {
 		id := fmt.Sprint(i + 1)
-		initialMembers = append(initialMembers, membership.InitialMember{ID: id, Address: "127.0.0." + id + ":5437", Disk: "disk-" + id})
+		initialMembers = append(initialMembers, membership.InitialMember{ID: id, Address: "127.0.0." + id + ":5437", Disk: "disk-" + id, Traits: traits()})
 	}
 	list, err := membership.First("test", groups, initialMembers, time.Unix(0, 0))
 	if err != nil {
@@ -43,6 +44,11 @@ func New(nodes, groups int) *Cluster {
 		c.leaders = append(c.leaders, initialMembers[i%nodes].ID)
 	}
 	return c
+}
+
+// traits returns those of every member.
+func traits() membership.Traits {
+	return membership.Traits{Extensions: true, FeatureVersion: feature.Newest}
 }
 
 // List returns the member list.
@@ -137,7 +143,7 @@ func (c *Cluster) step() {
 	for _, m := range c.list.Members {
 		switch {
 		case m.State == membership.Joining && m.Disk == "":
-			next, err = c.list.Join(membership.Peer{ID: m.ID, Address: m.Address}, "disk-"+m.ID, membership.Traits{})
+			next, err = c.list.Join(membership.Peer{ID: m.ID, Address: m.Address}, "disk-"+m.ID, traits())
 		case m.State == membership.Joining:
 			next, err = c.list.Activate(m.ID, time.Unix(0, 0))
 		case m.State == membership.Leaving:

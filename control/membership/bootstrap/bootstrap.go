@@ -1,9 +1,10 @@
 // Package bootstrap determines, before a node serves, which cluster its data directory belongs to:
-// its previous one, that of its peers, or a new one that it creates with them.
+// its previous one, that of its peers, or a new one that it creates with them. It also holds the
+// node back while some member may not support feature.Oldest.
 //
-// The rules are pure (membership.Decide). This package queries the peers, executes the decision,
-// and answers the peers' queries. A decision is persisted before it is acted on, so a crash at any
-// moment leads to the same cluster.
+// The rules are pure (membership.Decide and membership.DecideUpgrade). This package queries the
+// peers, executes the decision, and answers the peers' queries. A decision is persisted before it
+// is acted on, so a crash at any moment leads to the same cluster.
 //
 // The package knows neither the transport nor the layout of a data directory.
 package bootstrap
@@ -26,8 +27,8 @@ import (
 
 // Directory is the data directory of this node.
 type Directory interface {
-	// Describe returns the node id, data directory id, cluster and number of groups, and whether
-	// the directory is empty.
+	// Describe returns the node id, data directory id, cluster and number of groups, whether the
+	// directory is empty, and whether it has yet to record feature.Oldest.
 	Describe() membership.Hello
 	// Form persists the cluster that the directory belongs to. voters are the initial members; nil
 	// on a node that joins later.
@@ -61,6 +62,8 @@ type Bootstrap struct {
 
 	// CheckStore returns an error if a cluster is known to have claimed the object store. Optional.
 	CheckStore func(context.Context) error
+
+	reported string // the last reason that Step got
 }
 
 // A peer has answerTimeout to answer. Peers are polled again after pause, because nothing signals
@@ -74,9 +77,26 @@ const (
 // refusal.
 const silenceTimeout = time.Minute
 
-// Run returns once the directory belongs to a cluster, or with the reason why it cannot.
+// Run returns once the node may open its groups, or with the reason why it cannot.
 func (b *Bootstrap) Run(ctx context.Context) error {
-	for logged, began := "", time.Now(); ; {
+	if err := b.findCluster(ctx); err != nil {
+		return err
+	}
+	return b.awaitUpgrade(ctx)
+}
+
+// report announces a decision, unless the last one had the same reason.
+func (b *Bootstrap) report(d membership.Decision) {
+	if d.Reason != "" && d.Reason != b.reported {
+		b.Log.Info("cluster: "+d.Reason, "decision", d.Do.String())
+		b.Step(d.Reason)
+		b.reported = d.Reason
+	}
+}
+
+// findCluster returns once the directory belongs to a cluster.
+func (b *Bootstrap) findCluster(ctx context.Context) error {
+	for began := time.Now(); ; {
 		d, answers, err := b.decide(ctx)
 		if err != nil {
 			return err
@@ -84,11 +104,7 @@ func (b *Bootstrap) Run(ctx context.Context) error {
 		if d.Provisional && time.Since(began) < silenceTimeout {
 			d.Do, d.Reason = membership.Wait, "waiting for silent peers, because the others say: "+d.Reason
 		}
-		if d.Reason != "" && d.Reason != logged {
-			b.Log.Info("cluster: "+d.Reason, "decision", d.Do.String())
-			b.Step(d.Reason)
-			logged = d.Reason
-		}
+		b.report(d)
 		done, err := b.execute(ctx, d, answers)
 		if done || err != nil {
 			return err
@@ -103,7 +119,7 @@ func (b *Bootstrap) Run(ctx context.Context) error {
 // object store, so that their directories can still be used for a restore.
 func (b *Bootstrap) decide(ctx context.Context) (membership.Decision, map[string]membership.Hello, error) {
 	for used := error(nil); ; {
-		self, answers := b.hello(), b.ask(ctx)
+		self, answers := b.hello(), b.askListed(ctx)
 		d := membership.Decide(self, answers)
 		if b.CheckStore == nil || d.Do != membership.Bootstrap || !self.Empty || anyInCluster(answers) {
 			return d, answers, nil
@@ -207,13 +223,18 @@ func (b *Bootstrap) hello() membership.Hello {
 	return h
 }
 
-// ask says hello to all peers at once and returns the answers.
-func (b *Bootstrap) ask(ctx context.Context) map[string]membership.Hello {
+// askListed returns the answers of the listed peers, unless the directory has a cluster already.
+func (b *Bootstrap) askListed(ctx context.Context) map[string]membership.Hello {
 	self := b.Directory.Describe()
 	if self.Cluster != "" {
-		return nil // nothing is left to decide
+		return nil
 	}
-	return ask.All(ctx, answerTimeout, b.others(self.Node), func(ctx context.Context, peer string) (membership.Hello, error) {
+	return b.ask(ctx, b.others(self.Node))
+}
+
+// ask says hello to peers, all at once, and returns the answers.
+func (b *Bootstrap) ask(ctx context.Context, peers []string) map[string]membership.Hello {
+	return ask.All(ctx, answerTimeout, peers, func(ctx context.Context, peer string) (membership.Hello, error) {
 		answer, err := b.hello().Exchange(ctx, b.Peers, peer, rpc.Hello)
 		if err != nil {
 			b.Log.Debug("cluster: no answer to hello", "peer", peer, "error", err)

@@ -12,12 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/base/rpc"
-
 	"ursula/control/membership"
 	"ursula/control/membership/bootstrap"
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
+	"ursula/core/base/feature"
+	"ursula/core/base/rpc"
 )
 
 // node is a data directory, and the process that starts on it.
@@ -56,7 +56,9 @@ func (n *node) Save(name string, content []byte) error {
 func (n *node) Describe() membership.Hello {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.self
+	self := n.self
+	self.Unrecorded = n.recorded < feature.Oldest
+	return self
 }
 
 func (n *node) Form(cluster string, groups int, voters []string) error {
@@ -119,7 +121,8 @@ func (w *network) Call(ctx context.Context, peer string, m rpc.Method, payload .
 func (w *network) empty(id string) *node {
 	return &node{
 		network: w, id: id, files: map[string][]byte{},
-		self: membership.Hello{Node: id, Disk: "directory-" + id, Empty: true},
+		traits: membership.Traits{Extensions: true, FeatureVersion: feature.Oldest},
+		self:   membership.Hello{Node: id, Disk: "directory-" + id, Empty: true},
 	}
 }
 
@@ -228,7 +231,7 @@ func TestManyNodesBeginWithSomeOfTheGroupsEach(t *testing.T) {
 		w := &network{running: map[string]*node{}}
 		begin := func(id string, peers ...string) (*node, <-chan error) {
 			n := w.empty(id)
-			n.traits = membership.Traits{Zone: "zone-" + id, Store: "s3://a", Replicas: 3}
+			n.traits.Zone, n.traits.Store, n.traits.Replicas = "zone-"+id, "s3://a", 3
 			return n, n.start(t, peers...)
 		}
 		var initialMembers []*node
@@ -263,11 +266,11 @@ func TestManyNodesBeginWithSomeOfTheGroupsEach(t *testing.T) {
 // Initial members record a feature version only if all of them support it. A node that joins
 // records the cluster's.
 func TestNodesRecordTheFeatureVersionOfTheirCluster(t *testing.T) {
-	for second, recorded := range map[uint64]uint64{2: 0, 3: 3} {
+	for _, second := range []uint64{feature.Oldest, feature.Oldest + 1} {
 		synctest.Test(t, func(t *testing.T) {
 			w := &network{running: map[string]*node{}}
 			one, two, three := w.empty("1"), w.empty("2"), w.empty("3")
-			one.traits, two.traits = membership.Traits{Extensions: true, FeatureVersion: 3}, membership.Traits{Extensions: true, FeatureVersion: second}
+			one.traits.FeatureVersion, two.traits.FeatureVersion = feature.Oldest+1, second
 			three.traits = one.traits
 			first, other := one.start(t, "1", "2"), two.start(t, "1", "2")
 			want(t, first)
@@ -280,7 +283,7 @@ func TestNodesRecordTheFeatureVersionOfTheirCluster(t *testing.T) {
 				t.Fatal(err)
 			}
 			want(t, three.start(t, "1"))
-			if one.recorded != recorded || three.recorded != recorded || list.FeatureVersion() != second {
+			if one.recorded != second || three.recorded != second || list.FeatureVersion() != second {
 				t.Errorf("with a member of version %d: recorded %d and %d, reached %d", second, one.recorded, three.recorded, list.FeatureVersion())
 			}
 		})

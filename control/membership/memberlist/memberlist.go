@@ -50,6 +50,8 @@ type Store struct {
 type content struct {
 	InitialMembers []membership.InitialMember `json:"founders,omitempty"`
 	List           membership.List            `json:"member_list"`
+	// Roster is the name under which release 0.1 stored List. It is only read.
+	Roster *membership.List `json:"roster,omitempty"`
 	// Placement is as package placement encodes it. Without one, every member has every group.
 	Placement json.RawMessage `json:"placement,omitempty"`
 }
@@ -68,6 +70,9 @@ func Open(d Directory, changed func(membership.List), placed func(placement.Plac
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: delete it, and this node asks its --peers", file, err)
+	}
+	if old := s.known.Roster; old != nil {
+		s.known.List, s.known.Roster = *old, nil
 	}
 	if s.known.List.Version > 0 {
 		close(s.hasList)

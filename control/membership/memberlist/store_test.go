@@ -259,3 +259,18 @@ func TestReadersDoNotWaitForTheDisk(t *testing.T) {
 		}
 	})
 }
+
+// A member of release 0.1 needs its list before the migration, to know which members to wait for.
+func TestTheListOfRelease01IsRead(t *testing.T) {
+	d := &directory{files: map[string][]byte{"members.json": []byte(`{"roster":{"version":2}}`)}}
+	s, err := memberlist.Open(d, func(membership.List) {}, func(placement.Placement) {})
+	if err != nil || s.List().Version != 2 {
+		t.Fatalf("got the list %+v and the error %v, want version 2", s.List(), err)
+	}
+	if err := s.Learn(membership.List{Version: 3}); err != nil {
+		t.Fatal(err)
+	}
+	if s, err = memberlist.Open(d, nil, nil); err != nil || s.List().Version != 3 {
+		t.Errorf("after a newer list: got %+v and the error %v, want version 3", s.List(), err)
+	}
+}

@@ -3,10 +3,10 @@ package reconciler
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/feature"
 )
 
 // Directory is this node's data directory.
@@ -39,9 +39,6 @@ func (k *Reconciler) features() placement.Features {
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
-	if k.AwaitAgent && k.agentWait.lasts(time.Now(), supported == own.Supported, l.Count(membership.Draining) > 0) {
-		supported = 0
-	}
 	// Record the higher of two versions: the one that all members support, and the one that the
 	// cluster has already switched to (l.Decided). l.Decided matters if this node's data directory
 	// was restored from an old copy, which may record an older version than the cluster uses.
@@ -53,40 +50,13 @@ func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List,
 		return err == nil
 	}
 	recorded := l.Lowest(func(id string) uint64 { return reports[id].Features.Recorded })
+	// This node runs only because all members have recorded feature.Oldest. Until the member list
+	// says so, a member that restarts waits for all others.
+	recorded = max(recorded, min(own.Recorded, feature.Oldest))
 	if !decides || recorded <= l.FeatureVersion() {
 		return false
 	}
 	return k.update(ctx, fmt.Sprintf("feature version %d", recorded), func(r membership.List) (membership.List, error) {
 		return r.Raise(recorded, l.Version)
 	})
-}
-
-const (
-	// agentSwitch is how long an agent gets to switch to the new program after the last rollout.
-	// It needs two polls, which are 5 s apart by default.
-	agentSwitch = time.Minute
-	// maxAgentWait keeps a member that stays drained from holding up the feature version.
-	maxAgentWait = 15 * time.Minute
-)
-
-// agentWait times the delay of Options.AwaitAgent.
-type agentWait struct {
-	began     time.Time // when all members first ran the new program
-	disturbed time.Time // when a member was last seen draining or unreachable, or began
-}
-
-// lasts reports whether the node's agent may still run its earlier program. It switches only while
-// the whole cluster is healthy, so perhaps not before the last rollout has undrained its node.
-// upgraded says whether all members report the new program now.
-func (w *agentWait) lasts(now time.Time, upgraded, draining bool) bool {
-	if w.began.IsZero() {
-		if !upgraded {
-			return true
-		}
-		w.began, w.disturbed = now, now
-	}
-	if draining || !upgraded {
-		w.disturbed = now
-	}
-	return now.Sub(w.disturbed) < agentSwitch && now.Sub(w.began) < maxAgentWait
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
+	"ursula/core/base/feature"
 	"ursula/integration/lib/testtier"
 )
 
@@ -28,11 +29,12 @@ func (p port) RecordFeatureVersion(version uint64) error {
 // members run it.
 func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
 	testtier.Slow(t)
+	const first, last = feature.Oldest, feature.Oldest + 2
 	ids := []string{"1", "2", "3"}
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {
 			random, w := rand.New(rand.NewPCG(seed, 0)), newWorld(t, 2)
-			programs := map[string]uint64{"1": 3, "2": 3, "3": 3}
+			programs := map[string]uint64{"1": first, "2": first, "3": first}
 			w.traits = func(id string) membership.Traits {
 				return membership.Traits{Extensions: true, FeatureVersion: programs[id]}
 			}
@@ -48,75 +50,55 @@ func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
 				w.mu.Unlock()
 				w.start(id)
 			}
-			reached := uint64(3)
+			reached := uint64(first)
 			for range 40 {
 				if id := ids[random.IntN(3)]; random.IntN(5) == 0 {
 					w.kill(id)
 				} else {
-					restart(id, 3+random.Uint64N(3))
+					restart(id, first+random.Uint64N(last-first+1))
 				}
 				time.Sleep(time.Duration(random.IntN(2500)) * time.Millisecond)
 				w.mu.Lock()
 				now := w.list.FeatureVersion()
 				for _, m := range w.list.Members {
-					if now < reached || w.recorded[m.ID] < now || m.FeatureVersion > now {
-						t.Errorf("seed %d: feature version %d after %d; node %s has recorded %d, and claims %d", seed, now, reached, m.ID, w.recorded[m.ID], m.FeatureVersion)
+					if now < reached || w.recorded[m.ID] < now {
+						t.Errorf("seed %d: feature version %d after %d; node %s has recorded %d", seed, now, reached, m.ID, w.recorded[m.ID])
 					}
 				}
 				reached = now
 				w.mu.Unlock()
 			}
 			for _, id := range ids {
-				restart(id, 5)
+				restart(id, last)
 			}
 			time.Sleep(10 * time.Second)
-			if got := (port{w, "1"}).List().FeatureVersion(); got != 5 {
-				t.Errorf("seed %d: feature version %d when all members run 5", seed, got)
+			if got := (port{w, "1"}).List().FeatureVersion(); got != last {
+				t.Errorf("seed %d: feature version %d when all members run %d", seed, got, last)
 			}
 		})
 	}
 }
 
-func TestAnEarlierAgentCanReadTheDirectoryUntilTheLastRolloutHasEnded(t *testing.T) {
-	for _, undrain := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			w, programs := newWorld(t, 2), map[string]uint64{"1": 3, "2": 3, "3": 3}
-			w.traits = func(id string) membership.Traits {
-				return membership.Traits{Extensions: true, FeatureVersion: programs[id]}
-			}
-			w.start("1")
-			time.Sleep(time.Second)
-			w.joins("2", "3")
-			after := func(wait time.Duration, want uint64) {
-				t.Helper()
-				time.Sleep(wait)
-				for _, p := range []port{{w, "1"}, {w, "2"}, {w, "3"}} {
-					if own, all := p.FeatureVersion(), p.List().FeatureVersion(); own != want || all != want {
-						t.Errorf("undrain %v: node %s has version %d and the cluster %d, want %d", undrain, p.id, own, all, want)
-					}
-				}
-			}
-			upgrade := func(id string) {
-				w.kill(id)
-				w.mu.Lock()
-				programs[id], w.agents = 4, true
-				w.mu.Unlock()
-				w.start(id)
-			}
-			after(time.Minute, 3)
-			upgrade("1")
-			upgrade("2")
-			after(12*time.Minute, 3) // this counts toward no limit
-			w.command(func(r membership.List) (membership.List, error) { return r.Drain("3", time.Now()) })
-			upgrade("3")
-			after(5*time.Minute, 3)
-			if !undrain {
-				after(11*time.Minute, 4)
-				return
-			}
-			w.command(func(r membership.List) (membership.List, error) { return r.Undrain("3", time.Now()) })
-			after(50*time.Second, 3)
-			after(20*time.Second, 4)
+// The start has established that all members have recorded feature.Oldest, so a member that fails
+// afterwards does not keep the member list below that version.
+func TestAMajorityDecidesTheOldestFeatureVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.traits = func(string) membership.Traits {
+			return membership.Traits{Extensions: true, FeatureVersion: feature.Oldest}
+		}
+		w.start("1")
+		time.Sleep(time.Second)
+		w.joins("2", "3")
+		time.Sleep(time.Minute)
+		w.kill("3")
+		w.command(func(l membership.List) (membership.List, error) {
+			l.Decided, l.Version = feature.Oldest-1, l.Version+1
+			return l, nil
 		})
-	}
+		time.Sleep(10 * time.Second)
+		if got := (port{w, "1"}).List().FeatureVersion(); got != feature.Oldest {
+			t.Errorf("feature version %d, want %d", got, feature.Oldest)
+		}
+	})
 }

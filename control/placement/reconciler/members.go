@@ -59,7 +59,7 @@ func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progr
 		return false
 	}
 	traits := k.Traits()
-	return m.Traits != r.Claim(traits) && k.update(ctx, "settings of node "+k.Self, func(r membership.List) (membership.List, error) {
+	return m.Traits != traits && k.update(ctx, "settings of node "+k.Self, func(r membership.List) (membership.List, error) {
 		return r.Describe(k.Self, traits)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
+	"ursula/core/base/feature"
 )
 
 // awaitVoting returns when a node would become ready.
@@ -51,6 +52,7 @@ func TestAReplacedNodeIsReadyOnceGroupsTolerateAFailure(t *testing.T) {
 				w.start("2")
 				w.command(func(r membership.List) (membership.List, error) {
 					other, _ := r.Find("1")
+					other.FeatureVersion = feature.Oldest
 					return r.Join(membership.Peer{ID: "2", Address: address("2")}, "new disk", other.Traits)
 				})
 				w.awaitVoting("2", true)

@@ -75,10 +75,6 @@ type Options struct {
 	// Directory is this node's data directory, in which the reconciler records feature versions. If
 	// it is nil, the cluster's feature version is never raised.
 	Directory Directory
-	// AwaitAgent delays the recording of a new feature version (see agentWait). An agent up
-	// to release 0.7 cannot read the directory afterwards, and then never switches to the new
-	// program.
-	AwaitAgent bool
 	// Cold reports whether this node can read all cold objects, from copies on its own disk or from
 	// a shared store. It must not block. If the function is nil, the node counts as having a copy
 	// of every object.
@@ -127,7 +123,6 @@ type Reconciler struct {
 	wake       chan struct{} // signaled to start the next round at once
 	tenures    tenures
 	extraPolls extraPolls
-	agentWait  agentWait
 	pace       placement.Pace
 	longWork   placement.LongWork // used only by round
 

@@ -11,6 +11,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement/reconciler"
+	"ursula/core/base/feature"
 	"ursula/integration/lib/testtier"
 )
 
@@ -31,7 +32,7 @@ func add(id string) func(membership.List) (membership.List, error) {
 // (membership.Decide).
 func join(id string) func(membership.List) (membership.List, error) {
 	return func(r membership.List) (membership.List, error) {
-		return r.Join(membership.Peer{ID: id, Address: address(id)}, fmt.Sprintf("disk-%s-of-%d", id, r.Version), membership.Traits{})
+		return r.Join(membership.Peer{ID: id, Address: address(id)}, fmt.Sprintf("disk-%s-of-%d", id, r.Version), membership.Traits{FeatureVersion: feature.Oldest})
 	}
 }
 

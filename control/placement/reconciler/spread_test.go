@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
+	"ursula/core/base/feature"
 	"ursula/integration/lib/testtier"
 )
 
@@ -15,7 +16,7 @@ import (
 func sharing(t *testing.T, groups int) *world {
 	w := newWorld(t, groups)
 	w.traits = func(id string) membership.Traits {
-		return membership.Traits{Zone: "zone-" + id, Store: "s3://a", Replicas: 3, Splits: true}
+		return membership.Traits{Zone: "zone-" + id, Store: "s3://a", Replicas: 3, Splits: true, FeatureVersion: feature.Oldest}
 	}
 	return w
 }

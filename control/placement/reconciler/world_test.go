@@ -29,16 +29,16 @@ type world struct {
 	mu        sync.Mutex
 	list      membership.List
 	placement placement.Placement
-	agents    bool                              // sets Options.AwaitAgent
-	traits    func(id string) membership.Traits // nil: nodes say nothing of themselves
-	groups    []*fakeGroup
-	slots     []int      // by group; none: groups do not split
-	split     *fakeSplit // the planned split
-	running   map[string]*process
-	unfit     map[string]string
-	recorded  map[string]uint64         // feature versions in the data directories
-	lost      map[string]placement.Cold // objects that will not come
-	cut       map[[2]string]bool        // pairs of a node and a peer that does not answer it
+
+	traits   func(id string) membership.Traits // nil: nodes say nothing of themselves
+	groups   []*fakeGroup
+	slots    []int      // by group; none: groups do not split
+	split    *fakeSplit // the planned split
+	running  map[string]*process
+	unfit    map[string]string
+	recorded map[string]uint64         // feature versions in the data directories
+	lost     map[string]placement.Cold // objects that will not come
+	cut      map[[2]string]bool        // pairs of a node and a peer that does not answer it
 
 	refusing bool // calls to a node that is down fail at once
 
@@ -102,7 +102,6 @@ func (w *world) launch(id string) {
 	}
 	p := port{w, id}
 	o := reconciler.Options{Self: id, Members: p, Groups: p, Peers: p, Directory: p, First: first, Health: p.Health, Cold: p.Cold}
-	o.AwaitAgent = w.agents
 	if w.traits != nil {
 		o.Traits = func() membership.Traits {
 			w.mu.Lock()

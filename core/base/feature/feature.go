@@ -73,6 +73,10 @@ const (
 	// Release 0.9 cannot decode them.
 	FlushPieces = 9
 
+	// Oldest is the lowest feature version of a running cluster or standalone node. Older data
+	// directories are raised to it at their start. Groups and stored data may have any version.
+	Oldest = FlushPieces
+
 	// Newest is the highest feature version that this build supports.
 	Newest = FlushPieces
 )

@@ -22,6 +22,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -64,6 +65,10 @@ type Options struct {
 	Groups int // 0: the number that the directory or its cluster has
 
 	Logger *slog.Logger // logs the progress of a migration
+	// DeferMigration leaves the migration of a member's directory to RecordFeatureVersion, so that
+	// a member that waits for the others can still be rolled back. The caller must record a version
+	// before it opens the journal.
+	DeferMigration bool
 
 	// Seed is set by the restore that has locked the directory. Claim then marks it as incomplete,
 	// and no node can claim it before Seed.Finish.
@@ -80,6 +85,9 @@ type Directory struct {
 
 	updating iolock.Mutex // held while the identity is replaced
 	refused  atomic.Bool  // Refuse has begun, and may need the space of the probe
+
+	// migrated returns once the directory has today's formats. The first call migrates it.
+	migrated func() error
 }
 
 // Claim locks a directory and reads its identity, or creates one if the directory is new. It
@@ -90,7 +98,7 @@ func Claim(o Options) (*Directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Directory{files: o.FS, dir: o.Dir, lock: lock}
+	d := &Directory{files: o.FS, dir: o.Dir, lock: lock, migrated: func() error { return nil }}
 	if err = d.syncExisting(); err == nil {
 		err = d.identify(&o)
 	}
@@ -154,10 +162,16 @@ func (d *Directory) identify(o *Options) error {
 		if err := id.checkOptions(o); err != nil {
 			return err
 		}
-		if err := d.migrate(o.Logger); err != nil {
-			return err
+		d.migrated = sync.OnceValue(func() error {
+			if err := d.migrate(o.Logger); err != nil {
+				return err
+			}
+			return d.checkBegun()
+		})
+		if o.DeferMigration && id.Cluster != "" && id.Version == identityVersion {
+			return d.checkBegun()
 		}
-		return d.checkBegun()
+		return d.migrated()
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -254,6 +268,9 @@ func (d *Directory) RecordFeatureVersion(version uint64) error {
 }
 
 func (d *Directory) raise(version int) error {
+	if err := d.migrated(); err != nil {
+		return err
+	}
 	return d.update(func(id *NodeIdentity) { id.Version = max(id.Version, version) })
 }
 

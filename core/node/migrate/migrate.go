@@ -18,7 +18,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -35,11 +34,10 @@ import (
 
 // Names in the data directory.
 const (
-	journalDir  = "journal"
-	groupsDir   = "groups"
-	coldDir     = "cold"
-	membersFile = "members.json"
-	phaseFile   = "MIGRATING"
+	journalDir = "journal"
+	groupsDir  = "groups"
+	coldDir    = "cold"
+	phaseFile  = "MIGRATING"
 )
 
 // Contents of phaseFile.
@@ -126,7 +124,7 @@ func finish(o *Options, phase string) error {
 	default:
 		return fmt.Errorf("%s is damaged: it contains %q", phaseFile, phase)
 	}
-	for _, step := range []func(*Options) error{publishStaged, convertMembers, convertObjects} {
+	for _, step := range []func(*Options) error{publishStaged, convertObjects} {
 		if err := step(o); err != nil {
 			return err
 		}
@@ -260,26 +258,4 @@ func convertMetadata(key string, value []byte) []byte {
 		incarnation = stream.LegacyIncarnation
 	}
 	return binary.BigEndian.AppendUint64(slices.Concat([]byte{version}, value[1:]), incarnation)
-}
-
-// convertMembers renames the field of members.json that has the member list.
-func convertMembers(o *Options) error {
-	name := path.Join(o.Dir, membersFile)
-	content, err := vfs.ReadFile(o.FS, name, 1<<20)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(content, &fields) != nil || fields["roster"] == nil {
-		return nil // converted already, or damaged, which the file's reader reports
-	}
-	fields["member_list"] = fields["roster"]
-	delete(fields, "roster")
-	if content, err = json.Marshal(fields); err != nil {
-		return err
-	}
-	return vfs.ReplaceFile(o.FS, name, content)
 }

@@ -61,7 +61,7 @@ func oldDirectory(t *testing.T, history []step) *faultfs.FS {
 	name := path.Join(dir, coldDir, strings.TrimSuffix(id.Key(), ".cold")+".seg")
 	must(t, vfs.MakeDir(files, path.Dir(name)))
 	must(t, vfs.ReplaceFile(files, name, object))
-	must(t, vfs.ReplaceFile(files, path.Join(dir, membersFile), []byte(`{"roster":{"version":2}}`)))
+
 	return files.KillClone()
 }
 
@@ -103,9 +103,6 @@ func requireMigrated(t *testing.T, files vfs.FS, history []step) {
 	id, _ := oldObject(t)
 	object, err := vfs.ReadFile(files, path.Join(dir, coldDir, id.Key()), maxObjectBytes)
 	must(t, errors.Join(err, coldobject.Verify(t.Context(), id, object)))
-	if members, _ := vfs.ReadFile(files, path.Join(dir, membersFile), 100); string(members) != `{"member_list":{"version":2}}` {
-		t.Fatalf("members.json is %s", members)
-	}
 	for name := range contents(t, files, dir, groupDir, path.Join(dir, journalDir), path.Join(dir, coldDir, path.Dir(id.Key()))) {
 		if strings.Contains(name, stagedSuffix) || strings.Contains(name, phaseFile) || strings.Contains(name, coldDir) && path.Ext(name) != ".cold" {
 			t.Fatalf("%s is left", name)

@@ -157,8 +157,8 @@ func (s *Set) FeatureVersion() uint64 {
 	return feature.Newest
 }
 
-// CheckMemberList returns a retryable error while the node has no member list. FeatureVersion is 0
-// then, whatever the cluster has reached, so nothing permanent may be decided by it.
+// CheckMemberList returns a retryable error while the node has no member list. FeatureVersion is
+// feature.Oldest then, whatever the cluster has reached, so nothing permanent may be decided by it.
 func (s *Set) CheckMemberList() error {
 	if s.o.HasMemberList != nil && !s.o.HasMemberList() {
 		return errNoMemberList

@@ -30,7 +30,7 @@ func (p *baseClient) call(ctx context.Context, node int, what string, send reque
 	if sent.requests == 1 {
 		p.world.tips.observe(p.id, sent.last, reply)
 	}
-	excused := p.heavy && pushedBack(reply) || p.world.outdated && bytes.Contains(reply.Body, []byte("run an earlier version")) ||
+	excused := p.heavy && pushedBack(reply) ||
 		outOfMemory(reply) && notes.hinderedSince(LateFlushes, began) || sent.needsLeadersStore && notes.hinderedSince(SlowReads, began)
 	failed := reply.Unsure() || errors.Is(err, context.DeadlineExceeded)
 	if failed && !excused && ctx.Err() == nil && settled && notes.settled() {

@@ -41,7 +41,7 @@ func (r *regenerator) step(ctx context.Context) {
 	defer r.pause(ctx, backoff)
 	r.rounds++
 	a := answer{baseClient: &r.baseClient, stream: fmt.Sprint("regenerated/", r.rounds)}
-	if r.chance(3) && r.world.identities {
+	if r.chance(3) {
 		a.fields = []wire.Field{{Name: "Stream-Identity", Value: "answer"}}
 	}
 	settled := r.world.notes.settled()

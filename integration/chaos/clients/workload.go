@@ -52,11 +52,6 @@ type Options struct {
 	Edges bool
 	// Slowest is how long a healthy cluster may take to answer. It is at least 2 s.
 	Slowest time.Duration
-	// Outdated says that members may lack sequence ranges, which are then left out, and conditional
-	// writes, which get 503.
-	Outdated bool
-	// NoIdentities says that members may lack Stream-Identity, which is then left out.
-	NoIdentities bool
 	// SmallPages says that ordinary streams exceed the servers' limit on a catch-up read.
 	SmallPages bool
 	// Forks adds forks of the streams of all clients, and initial content to the Yjs document.
@@ -92,8 +87,8 @@ func NewWith(o Options) *Workload {
 		random := rand.New(rand.NewPCG(o.Seed, uint64(ids)))
 		return baseClient{id: ids, world: c.world, random: random, idle: []int{1, 1, 3, 8}[random.IntN(4)]}
 	}
-	c.world.edges, c.world.slowest, c.world.outdated = o.Edges, o.Slowest, o.Outdated
-	c.world.smallPages, c.world.identities = o.SmallPages, !o.NoIdentities
+	c.world.edges, c.world.slowest = o.Edges, o.Slowest
+	c.world.smallPages = o.SmallPages
 	if o.Forks {
 		c.world.tips = &tips{last: map[int]tip{}}
 	}
@@ -111,11 +106,7 @@ func NewWith(o Options) *Workload {
 		return workers
 	}
 	ttl := ttlAboveSkew(o.Skew + 2*o.Quiet)
-	producers := rangeProducer
-	if o.Outdated {
-		producers--
-	}
-	add("producers", times(producers, func(i int) worker { return &producer{baseClient: newClient(), number: i + 1, next: map[string]int{}} })...)
+	add("producers", times(rangeProducer, func(i int) worker { return &producer{baseClient: newClient(), number: i + 1, next: map[string]int{}} })...)
 	add("writers", &plain{newClient()}, &plain{newClient()}, &recreator{baseClient: newClient()}, &closer{baseClient: newClient()})
 	add("readers", &reader{newClient()}, &reader{newClient()}, &pageReader{newClient()})
 	add("forks", &forker{baseClient: newClient()}, &sourceDeleter{baseClient: newClient()})

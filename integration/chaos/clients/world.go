@@ -33,8 +33,6 @@ type world struct {
 	marks      marks
 	edges      bool          // see Options
 	slowest    time.Duration // see Options
-	outdated   bool          // see Options
-	identities bool          // false with Options.NoIdentities
 	smallPages bool          // see Options
 	tips       *tips         // nil without Options.Forks
 	lasting    []string
