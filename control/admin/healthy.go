@@ -11,6 +11,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/feature"
 )
 
 // ErrNoStatus means that a status is empty, as that of a node that has just started. It proves
@@ -294,12 +295,14 @@ func (s Status) RestartsFirst(id string) bool {
 	return m.Health.Full() || m.Health.Slow != ""
 }
 
-// WithProgressOf returns the status in which the node that sent own has caught up, if own says so.
-func (s Status) WithProgressOf(own Status) Status {
-	if m, _ := own.Member(own.Node); m.CaughtUp < max(groupsOf(s, own.Node), 1) {
-		return s
+// CheckFeatureVersion returns an error if the cluster is below feature.Oldest. A member that
+// restarts with this build would then wait for all others. An empty status proves nothing.
+func (s Status) CheckFeatureVersion() error {
+	if len(s.Members) == 0 || s.FeatureVersion >= feature.Oldest {
+		return nil
 	}
-	return ignoreLag(s, own.Node)
+	return fmt.Errorf("the cluster has feature version %d, and a rolling upgrade to this release needs %d: %s",
+		s.FeatureVersion, feature.Oldest, membership.UpgradeAdvice)
 }
 
 // shareStore reports whether all cold objects are in one store, so that no member needs the copies

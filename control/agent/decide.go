@@ -117,6 +117,7 @@ func release(v View) *Step {
 	current := v.Installed == want && v.Running == want
 	mine := v.Lease.Holder == v.Node
 	first := v.restartsFirst()
+	outdated := v.Status.CheckFeatureVersion()
 	switch {
 	case want.Program == "" && v.Wanted.Program.URL != "":
 		return wait("there is no program yet")
@@ -128,6 +129,10 @@ func release(v View) *Step {
 		return nil
 	case v.Installed == Release{} || v.Directory.Cluster == "":
 		return &Step{Do: Install, Why: "the node is new"}
+	case outdated != nil && mine:
+		return &Step{Do: Yield, Why: "the cluster is too old for a rolling upgrade"}
+	case outdated != nil:
+		return alarm("the node is not restarted; undo the change of cluster.json: %v", outdated)
 	case !mine && v.Lease.Holder != "" && !v.Expired && v.Process == Down:
 		return nil // let run start the installed release; upgrade once the lease is free
 	case !mine && v.Lease.Holder != "" && !v.Expired:

@@ -6,6 +6,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/feature"
 )
 
 const (
@@ -25,7 +26,7 @@ func settled() View {
 		Fetched: older, Process: Serving,
 	}
 	v.Installed = Release{older, v.Settings.sum()}
-	v.Running = v.Installed
+	v.Running, v.Status.FeatureVersion = v.Installed, feature.Oldest
 	for _, id := range []string{"a", "b", "c"} {
 		v.Machines[id] = Machine{Disk: "disk-" + id, Program: older}
 		v.Status.Members = append(v.Status.Members, placement.MemberStatus{
@@ -41,7 +42,7 @@ func newcomer() View {
 	v := settled()
 	v.Node, v.Directory, v.Process = "b", Directory{Disk: "disk-new"}, Down
 	v.Installed, v.Running, v.Status = Release{}, Release{}, admin.Status{}
-	v.Machines["a"] = Machine{Disk: "disk-a", List: 4, Members: map[string]MemberEntry{"b": {Disk: "disk-b"}}}
+	v.Machines["a"] = Machine{Disk: "disk-a", Cluster: "one", List: 4, Members: map[string]MemberEntry{"b": {Disk: "disk-b"}}}
 	v.Machines["b"] = Machine{Disk: "disk-new", Program: older}
 	return v
 }
@@ -104,7 +105,7 @@ func TestDecide(t *testing.T) {
 		{"nobody tells of members", newcomer, func(v *View) { delete(v.Machines, "a") }, Wait, "", false},
 		{"the members expect an empty disk", newcomer, func(v *View) { v.Machines["a"].Members["b"] = MemberEntry{} }, Install, "", false},
 		{"an older list is no news", newcomer, func(v *View) {
-			v.Machines["c"] = Machine{List: 3, Members: map[string]MemberEntry{"b": {}}}
+			v.Machines["c"] = Machine{Cluster: "one", List: 3, Members: map[string]MemberEntry{"b": {}}}
 		}, Wait, "", false},
 
 		{"a node without certificates", newcomer, func(v *View) {
@@ -200,6 +201,15 @@ func TestDecide(t *testing.T) {
 			v.Wanted.Nodes["d"], v.Machines["d"] = Node{}, Machine{}
 		}, Take, "", false},
 		{"all have the new program", settled, (*View).upgrade, Take, "", false},
+		{"the cluster is too old for a rolling upgrade", settled, func(v *View) {
+			v.upgrade()
+			v.Status.FeatureVersion = feature.Oldest - 1
+		}, Wait, "", true},
+		{"the lease does not change that", settled, func(v *View) {
+			v.upgrade()
+			v.Status.FeatureVersion, v.Lease.Holder = feature.Oldest-1, "a"
+		}, Yield, "", false},
+		{"an old cluster that is as wanted keeps running", settled, func(v *View) { v.Status.FeatureVersion = feature.Oldest - 1 }, Idle, "", false},
 		{"another node restarts", settled, func(v *View) { v.upgrade(); v.Lease.Holder = "b" }, Wait, "", false},
 		{"the other node is silent for long", settled, func(v *View) { v.upgrade(); v.Lease.Holder, v.Expired = "b", true }, Take, "", false},
 		{"this node has the restart lease", settled, func(v *View) { v.upgrade(); v.Lease.Holder = "a" }, Roll, "", false},

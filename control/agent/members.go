@@ -64,8 +64,8 @@ func nextMemberStep(v View) (waiting *Step) {
 	return waiting
 }
 
-// absent returns the nodes that should be members and are not. It does not rely on the status for
-// that, because the node may run an earlier release.
+// absent returns the nodes that should be members and are not. Status.Absent can lag behind
+// cluster.json.
 func (v View) absent() []string { return v.Status.NonMembers(v.Wanted.staying()) }
 
 // names returns the sorted ids of all nodes that are in cluster.json or in the member list.

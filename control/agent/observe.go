@@ -105,27 +105,15 @@ func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v
 // entry returns this node's entry in the member list. Each agent's report (Machine) contains the
 // member list that its node knows, and entry uses the newest of these lists. Reports from former
 // clusters are ignored, even if their lists have higher versions.
-//
-// Agents of earlier releases put no cluster id in their reports, so such a report could be from a
-// former cluster. To check it, entry takes the newest member list among the reports that do have
-// the current cluster's id. The report is accepted only if that list has the sender's data
-// directory id. If there is no such list, all reports without a cluster id are accepted.
 func (v View) entry() (entry MemberEntry, known bool) {
-	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
-	newest := v.newestList(func(id string, m Machine) bool {
-		return !v.foreign(m) && (m.Cluster != "" || named.List == 0 || named.Members[id].Disk == m.Disk)
-	})
-	entry, known = newest.Members[v.Node]
-	return entry, known
-}
-
-func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine) {
+	var newest Machine
 	for _, id := range slices.Sorted(maps.Keys(v.Machines)) {
-		if m := v.Machines[id]; m.List > newest.List && counts(id, m) {
+		if m := v.Machines[id]; m.List > newest.List && m.Cluster == v.Identity.Cluster {
 			newest = m
 		}
 	}
-	return newest
+	entry, known = newest.Members[v.Node]
+	return entry, known
 }
 
 // release returns the binary and settings that the node should run now.

@@ -158,7 +158,7 @@ type ClusterIdentity struct {
 // agents.
 type Machine struct {
 	Disk string `json:"disk"` // id of the data directory
-	// Cluster is the directory's cluster; agents of earlier releases omit it.
+	// Cluster is the directory's cluster; a stored report of an early release lacks it.
 	Cluster string `json:"cluster,omitempty"`
 	// Halted is the id of the recovery attempt that the node is stopped for.
 	Halted  string `json:"halted,omitempty"`

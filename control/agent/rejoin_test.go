@@ -50,15 +50,16 @@ func TestDecideAroundARecovery(t *testing.T) {
 			v.Machines["a"] = Machine{Disk: "disk-a", Cluster: "one", List: 9, Members: map[string]MemberEntry{"b": {Disk: "disk-b"}}}
 			v.Machines["c"] = Machine{Disk: "disk-recovered", Cluster: "two", List: 2, Members: expected}
 		}, Install, false},
-		{"an earlier release reported that list", newcomer, func(v *View) {
+		{"a stored report without a cluster has that list", newcomer, func(v *View) {
 			v.recovered()
+			v.Machines["a"] = Machine{Disk: "disk-a", List: 9, Members: map[string]MemberEntry{"b": {Disk: "disk-b"}}}
 			v.Machines["c"] = Machine{Disk: "disk-recovered", Cluster: "two", List: 2, Members: expected}
 		}, Install, false},
 		{"only the former cluster expects this node", newcomer, func(v *View) {
 			v.recovered()
 			v.Machines["a"] = Machine{Disk: "disk-a", Cluster: "one", List: 9, Members: expected}
 		}, Wait, false},
-		{"a member with an earlier release has the newest list", newcomer, func(v *View) {
+		{"only the newest list expects this node", newcomer, func(v *View) {
 			v.Machines["a"].Members["b"] = MemberEntry{}
 			v.Machines["c"] = Machine{Disk: "disk-c", Cluster: "one", List: 3, Members: map[string]MemberEntry{"a": {Disk: "disk-a"}, "b": {Disk: "disk-b"}}}
 		}, Install, false},

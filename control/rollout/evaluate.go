@@ -3,7 +3,6 @@ package rollout
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"ursula/control/admin"
 	"ursula/control/membership"
@@ -90,35 +89,7 @@ func drained(s Observation, n Node) Verdict {
 	if members := s.Cluster.Members; len(members) == 1 && members[0].ID == n.ID {
 		return Verdict{Done: true, Why: fmt.Sprintf("node %s is the only member", n.ID)}
 	}
-	if m, _ := s.Cluster.Member(n.ID); m.State == membership.Draining && m.Leads > 0 && lacksSuccessors(s.Cluster, n.ID) {
-		return Verdict{Done: true, Why: fmt.Sprintf("node %s is draining; the other voters of its %d groups are under disk pressure or behind", n.ID, m.Leads)}
-	}
 	return reachedState(s, n, membership.Draining, Drain)
-}
-
-// lacksSuccessors reports whether disk pressure may keep a member from giving up any of its
-// leaderships. Releases up to 0.7 transfer none to a member under pressure, so the groups elect
-// their next leaders when the member stops.
-func lacksSuccessors(s admin.Status, id string) bool {
-	for _, g := range s.Groups {
-		if g.Leader != id {
-			continue
-		}
-		pressure := false
-		for _, voter := range g.Voters {
-			switch m, _ := s.Member(voter); {
-			case voter == id:
-			case m.Health.Warns():
-				pressure = true
-			case m.State == membership.Active && !slices.Contains(g.Behind, voter):
-				return false
-			}
-		}
-		if !pressure {
-			return false
-		}
-	}
-	return true
 }
 
 func reachedState(s Observation, n Node, to membership.State, by Verb) Verdict {

@@ -64,7 +64,8 @@ func (e *StuckError) Error() string {
 
 // Run executes the remaining steps of the plan. It returns a *StuckError if a step times out, the
 // error of Save if that fails, or context.Cause(ctx) if ctx is canceled. It also fails if another
-// command removes a step's node, or reverses the step's drain or undrain.
+// command removes a step's node, or reverses the step's drain or undrain, and it stops no node of a
+// cluster below feature.Oldest.
 func (e *Executor) Run(ctx context.Context, p Plan) error {
 	seen := sightings{}
 	for i := p.Next(); i >= 0; i = p.Next() {
@@ -105,6 +106,9 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 		v, s := e.check(ctx, p, i)
 		if s.ClusterErr == nil && seen.removed(s.Cluster, step.Node) {
 			return fmt.Errorf("rollout stopped: another command has removed node %s; the remaining nodes need a new plan", step.Node)
+		}
+		if err := s.Cluster.CheckFeatureVersion(); err != nil && step.Do.precedesExit() {
+			return fmt.Errorf("rollout stopped before it restarts node %s: %w", step.Node, err)
 		}
 		if v.Done {
 			e.Progress(fmt.Sprintf("[%d/%d] %s node %s: %s", i+1, len(p.Steps), step.Do, step.Node, v.Why))
@@ -196,27 +200,7 @@ func (e *Executor) check(ctx context.Context, p Plan, i int) (Verdict, Observati
 	n := p.node(p.Steps[i].Node)
 	s.Node, s.NodeErr = e.Nodes.Probe(ctx, *n)
 	s.Cluster, s.ClusterErr = e.Cluster.Status(ctx) // last, so that a stop follows it closely
-	v := Evaluate(p.Steps[i].Do, *n, p.Command != "", s)
-	if !v.Done && v.Act == "" {
-		s.Cluster = e.askSlowNodes(ctx, p, s.Cluster, n.ID)
-		v = Evaluate(p.Steps[i].Do, *n, p.Command != "", s)
-	}
-	return v, s
-}
-
-// askSlowNodes completes a status with what the slow nodes other than the step's say about their
-// own progress. Release 0.7 cannot tell that a slow node keeps up. Such a node is upgraded first,
-// and can then tell by itself.
-func (e *Executor) askSlowNodes(ctx context.Context, p Plan, s admin.Status, except string) admin.Status {
-	for _, n := range p.Nodes {
-		if m, _ := s.Member(n.ID); n.ID == except || m.Health.Slow == "" || s.Behind(n.ID) == 0 {
-			continue
-		}
-		if own, err := e.Nodes.Probe(ctx, n); err == nil {
-			s = s.WithProgressOf(own)
-		}
-	}
-	return s
+	return Evaluate(p.Steps[i].Do, *n, p.Command != "", s), s
 }
 
 // act performs an action. If that concerns the member list, it returns the version that records it.

@@ -12,6 +12,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/control/rollout"
+	"ursula/core/base/feature"
 	"ursula/core/storage/vfs/faultfs"
 )
 
@@ -25,6 +26,8 @@ type fleet struct {
 	say       func(string)
 	list      uint64 // version of the member list
 	unlisted  string // a node that the member list lacks
+
+	featureVersion uint64
 
 	actions int
 	cutAt   int  // the action in which the executor dies
@@ -44,7 +47,7 @@ type process struct {
 const planFile = "/plan.json"
 
 func newFleet(t *testing.T) *fleet {
-	f := &fleet{t: t, processes: map[string]*process{}, disk: faultfs.New(), say: func(string) {}}
+	f := &fleet{t: t, processes: map[string]*process{}, disk: faultfs.New(), say: func(string) {}, featureVersion: feature.Oldest}
 	for _, id := range []string{"1", "2", "3"} {
 		f.processes[id] = &process{boot: 1, up: true, leads: 2}
 	}
@@ -101,7 +104,7 @@ func (f *fleet) plan(command string) {
 func (f *fleet) lose() { f.disk = f.disk.CrashClone(rand.New(rand.NewPCG(1, uint64(f.cutAt)))) }
 
 func (f *fleet) status() admin.Status {
-	s := admin.Status{Status: placement.Status{MemberList: f.list}}
+	s := admin.Status{Status: placement.Status{MemberList: f.list, FeatureVersion: f.featureVersion}}
 	for _, id := range []string{"1", "2", "3"} {
 		if id == f.unlisted {
 			continue

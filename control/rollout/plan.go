@@ -28,6 +28,9 @@ const (
 
 func verbs() []Verb { return []Verb{Verify, Drain, Stop, Start, CatchUp, Undrain} }
 
+// precedesExit reports whether the node's old process may still run when the step begins.
+func (v Verb) precedesExit() bool { return v == Verify || v == Drain || v == Stop }
+
 // Node is a node to restart.
 type Node struct {
 	ID    string `json:"id"`

@@ -1,6 +1,6 @@
 // Package wantedfile tells a node which nodes its cluster should have. The agent writes their ids
 // to the data directory, and the node follows that file. Unlike a setting, the file changes without
-// a restart, and earlier releases ignore it.
+// a restart.
 package wantedfile
 
 import (
