@@ -1,6 +1,10 @@
 // Runs the workers of integration/client/workers_test.go, which describes the commands and events.
 import { createInterface } from "node:readline";
 import { Bucket } from "@ursula/sdk";
+import { ignoreStalls } from "./stalls.js";
+
+// A stop waits only 3 s for the release, without which the lease stays. The process ends with the tests.
+ignoreStalls({ after() {} });
 
 const [stops, calls] = [new Map(), new Map()];
 const emit = (event) => console.log(JSON.stringify(event));
