@@ -124,7 +124,7 @@ func TestBrowser(t *testing.T) {
 	t.Run("haproxy", func(t *testing.T) {
 		c := credentials.New(t)
 		server := deployment.Edges(t, 2, append(flags(), c.Flags()...)...)
-		run(t, server, c, balance(t, server, c), append([]string{"chat", "events", "live", "signed"}, testtier.Scale(nil, []string{"provider"})...), inBrowser)
+		run(t, server, c, balance(t, server, c), append([]string{"events", "live", "signed"}, testtier.Scale(nil, []string{"chat", "provider"})...), inBrowser)
 	})
 }
 

@@ -28,7 +28,7 @@ func TestEngines(t *testing.T) {
 		usual, long      []string
 	}{
 		{"chromium", "http1", nil, []string{"pages"}}, // TestSDKInChromium has the other suites
-		{"chromium", "http2", []string{"cache", "pages"}, all},
+		{"chromium", "http2", []string{"cache"}, all},
 		{"firefox", "http1", []string{"tabs", "cache"}, all},
 		{"firefox", "http2", []string{"pages"}, all},
 		{"webkit", "http1", []string{"tabs", "cache"}, all},
