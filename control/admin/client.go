@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/control/compat"
 	"ursula/control/membership"
 	"ursula/core/base/backoff"
 	"ursula/core/base/redirect"
@@ -97,9 +96,6 @@ func (c *Client) patient() *Client {
 // Status asks for the state of the cluster.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	err = c.call(ctx, http.MethodGet, nil, &s, "v1", "cluster")
-	for i, m := range s.Members {
-		s.Members[i].Health = compat.Health(m.Health)
-	}
 	return s, err
 }
 

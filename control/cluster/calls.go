@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"ursula/control/compat"
 	"ursula/control/placement"
 	"ursula/control/placement/reconciler"
 	"ursula/core/base/rpc"
@@ -76,12 +75,8 @@ func refuseGroups(mux rpc.Mux) {
 // ServeGroups registers the handlers of calls about groups, with separate servers for nodes and
 // edges.
 func ServeGroups(links *transport.Transport, nodes, edges *forward.Server) {
-	earlier := edges.ForEarlierEdges()
 	server := func(from string) *forward.Server {
-		switch {
-		case transport.IsEarlierEdge(from):
-			return earlier
-		case transport.IsEdge(from):
+		if transport.IsEdge(from) {
 			return edges
 		}
 		return nodes
@@ -138,7 +133,7 @@ func serveMetadata(mux rpc.Mux, next func(context.Context, string, uint64) ([]by
 // serveReconciler describes this member to other members and the cluster to edges, and transfers
 // leaderships on request.
 func serveReconciler(mux rpc.Mux, r *reconciler.Reconciler) {
-	mux.Handle(rpc.Report, func(context.Context, string, []byte) ([]byte, error) { return compat.Report(r.Report()).Encode() })
+	mux.Handle(rpc.Report, func(context.Context, string, []byte) ([]byte, error) { return r.Report().Encode() })
 	statusCall.Handle(mux, func(context.Context, string, rpc.None) (placement.Status, error) { return r.CurrentStatus(), nil })
 	transferCall.Handle(mux, func(ctx context.Context, _ string, t transferRequest) (rpc.None, error) {
 		return rpc.None{}, r.Transfer(ctx, t.Group, t.To)
@@ -154,9 +149,7 @@ func (r reporters) Report(ctx context.Context, id string) (placement.Report, err
 	if err != nil {
 		return placement.Report{}, err
 	}
-	report, err := placement.DecodeReport(answer)
-	report.Health = compat.Health(report.Health)
-	return report, err
+	return placement.DecodeReport(answer)
 }
 
 // handOverTimeout bounds the wait for the node that drives a subscription.

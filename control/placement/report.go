@@ -127,6 +127,10 @@ func (r Report) Encode() ([]byte, error) {
 	return json.Marshal(e)
 }
 
+// storeUnfit is what a member of release 0.10 sends as unfit while it is Avoided. It only repeats
+// Health.Store.
+const storeUnfit = "its object store fails or has just recovered"
+
 // DecodeReport parses the output of Encode.
 func DecodeReport(data []byte) (Report, error) {
 	var r encodedReport
@@ -139,7 +143,9 @@ func DecodeReport(data []byte) (Report, error) {
 	if r.Format != reportFormat {
 		return Report{}, fmt.Errorf("%w: format %d", ErrReport, r.Format)
 	}
-	r.Health.Unfit = r.Unfit
+	if r.Unfit != storeUnfit {
+		r.Health.Unfit = r.Unfit
+	}
 	return r.Report, nil
 }
 

@@ -62,6 +62,13 @@ func threeMembers(t *testing.T) membership.List {
 
 // Leaders are believed about their groups, the one of the later term more; what
 // nobody claims, is what the own replica says, and nothing is certain about it.
+func TestTheUnfitTextOfRelease010ForAFailingStoreIsDropped(t *testing.T) {
+	r, err := placement.DecodeReport([]byte(`{"format":1,"health":{"store":"failing"},"unfit":"its object store fails or has just recovered"}`))
+	if want := (placement.Health{Store: placement.StoreFailing}); err != nil || r.Health != want {
+		t.Errorf("health %+v, %v; want %+v", r.Health, err, want)
+	}
+}
+
 func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	own := replicas()
 	reports := map[string]placement.Report{

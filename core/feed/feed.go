@@ -91,16 +91,10 @@ func (f *Feed) Follow(c Consumer) *Follower {
 	return &Follower{all: &f.followers, tracker: f.tracker, consumer: c}
 }
 
-// FollowReplicas is Follow for what this node's replicas publish, and nothing else. It reports no
-// gaps.
-func (f *Feed) FollowReplicas(c Consumer) *Follower {
-	return &Follower{all: &f.followers, consumer: c}
-}
-
 // Publish distributes the events that a replica on this node has applied, as Hub.Publish does.
 func (f *Feed) Publish(events []stream.Event) {
 	f.Hub.Publish(events)
-	f.followers.deliver(events, true)
+	f.followers.deliver(events)
 	for _, process := range f.source.record(events) {
 		n := f.node.Load()
 		n.Send(&stream.Event{Name: mailbox(process), To: uint64(len(n.ID)), Data: []byte(n.ID)})
@@ -122,7 +116,7 @@ func (f *Feed) Hint(e *stream.Event) {
 
 // Report distributes committed states that another node has reported, without their data.
 func (f *Feed) Report(changes []stream.Event) {
-	f.followers.deliver(changes, false)
+	f.followers.deliver(changes)
 	for i := range changes {
 		if f.lacks(&changes[i]) {
 			f.rereader.behind.Mark(changes[i].Name)
@@ -163,7 +157,6 @@ func (f *Feed) Serve(n Node) func(ctx context.Context, from string, payload []by
 			return nil, err
 		}
 		a := f.source.answer(from, &r, n.Replicas)
-		a.partial = true
 		return a.encode(), nil
 	}
 }

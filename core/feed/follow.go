@@ -50,8 +50,7 @@ func Prefix(prefix string) Key {
 // other key selects them.
 func Attributes(prefix string) Key { return Prefix(prefix) ^ attributesBit }
 
-// attributesBit is a bit of the hash, so nodes of release 0.3 accept such keys, and never match
-// them.
+// attributesBit is a bit of the hash, so such a key has the kind of its prefix.
 const attributesBit Key = 1 << 63
 
 // A partial key is that of a prefix which ends inside a segment. The bits above its kind are the
@@ -148,9 +147,6 @@ func (t *table[T]) match(e *stream.Event, found func(T, Key)) {
 // Change is the state of a stream after an event. Followers do not use its data.
 type Change = stream.Event
 
-// Unknown returns a change of the stream "bucket/path" that says nothing about its state.
-func Unknown(name string) Change { return Change{Name: stream.Name(name)} }
-
 // Consumer receives the changes that a Follower selects. Its methods are called concurrently, also
 // by the goroutines that apply log entries, so they must neither block nor call the feed. A
 // consumer that has to block uses a Queue.
@@ -170,7 +166,7 @@ type Consumer interface {
 // list, or is reported.
 type Follower struct {
 	all      *followers
-	tracker  *tracker // nil if only this node's replicas are followed
+	tracker  *tracker
 	consumer Consumer
 
 	// Guarded by all.mu. The keys themselves are only in all.table, because a follower may have
@@ -187,18 +183,14 @@ func (f *Follower) Remove(keys ...Key) { f.count(keys, -1) }
 
 func (f *Follower) count(keys []Key, by int) {
 	for _, k := range keys {
-		if f.all.count(f, k, by) && f.tracker != nil {
+		if f.all.count(f, k, by) {
 			f.tracker.want(k, by)
 		}
 	}
 }
 
 // Await returns when the nodes that can be reached know the keys added so far, or ctx ends.
-func (f *Follower) Await(ctx context.Context) {
-	if f.tracker != nil {
-		f.tracker.await(ctx)
-	}
-}
+func (f *Follower) Await(ctx context.Context) { f.tracker.await(ctx) }
 
 // followers are the Followers of a process that have keys.
 type followers struct {
@@ -238,19 +230,15 @@ func (fs *followers) count(f *Follower, k Key, by int) (ok bool) {
 	return true
 }
 
-// deliver passes on changes. local says that a replica on this node has applied them.
-func (fs *followers) deliver(events []stream.Event, local bool) {
+// deliver passes on changes.
+func (fs *followers) deliver(events []stream.Event) {
 	if !fs.any.Load() {
 		return
 	}
 	fs.mu.RLock()
 	defer fs.mu.RUnlock()
 	for i := range events {
-		fs.table.match(&events[i], func(f *Follower, _ Key) {
-			if local || f.tracker != nil {
-				f.consumer.Changed(&events[i])
-			}
-		})
+		fs.table.match(&events[i], func(f *Follower, _ Key) { f.consumer.Changed(&events[i]) })
 	}
 }
 
@@ -258,9 +246,7 @@ func (fs *followers) gap() {
 	fs.mu.RLock()
 	defer fs.mu.RUnlock()
 	for f := range fs.active {
-		if f.tracker != nil {
-			f.consumer.Gap()
-		}
+		f.consumer.Gap()
 	}
 }
 

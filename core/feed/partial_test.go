@@ -1,12 +1,10 @@
 package feed_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"ursula/core/feed"
 	"ursula/core/stream"
@@ -48,29 +46,6 @@ func TestIdlePrefixesCauseNoTraffic(t *testing.T) {
 			t.Errorf("%d calls with %d bytes after a change of another stream, and otherwise %d with %d", c, b, calls, bytes)
 		}
 		if w.traffic(func() { w.change("b/user-7:a", 0) }); got.Load() == 0 {
-			t.Error("the change was not reported")
-		}
-	})
-}
-
-func TestPartialKeysWorkWithNodesThatIgnoreThem(t *testing.T) {
-	inWorld(t, 1, func(w *world) {
-		w.do(func() {
-			for _, n := range w.nodes {
-				serve := n.serve
-				n.serve = func(ctx context.Context, from string, request []byte) ([]byte, error) {
-					answer, err := serve(ctx, from, feed.WithoutPartialKeys(request))
-					clear(answer[:8]) // the features
-					return answer, err
-				}
-			}
-		})
-		got := new(counter)
-		follower := w.edge.Follow(got)
-		follower.Add(feed.Prefix("b/user-"))
-		follower.Await(w.t.Context())
-		w.do(func() { w.change("b/user-7", 0) })
-		if pass(time.Second); got.Load() == 0 {
 			t.Error("the change was not reported")
 		}
 	})

@@ -84,7 +84,7 @@ func (l *leader) questions() (looks, asked int) {
 type watched struct {
 	*leader
 	edge, node *feed.Feed
-	down       atomic.Bool // syncs fail, as with a node of an earlier release
+	down       atomic.Bool // syncs fail
 	here       atomic.Bool // the edge pretends to have a replica
 	all        []*feed.Watch
 }

@@ -52,7 +52,6 @@ type progress struct {
 type peer struct {
 	id          string
 	session     uint64 // owned by the peer's goroutine
-	partial     bool   // the session supports partial keys; owned by the peer's goroutine
 	kick, nudge chan struct{}
 	stop        context.CancelFunc
 
@@ -242,12 +241,10 @@ func (t *tracker) sync(ctx context.Context, c *Cluster, p *peer) {
 	r, version := t.request(p, false)
 	a, err := call(ctx, c, p.id, &r)
 	if err == nil && !a.known {
-		p.partial = a.partial
 		r, version = t.request(p, true)
 		a, err = call(ctx, c, p.id, &r)
 	}
-	// Another release may have started between the two calls.
-	ok := err == nil && a.known && a.partial == p.partial
+	ok := err == nil && a.known
 	p.session = 0
 	if ok {
 		p.session = r.session
@@ -285,19 +282,13 @@ func (t *tracker) request(p *peer, open bool) (r request, version uint64) {
 	if open {
 		r.session, r.open, keys = rand.Uint64()|1, true, maps.Keys(t.wanted)
 	}
-	unknown := false // the node would ignore a key
 	for k := range keys {
 		switch {
 		case t.wanted[k] == 0:
 			r.remove = append(r.remove, k)
-		case k.partial() > 0 && !p.partial:
-			unknown = true
 		case len(r.add) <= maxKeys: // one more than a source accepts: it then reports everything
 			r.add = append(r.add, k)
 		}
-	}
-	if unknown {
-		r.add = append(r.add, everything)
 	}
 	p.dirty = make(map[Key]struct{})
 	select {

@@ -19,14 +19,14 @@ type answer struct {
 	known   bool // the session exists; otherwise the answer is empty
 	spans   []span
 	changes []stream.Event
-	partial bool // the node knows partial keys; one of release 0.3 does not
 }
 
-// knowsPartial is the bit of answer.partial.
+// knowsPartial is set in the features of every answer. Without it, release 0.10 asks for all
+// changes in place of its partial keys.
 const knowsPartial = 1
 
 // attributesShift is the bit offset of a count in an answer's features: how many of its last
-// changes are changes of attributes. Release 0.3 treats those as repeated states.
+// changes are changes of attributes.
 const attributesShift = 32
 
 // span states that a session has received the changes of all log entries in (After, Through] of a
@@ -77,10 +77,7 @@ func (a *answer) encode() []byte {
 		return n
 	}
 	add(false)
-	h := header{add(true) << attributesShift, a.known, uint32(len(a.spans)), uint32(len(a.changes))}
-	if a.partial {
-		h.Session |= knowsPartial
-	}
+	h := header{add(true)<<attributesShift | knowsPartial, a.known, uint32(len(a.spans)), uint32(len(a.changes))}
 	return put(h, a.spans, changes, names)
 }
 
@@ -101,7 +98,7 @@ func decodeAnswer(b []byte) (a answer, err error) {
 	if err == nil && len(b) > 0 {
 		err = errMessage
 	}
-	a.known, a.partial = h.Flag, h.Session&knowsPartial != 0
+	a.known = h.Flag
 	return a, err
 }
 

@@ -17,7 +17,7 @@ const (
 
 func TestSyncMessages(t *testing.T) {
 	r := request{session: 9, open: true, add: []Key{Stream("v1/a"), Prefix("v1/")}, remove: []Key{Deletions}}
-	a := answer{true, []span{{3, 4, 5}}, []stream.Event{{Name: "v1/a", ID: 7, From: 8, To: 8, Closed: true}}, false}
+	a := answer{true, []span{{3, 4, 5}}, []stream.Event{{Name: "v1/a", ID: 7, From: 8, To: 8, Closed: true}}}
 	if got := hex.EncodeToString(r.encode()); got != goldenRequest {
 		t.Errorf("request %s", got)
 	}

@@ -77,7 +77,7 @@ func (ps *packets) discard() {
 }
 
 // Listen implements awareness.Bus.
-func (c *client) Listen(name stream.Name) { c.SubscribeRaw(awarenessSubject(name), c.onAwareness) }
+func (c *client) Listen(name stream.Name) { c.addSubscription(awarenessSubject(name), c.onAwareness) }
 
 // Unlisten implements awareness.Bus.
 func (c *client) Unlisten(name stream.Name) { c.unsubscribe(awarenessSubject(name)) }

@@ -51,7 +51,7 @@ func (c *client) start(inbox int, open func(context.Context) (net.Conn, error)) 
 	c.wanted, c.subs = make(map[string]func([]byte)), make(map[string]*nats.Subscription)
 	c.packets.queue = make(chan packet, maxPackets)
 	if c.onAwareness != nil {
-		c.SubscribeRaw(announcements, c.onAwareness)
+		c.addSubscription(announcements, c.onAwareness)
 	}
 	c.work.Go(func() { c.receive(ctx) })
 	c.work.Go(func() {
@@ -159,10 +159,11 @@ func (c *client) adjust(conn *nats.Conn, subject string) {
 }
 
 // Interest asks other nodes for the events of a stream.
-func (c *client) Interest(name stream.Name) { c.SubscribeRaw(subjectOf(name), nil) }
+func (c *client) Interest(name stream.Name) { c.addSubscription(subjectOf(name), nil) }
 
-// SubscribeRaw has receive called with the messages of Node.PublishRaw. It must not block.
-func (c *client) SubscribeRaw(subject string, receive func([]byte)) {
+// addSubscription subscribes to a subject. receive gets its messages, and must not block. It is nil
+// for tail events.
+func (c *client) addSubscription(subject string, receive func([]byte)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wanted[subject] = receive

@@ -125,21 +125,6 @@ func TestEdgeStartsAlone(t *testing.T) {
 	edge.hear(t, startForEdges(t, w, "1")[0], event("v1/s", 0, "x"))
 }
 
-func TestRawMessagesReachAnEdge(t *testing.T) {
-	w := newNetwork()
-	other := startForEdges(t, w, "1", "2")[1]
-	if other.HasSubscribers("ds.raw") {
-		t.Error("a subscriber before there is one")
-	}
-	messages := make(chan []byte, 1)
-	startEdge(t, w, "1").SubscribeRaw("ds.raw", func(b []byte) { messages <- b })
-	until(t, func() bool { return other.HasSubscribers("ds.raw") })
-	other.PublishRaw("ds.raw", []byte("x"))
-	if got := <-messages; string(got) != "x" {
-		t.Errorf("got %q", got)
-	}
-}
-
 // TestEdgesOnlyListen has a client of its own do what an edge does not.
 func TestEdgesOnlyListen(t *testing.T) {
 	w := newNetwork()
@@ -154,7 +139,6 @@ func TestEdgesOnlyListen(t *testing.T) {
 	reach(t, all[0], all[1], event("v1/s", 0, "x"))
 	for what, do := range map[string]func() error{
 		"publishes an event":    func() error { return conn.Publish(natsd.SubjectOf("v1/s"), []byte("x")) },
-		"publishes a deletion":  func() error { return conn.Publish("ds.deleted", []byte("x")) },
 		"subscribes to another": func() error { _, err := conn.SubscribeSync(">"); return err },
 	} {
 		if err := do(); err != nil {

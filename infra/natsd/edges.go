@@ -106,6 +106,6 @@ func (c clientAuth) Check(a server.ClientAuthentication) bool {
 func edgePermissions() *server.Permissions {
 	return &server.Permissions{
 		Publish:   &server.SubjectPermission{Allow: []string{awarenessPrefix + "*"}},
-		Subscribe: &server.SubjectPermission{Allow: []string{subjectPrefix + "*", awarenessPrefix + "*", "ds.*"}},
+		Subscribe: &server.SubjectPermission{Allow: []string{subjectPrefix + "*", awarenessPrefix + "*"}},
 	}
 }

@@ -51,10 +51,6 @@ func (n *Node) HasSubscribers(subject string) bool {
 	return count > 1 || count == 1 && !n.subscribed(subject)
 }
 
-// PublishRaw sends a message that is not an event. It may block, and the message may be lost. Edges
-// may subscribe to subjects that match "ds.*".
-func (n *Node) PublishRaw(subject string, message []byte) { n.send(subject, message) }
-
 func (n *Node) send(subject string, message []byte) (ok bool) {
 	conn := n.conn.Load()
 	return conn != nil && conn.Publish(subject, message) == nil
@@ -94,6 +90,3 @@ func (n *Node) Stats() Stats {
 	s.Routes = n.server.NumRemotes()
 	return s
 }
-
-// Dropped returns Stats.Dropped.
-func (n *Node) Dropped() uint64 { return uint64(n.count.Dropped.Load()) }

@@ -83,7 +83,7 @@ func TestReloadKeepsTheRightsOfAnEdge(t *testing.T) {
 	if err := n.reload(nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := edge.Publish("ds.deleted", nil); err != nil {
+	if err := edge.Publish(subjectOf("v1/s"), nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := edge.Flush(); err != nil {

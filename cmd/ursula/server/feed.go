@@ -8,7 +8,6 @@ import (
 	"net"
 	"time"
 
-	"ursula/control/compat"
 	"ursula/control/membership"
 	"ursula/core/base/rpc"
 	"ursula/core/feed"
@@ -46,12 +45,8 @@ func (m *member) startFeed() error {
 	self := feed.Node{ID: m.id, Replicas: m.feedReplicas, Send: func(e *stream.Event) { bus.Publish(0, 0, []stream.Event{*e}) }}
 	serve := f.Serve(self)
 	m.Links.Handle(rpc.Sync, serve)
-	m.Go((&compat.FeedServer{
-		Feed: f, Node: self, Peers: m.Links.PeerIDs, Calls: m.Links, Mux: m.Links, Bus: bus,
-		FeatureVersion: func() uint64 { return m.Members.List().FeatureVersion() },
-	}).Run)
 
-	remote := compat.NodeSync(syncOver(m.Links), f, m.Links, m.Links)
+	remote := syncOver(m.Links)
 	nodes := func() []string { return append(m.Links.PeerIDs(), m.id) }
 	sync := func(ctx context.Context, id string, request []byte) ([]byte, error) {
 		if id == m.id {
@@ -74,12 +69,14 @@ func (e *edge) startFeed() (err error) {
 	}
 	e.awareness.Connect(e.bus)
 	e.feed.Follow(e.Reads.Deletions()).Add(feed.Deletions)
-	sync := compat.EdgeSync(syncOver(e.Links), e.feed, e.bus.SubscribeRaw)
-	e.Go(func(ctx context.Context) { e.runFeed(ctx, e.bus, e.View.IDs, sync) })
+	e.Go(func(ctx context.Context) { e.runFeed(ctx, e.bus, e.View.IDs, syncOver(e.Links)) })
 	return nil
 }
 
-func (s *Server) runFeed(ctx context.Context, bus feed.Bus, nodes func() []string, sync compat.Sync) {
+// syncFunc is the type of feed.Cluster.Sync.
+type syncFunc = func(ctx context.Context, node string, request []byte) ([]byte, error)
+
+func (s *Server) runFeed(ctx context.Context, bus feed.Bus, nodes func() []string, sync syncFunc) {
 	s.feed.Run(ctx, feed.Cluster{
 		Self:    s.config.Cluster.NodeID,
 		Nodes:   nodes,
@@ -92,7 +89,7 @@ func (s *Server) runFeed(ctx context.Context, bus feed.Bus, nodes func() []strin
 	})
 }
 
-func syncOver(links *transport.Transport) compat.Sync {
+func syncOver(links *transport.Transport) syncFunc {
 	return func(ctx context.Context, node string, request []byte) ([]byte, error) {
 		if !links.Callable(node) {
 			return nil, rpc.ErrUnreachable

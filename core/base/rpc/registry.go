@@ -1,14 +1,15 @@
 // Package rpc is the registry of everything that one process of a cluster can ask of another: the
-// methods of calls and the services of streams, each with who may use it and the release that
-// introduced it. It also declares the interfaces through which calls are sent and answered, and
-// JSON, which encodes both ends of a call.
+// methods of calls and the services of streams, each with who may use it. It also declares the
+// interfaces through which calls are sent and answered, and JSON, which encodes both ends of a
+// call.
 //
 // The package knows neither what the payloads mean nor how they travel. Package infra/rpc/transport
 // carries them, and docs/internals/formats describes them; a test compares those pages with the
 // tables here.
 //
 // To add a call, declare a Method with an unused number, list it in methods, and document it.
-// Numbers are never reused or changed, because a cluster runs two releases during an upgrade.
+// Numbers are never reused or changed, because a cluster runs two releases during an upgrade. The
+// numbers 10 to 12 are reserved.
 package rpc
 
 import (
@@ -20,8 +21,7 @@ import (
 // Method identifies a call. Its value is part of the wire format.
 type Method uint8
 
-// Calls about the cluster. Their payloads are JSON, except for Acknowledged's request, Resync and
-// Sync.
+// Calls about the cluster. Their payloads are JSON, except for Acknowledged's request and Sync.
 const (
 	Hello        Method = 1  // exchange what two processes know of the cluster
 	Join         Method = 2  // record the caller's data directory in the member list
@@ -32,9 +32,6 @@ const (
 	Backups      Method = 7  // reload the named backups
 	Statuses     Method = 8  // confirm the groups that the callee leads, for the store's heartbeat
 	Metadata     Method = 9  // wait for the next version of a value that the cluster shares
-	Listen       Method = 10 // register the streams that the caller's subscriptions follow
-	Changes      Method = 11 // report that the given streams have changed
-	Resync       Method = 12 // events of these groups may be missing; no answer
 	Count        Method = 13 // exchange the usage of buckets
 	Buckets      Method = 14 // run an operation on buckets
 	Status       Method = 15 // describe the cluster
@@ -107,71 +104,57 @@ const (
 	Newcomers
 )
 
-// The releases that introduced methods and services.
-const (
-	first  = "0.1"
-	second = "0.2"
-	third  = "0.3"
-	fourth = "0.4"
-	fifth  = "0.5"
-	eighth = "0.8"
-)
-
 // Entry describes a method or a service.
 type Entry struct {
 	Name    string
 	Callers Callers
-	Since   string // the first release that answers it
 }
 
 // methods lists all calls. A number that is used twice does not compile.
 func methods() map[Method]Entry {
 	return map[Method]Entry{
-		Hello:        {"hello", Nodes | Edges | Newcomers, first},
-		Join:         {"join", Newcomers, first},
-		Report:       {"report", Nodes, first},
-		Transfer:     {"transfer", Nodes, first},
-		TakeOver:     {"take over", Nodes, first},
-		Acknowledged: {"acknowledged", Nodes, second},
-		Backups:      {"backups", Nodes, second},
-		Statuses:     {"statuses", Nodes, second},
-		Metadata:     {"metadata", Nodes | Edges, second},
-		Listen:       {"listen", Nodes, second},
-		Changes:      {"changes", Nodes, second},
-		Resync:       {"resync", Nodes, second},
-		Count:        {"count", Nodes, second},
-		Buckets:      {"buckets", Edges, second},
-		Status:       {"status", Edges, second},
-		Propose:      {"propose", Nodes | Edges, first},
-		ReadIndex:    {"read index", Nodes, first},
-		Advance:      {"advance", Nodes, first},
-		Drive:        {"drive", Nodes | Edges, first},
-		Hear:         {"hear", Nodes, first},
-		Plan:         {"plan", Nodes | Edges, second},
-		List:         {"list", Nodes, second},
-		Leader:       {"leader", Nodes | Edges, second},
-		Release:      {"release", Nodes, second},
-		Agree:        {"agree", Nodes, second},
-		ProposeAll:   {"propose all", Nodes | Edges, fourth},
-		Prepared:     {"prepared", Nodes, eighth},
-		Scrub:        {"scrub", Nodes, third},
-		Sync:         {"sync", Nodes | Edges, third},
-		Vitals:       {"vitals", Nodes, fifth},
-		History:      {"history", Nodes | Edges, fifth},
+		Hello:        {"hello", Nodes | Edges | Newcomers},
+		Join:         {"join", Newcomers},
+		Report:       {"report", Nodes},
+		Transfer:     {"transfer", Nodes},
+		TakeOver:     {"take over", Nodes},
+		Acknowledged: {"acknowledged", Nodes},
+		Backups:      {"backups", Nodes},
+		Statuses:     {"statuses", Nodes},
+		Metadata:     {"metadata", Nodes | Edges},
+		Count:        {"count", Nodes},
+		Buckets:      {"buckets", Edges},
+		Status:       {"status", Edges},
+		Propose:      {"propose", Nodes | Edges},
+		ReadIndex:    {"read index", Nodes},
+		Advance:      {"advance", Nodes},
+		Drive:        {"drive", Nodes | Edges},
+		Hear:         {"hear", Nodes},
+		Plan:         {"plan", Nodes | Edges},
+		List:         {"list", Nodes},
+		Leader:       {"leader", Nodes | Edges},
+		Release:      {"release", Nodes},
+		Agree:        {"agree", Nodes},
+		ProposeAll:   {"propose all", Nodes | Edges},
+		Prepared:     {"prepared", Nodes},
+		Scrub:        {"scrub", Nodes},
+		Sync:         {"sync", Nodes | Edges},
+		Vitals:       {"vitals", Nodes},
+		History:      {"history", Nodes | Edges},
 	}
 }
 
 // services lists all services. A name that is used twice does not compile.
 func services() map[Service]Entry {
 	return map[Service]Entry{
-		ServiceSnapshot: {Callers: Nodes, Since: second},
-		ServiceState:    {Callers: Nodes, Since: third},
-		ServiceObjects:  {Callers: Nodes, Since: first},
-		ServiceReads:    {Callers: Edges, Since: second},
-		ServiceTails:    {Callers: Nodes, Since: first},
-		ServiceEvents:   {Callers: Edges, Since: second},
-		ServiceControl:  {Callers: Nodes | Edges, Since: first},
-		ServiceRepairs:  {Callers: Nodes, Since: eighth},
+		ServiceSnapshot: {Callers: Nodes},
+		ServiceState:    {Callers: Nodes},
+		ServiceObjects:  {Callers: Nodes},
+		ServiceReads:    {Callers: Edges},
+		ServiceTails:    {Callers: Nodes},
+		ServiceEvents:   {Callers: Edges},
+		ServiceControl:  {Callers: Nodes | Edges},
+		ServiceRepairs:  {Callers: Nodes},
 	}
 }
 
@@ -192,8 +175,5 @@ func Unanswered(number uint32) error {
 	if _, known := methods()[Method(number)]; known && number == uint32(Method(number)) {
 		return ErrStarting
 	}
-	return NoMethod(number)
+	return fmt.Errorf("no method %d", number)
 }
-
-// NoMethod returns the error with which every release answers a call that it does not know.
-func NoMethod(number uint32) error { return fmt.Errorf("no method %d", number) }

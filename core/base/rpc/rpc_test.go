@@ -12,15 +12,15 @@ import (
 	"testing"
 )
 
-// columns renders an entry as the format pages do.
-func (e Entry) columns() string {
-	var callers []string
+// callers renders an entry's callers as the format pages do.
+func (e Entry) callers() string {
+	var names []string
 	for bit, name := range []string{"nodes", "edges", "newcomers"} {
 		if e.Callers&(1<<bit) != 0 {
-			callers = append(callers, name)
+			names = append(names, name)
 		}
 	}
-	return strings.Join(callers, ", ") + " | " + e.Since
+	return strings.Join(names, ", ")
 }
 
 // documented returns the first group of each match in a section of a format page.
@@ -41,14 +41,14 @@ func documented(t *testing.T, page, heading, row string) (rows []string) {
 func TestFormatPagesMatchTheRegistry(t *testing.T) {
 	var registered []string
 	for m, e := range methods() {
-		registered = append(registered, fmt.Sprintf("%d | %s | %s", m, e.columns(), e.Name))
+		registered = append(registered, fmt.Sprintf("%d | %s | %s", m, e.callers(), e.Name))
 	}
 	for s, e := range services() {
-		registered = append(registered, fmt.Sprintf("`%s` | %s", s, e.columns()))
+		registered = append(registered, fmt.Sprintf("`%s` | %s", s, e.callers()))
 	}
 	rows := slices.Concat(
-		documented(t, "forward.md", "Methods", `(?m)^\| (\d+ \|[^|]+\|[^|]+\|[^|:]+)`),
-		documented(t, "transport.md", "Bulk", "(?m)^\\| (`[^|]+\\|[^|]+\\|[^|]+)"))
+		documented(t, "forward.md", "Methods", `(?m)^\| (\d+ \|[^|]+\|[^|:]+)`),
+		documented(t, "transport.md", "Bulk", "(?m)^\\| (`[^|]+\\|[^|]+)"))
 	for _, row := range rows {
 		if i := slices.Index(registered, row); i >= 0 {
 			registered = slices.Delete(registered, i, i+1)

@@ -38,7 +38,6 @@ type Conn struct {
 
 	windows     map[rpc.Method]window // never changes
 	cancelWatch cancelWatch
-	unknown     [256]atomic.Bool // by rpc.Method: the peer runs a release without it
 
 	out     *outbox
 	writing atomic.Bool   // held by the goroutine that writes: the writer, or a sender in flush

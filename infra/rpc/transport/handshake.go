@@ -266,14 +266,12 @@ func (t *Transport) Probe(ctx context.Context, address string) (PeerIdentity, er
 // edgePrefix begins the ids of edges. Ids of nodes have no colon.
 const edgePrefix = "edge:"
 
-// revisedPrefix begins them from release 0.4 on. Earlier edges have a random name without a colon.
+// revisedPrefix begins the ids that EdgeID returns. Without the second colon, a node of release
+// 0.10 leaves identities and folds out of its answers.
 const revisedPrefix = edgePrefix + "2:"
 
 // EdgeID returns the id of an edge with this name.
 func EdgeID(name string) string { return revisedPrefix + name }
-
-// IsEarlierEdge reports whether an id is that of an edge of release 0.2 or 0.3.
-func IsEarlierEdge(id string) bool { return IsEdge(id) && !strings.Contains(id[len(edgePrefix):], ":") }
 
 // IsEdge reports whether an id is an edge's.
 func IsEdge(id string) bool { return strings.HasPrefix(id, edgePrefix) }

@@ -25,8 +25,6 @@ func (t *Transport) Start(u rpc.Until, peer string, m rpc.Method, payload []byte
 	switch {
 	case !up:
 		return nil, unreachable(errNotConnected)
-	case c.unknown[m].Load():
-		return nil, unreachable(rpc.NoMethod(uint32(m)))
 	case len(payload) > MaxCall:
 		return nil, unreachable(ErrTooLarge)
 	case len(payload) > wire.MaxBody:
@@ -83,9 +81,6 @@ func (s *asyncCall) Answered(m Message) {
 	if err == nil {
 		s.end(m.Own(), nil)
 		return
-	}
-	if string(m.Body()) == rpc.NoMethod(uint32(s.method)).Error() {
-		s.conn.unknown[s.method].Store(true)
 	}
 	s.end(nil, unreachable(err))
 }

@@ -86,23 +86,21 @@ func TestAStartedCallThatIsOver(t *testing.T) {
 	})
 }
 
-// A peer of an earlier release is asked only once on a connection. One that has no handler yet is
-// asked again.
-func TestAStartedCallOfAnUnknownMethod(t *testing.T) {
+// The peer has not acted, whether it does not know the method or has no handler yet.
+func TestAStartedCallWithoutAHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, one, _ := pair(t)
 		const unknown rpc.Method = 255
-		for i, m := range []rpc.Method{echo, unknown, echo, unknown} {
+		for _, m := range []rpc.Method{echo, unknown} {
 			r := &receiver{done: make(chan struct{})}
 			outbox, err := one.Start(rpc.Until{}, "2", m, nil, r)
-			sent := err == nil
-			if sent {
-				outbox.Flush()
-				<-r.done
-				err = r.err
+			if err != nil {
+				t.Fatal(err)
 			}
-			if sent != (i < 3) || !errors.Is(err, rpc.ErrUnreachable) {
-				t.Errorf("call %d: sent %v, %v", i, sent, err)
+			outbox.Flush()
+			<-r.done
+			if !errors.Is(r.err, rpc.ErrUnreachable) {
+				t.Errorf("method %d: %v", m, r.err)
 			}
 		}
 	})
