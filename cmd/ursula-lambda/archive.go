@@ -76,14 +76,6 @@ func (a *lazyArchive) reader(ctx context.Context) (r *archive.Reader, err error)
 	return r, nil
 }
 
-// featureVersion returns the cluster's feature version as far as reads have shown it.
-func (a *lazyArchive) featureVersion() uint64 {
-	if r := a.open.Load(); r != nil {
-		return r.FeatureVersion()
-	}
-	return 0
-}
-
 // Head implements store.Reader.
 func (a *lazyArchive) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
 	r, err := a.reader(ctx)

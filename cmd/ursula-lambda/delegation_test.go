@@ -34,7 +34,7 @@ func TestAnUpstreamWithoutTheFunctionsChecksRefuses(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/v1/stream/s", nil)
 		r.Header.Set("Connection", "Ursula-Required-Setting") // asks proxies to drop it
 		w := httptest.NewRecorder()
-		newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler)).URL.ServeHTTP(w, r)
+		newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler)).URL.ServeHTTP(w, r)
 		if w.Code != row.want || w.Code == http.StatusForbidden && !strings.Contains(w.Body.String(), "same access settings") {
 			t.Errorf("%+v: %d %s", row, w.Code, w.Body)
 		}

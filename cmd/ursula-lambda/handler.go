@@ -17,9 +17,9 @@ import (
 )
 
 // newHandler assembles the function's handlers. Without a guard everybody may read.
-func newHandler(c config.Config, g *guard.Guard, archive store.Reader, featureVersion func() uint64, log *slog.Logger) *lambda.Handler {
+func newHandler(c config.Config, g *guard.Guard, archive store.Reader, log *slog.Logger) *lambda.Handler {
 	o := c.Responses()
-	o.Access, o.Tails, o.Level, o.Logger = access.AllowAll{}, lambda.Tails{}, featureVersion, log
+	o.Access, o.Tails, o.Logger = access.AllowAll{}, lambda.Tails{}, log
 	o.Settings, _ = archive.(configured.Settings)
 	if g != nil {
 		o.Access = g

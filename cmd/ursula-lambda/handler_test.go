@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/base/feature"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -61,7 +60,7 @@ func testStaleReads(t *testing.T, forward string) {
 	} {
 		settings := config.Default()
 		settings.Stale, settings.Forward = c.stale, forward
-		h := newHandler(settings, nil, old{streams}, nil, slog.New(slog.DiscardHandler))
+		h := newHandler(settings, nil, old{streams}, slog.New(slog.DiscardHandler))
 		for _, way := range []struct {
 			http.Handler
 			status int
@@ -85,7 +84,7 @@ func TestOtherServersSendWhatFits(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
 	for _, c := range []struct {
 		http.Handler
 		asked, want string
@@ -117,7 +116,7 @@ func TestLongPages(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
 	for query, want := range map[string]string{
 		"offset=-1": "max_bytes=199229440&offset=-1", "offset=" + stream.Offset{Position: 1}.String(): "offset=" + stream.Offset{Position: 1}.String(),
 	} {
@@ -150,7 +149,7 @@ func TestOtherRequestsAreSentOnce(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
 	for _, want := range []string{"GET tail_records=9", "GET record=9", "GET live=long-poll&offset=now", "POST "} {
 		method, query, _ := strings.Cut(want, " ")
 		got = nil
@@ -178,7 +177,7 @@ func TestTheWayOnIsInTheBucket(t *testing.T) {
 	if _, err := streams.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: "v1/s", ID: r.Info.ID, Position: 4, Automatic: true}); err != nil {
 		t.Fatal(err)
 	}
-	h := newHandler(config.Default(), nil, streams, nil, slog.New(slog.DiscardHandler))
+	h := newHandler(config.Default(), nil, streams, slog.New(slog.DiscardHandler))
 	w := httptest.NewRecorder()
 	h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/v1/stream/s?max_bytes=9&offset="+r.Info.At(0).String(), nil))
 	if w.Code != http.StatusGone || w.Header().Get("Stream-Next-Offset") != r.Info.At(4).String() || w.Header().Get("Link") == "" {
@@ -191,19 +190,17 @@ func TestTheWayOnIsInTheBucket(t *testing.T) {
 	}
 }
 
-func TestTheIdentityIsShownAfterTheUpgrade(t *testing.T) {
+func TestHeadShowsTheIdentity(t *testing.T) {
 	streams := httpapitest.New()
 	r, err := streams.Create(t.Context(), &stream.Command{Op: stream.OpCreate, Name: "v1/s", Close: true, Expiry: stream.Forever()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for featureVersion, want := range map[uint64]string{0: "", feature.Identity: r.Info.Identity()} {
-		h := newHandler(config.Default(), nil, streams, func() uint64 { return featureVersion }, slog.New(slog.DiscardHandler))
-		w := httptest.NewRecorder()
-		h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "HEAD", "/v1/stream/s", nil))
-		if w.Code != 200 || w.Header().Get("Stream-Identity") != want || w.Header().Get("Stream-Created-At") == "" {
-			t.Errorf("feature version %d: %d %v, want the identity %q", featureVersion, w.Code, w.Header(), want)
-		}
+	h := newHandler(config.Default(), nil, streams, slog.New(slog.DiscardHandler))
+	w := httptest.NewRecorder()
+	h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "HEAD", "/v1/stream/s", nil))
+	if w.Code != 200 || w.Header().Get("Stream-Identity") != r.Info.Identity() || w.Header().Get("Stream-Created-At") == "" {
+		t.Errorf("%d %v, want the identity %q", w.Code, w.Header(), r.Info.Identity())
 	}
 }
 
@@ -213,7 +210,7 @@ func TestALowerLimitKeepsMalformedParameters(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
 	w := httptest.NewRecorder()
 	h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "DELETE", "/v1/stream/s?awareness=a;b&max%5Fbytes=900000", nil))
 	if want := "max_bytes=716800&awareness=a;b"; w.Body.String() != want {

@@ -62,7 +62,7 @@ func open(ctx context.Context) (func(context.Context, json.RawMessage) (any, err
 		return nil, err
 	}
 	f.policy.Follow(ctx, nil)
-	return f.pollBefore(traced(newHandler(c, f.policy.Guard, archive, archive.featureVersion, log), traces)), nil
+	return f.pollBefore(traced(newHandler(c, f.policy.Guard, archive, log), traces)), nil
 }
 
 // files are what the access policy depends on. Requests keep them up to date: nothing runs in the

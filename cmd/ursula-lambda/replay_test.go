@@ -101,7 +101,7 @@ func TestTheFunctionRequestsTheObjectsOfAChatTogether(t *testing.T) {
 				t.Fatal(err)
 			}
 			distant.Take(nil)
-			h := newHandler(config.Default(), nil, a, a.featureVersion, slog.New(slog.DiscardHandler))
+			h := newHandler(config.Default(), nil, a, slog.New(slog.DiscardHandler))
 			w, target := httptest.NewRecorder(), "/v1/stream/"+strings.TrimPrefix(string(name), "v1/")+"?offset=-1&max_bytes=700000"
 			h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", target, nil))
 			cache.Close()

@@ -33,10 +33,6 @@ func (c *Console) findDeleted(r *http.Request, s search, limit int) (found charg
 	lookUp(r, 1, func(r *http.Request, _ int) {
 		c.fetch(r, listingPath(s.bucket), url.Values{"deleted": {"true"}, "prefix": {s.prefix}, "after": {s.after}, "limit": {strconv.Itoa(limit)}}, &found)
 	})
-	// A node of release 0.7 ignores the parameter.
-	if slices.ContainsFunc(found.Streams, func(s chargedStream) bool { return s.Status != "deleted" }) {
-		return chargedListing{}
-	}
 	return found
 }
 

@@ -67,5 +67,5 @@ func (h *Handler) admit(response http.Header, r *http.Request) (admitted, error)
 	if isChannel {
 		return admitted{target: t, isChannel: true}, nil
 	}
-	return admitted{target: t, invalid: cmp.Or(checkInputs(response, r, t), h.checkFeatureVersion(t))}, nil
+	return admitted{target: t, invalid: checkInputs(response, r, t)}, nil
 }

@@ -29,7 +29,6 @@ type appender struct {
 	bodies   *bodyPool
 	waits    *earlyWaits
 	locator  *locator
-	ids      identities
 	errs     errorWriter
 
 	leadsOpen func(stream.Name) bool // Options.LeadsOpen
@@ -151,7 +150,7 @@ func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream
 	switch {
 	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone):
 		return tail, err
-	case err == nil && info.Closed && c.Producer.ID == "" && (c.Identity == "" || c.Identity == a.ids.of(&info)):
+	case err == nil && info.Closed && c.Producer.ID == "" && (c.Identity == "" || c.Identity == info.Identity()):
 		return info.At(info.Tail), stream.ErrClosed
 	}
 	return tail, nil

@@ -90,7 +90,7 @@ func (h *attributeHandler) put(w http.ResponseWriter, r *http.Request, t target)
 	if err != nil {
 		return err
 	}
-	if result.Info != nil { // a leader that runs release 0.2 returns no Info
+	if result.Info != nil {
 		setETag(w.Header(), stream.AttributesTag(result.Info.CurrentIncarnation(), string(c.Attributes)))
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -84,7 +84,6 @@ type bootstrapHandler struct {
 	uncompressed bool
 	buffers      *buffer.Pool
 	advisor      *resumeAdvisor
-	ids          identities
 	errs         errorWriter
 }
 
@@ -236,7 +235,7 @@ func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request
 	}
 	setPosition(head, b.updates)
 	setRetained(head, &b.updates.Info)
-	h.ids.describeCreation(head, &b.updates.Info)
+	describeCreation(head, &b.updates.Info)
 	head["Cache-Control"] = noStore
 	head[hStreamUpToDate] = boolean(b.updates.UpToDate())
 	head[hSnapshotOffset] = []string{"-1"}

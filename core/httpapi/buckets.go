@@ -143,8 +143,7 @@ type bucketList struct {
 // listBuckets serves the list of all buckets that clients have created.
 func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
 	return h.auth.grantedList(w, r, access.Manage, "*", func(w http.ResponseWriter, q listQuery) error {
-		// A node of an earlier release sends all buckets, whatever the limit.
-		return h.lists.serve(w, r, q.client, maxListed*listedBytes, func() (any, error) {
+		return h.lists.serve(w, r, q.client, int64(q.limit)*listedBytes, func() (any, error) {
 			found, err := h.buckets.List(r.Context(), q.prefix, q.after, q.limit+1)
 			return pageOfBuckets(found, q), err
 		})

@@ -171,11 +171,6 @@ func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""
 	}
-	if result.Info == nil && (len(c.Data) == 0 || result.Duplicate) {
-		// The stream's incarnation is unknown here. A leader of release 0.2 sends no Info, and in a
-		// fork the offset result.Next may have the source's incarnation.
-		return ""
-	}
 	result.Closed = result.Closed && c.Close
 	return resultTag(&result)
 }

@@ -166,30 +166,12 @@ func TestIfMatchOnAPageOfAnEarlierStream(t *testing.T) {
 	s.expect(s.do("GET", "s?max_bytes=1", "", hIfMatch, old), 412, "Etag", current)
 }
 
-// oldLeader returns the results of release 0.2, whose appends do not describe the stream.
-type oldLeader struct{ store.Writer }
-
-func (o oldLeader) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
-	result, err := o.Writer.Append(ctx, c)
-	result.Info = nil
-	return result, err
-}
-
 func TestTagOfAForkClosedWithoutData(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		s := serve(t, func(o *Options) {
-			if old {
-				o.Writer = oldLeader{o.Writer}
-			}
-		})
-		s.create("s", plainText, "abc")
-		s.expect(s.do("PUT", "fork", "", hForkedFrom, Root+"s"), 201)
-		closed, want := s.do("POST", "fork", "", hStreamClosed, "true"), ""
-		if !old {
-			want = s.tag("fork")
-		}
-		s.expect(closed, 204, "Etag", want)
-	}
+	s := serve(t, nil)
+	s.create("s", plainText, "abc")
+	s.expect(s.do("PUT", "fork", "", hForkedFrom, Root+"s"), 201)
+	closed := s.do("POST", "fork", "", hStreamClosed, "true")
+	s.expect(closed, 204, "Etag", s.tag("fork"))
 }
 
 func TestAttributesAndStreamHaveSeparateTags(t *testing.T) {

@@ -22,7 +22,6 @@ type creator struct {
 	present   store.Reader
 	settings  configured.Writes
 	bodies    *bodyPool
-	ids       identities
 	public    publicURL
 	errs      errorWriter
 	misplaced *misplacedWarner
@@ -33,7 +32,7 @@ func (h *creator) create(w http.ResponseWriter, r *http.Request, t target) error
 	h.misplaced.check(w.Header(), t)
 	c, err := createHeaders(r, t)
 	if err == nil && c.Fork != nil {
-		err = cmp.Or(h.authorizeSource(r, c), checkDepth(c.Fork.Source, h.ids.featureVersion))
+		err = h.authorizeSource(r, c)
 	}
 	if err != nil {
 		return err
@@ -110,7 +109,7 @@ func (h *creator) created(w http.ResponseWriter, r *http.Request, t target, resu
 	setExpiry(head, result.Info.Expiry)
 	setOffset(head, result.Next)
 	setETag(head, resultTag(result))
-	h.ids.set(head, result.Info)
+	setIdentity(head, result.Info)
 	if result.Closed {
 		head[hStreamClosed] = yes
 	}

@@ -56,23 +56,14 @@ type earlyAppend struct {
 }
 
 // bind records which stream has refused the append. It returns false if that is unknown.
-func (e *earlyAppend) bind(ids identities) bool {
+func (e *earlyAppend) bind() bool {
 	info := e.refusal.result.Info
 	if info == nil {
-		// A leader of release 0.9 or earlier does not describe the stream in a refusal. The tail in
-		// the refusal identifies the stream if the offset has the current incarnation. An inherited
-		// offset does not, because another fork of the same source has it too.
-		ctx, cancel := context.WithTimeout(e.request.Context(), earlyWait)
-		defer cancel()
-		current, err := e.present.Head(ctx, e.command.Name)
-		if err != nil || current.CurrentIncarnation() != e.refusal.result.Next.Incarnation {
-			return false
-		}
-		info = &current
+		return false
 	}
 	e.incarnation = info.CurrentIncarnation()
 	if e.command.Identity == "" {
-		e.command.Identity = ids.of(info)
+		e.command.Identity = info.Identity()
 	}
 	return true
 }

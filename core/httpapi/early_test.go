@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"testing"
-	"time"
 
 	"ursula/core/feed"
 	"ursula/core/stream"
@@ -49,21 +48,12 @@ func (h *earlyFixture) expectOriginalRefusal(answered <-chan timedResponse) {
 }
 
 func TestAnEarlyAppendStaysOutOfTheNextStream(t *testing.T) {
-	for name, c := range map[string]struct {
-		sameIdentity bool
-		oldLeader    bool
-	}{
-		"new identity":         {},
-		"same identity":        {sameIdentity: true},
-		"leader of 0.9":        {oldLeader: true},
-		"same identity at 0.9": {sameIdentity: true, oldLeader: true},
-	} {
+	for name, sameIdentity := range map[string]bool{"new identity": false, "same identity": true} {
 		t.Run(name, func(t *testing.T) {
 			testEarlyAppends(t, withoutWatches, func(h *earlyFixture) {
-				h.oldLeader = c.oldLeader
 				h.expect(h.produce(0, 0), http.StatusOK, 0)
 				second, third := h.produce(0, 2), h.produce(0, 3)
-				if c.sameIdentity {
+				if sameIdentity {
 					h.replace(h.identity())
 				} else {
 					h.replace("")
@@ -162,16 +152,6 @@ func (h *earlyFixture) appendElsewhere(seq uint64) {
 	if _, err := h.store.Append(context.Background(), &c); err != nil {
 		h.t.Error(err)
 	}
-}
-
-func TestALeaderOfRelease09StillLetsEarlyAppendsWait(t *testing.T) {
-	testEarlyAppends(t, nil, func(h *earlyFixture) {
-		h.oldLeader = true
-		early := h.produce(0, 1)
-		time.Sleep(lateBy)
-		h.expect(h.produce(0, 0), http.StatusOK, 0)
-		h.expect(early, http.StatusOK, lateBy)
-	})
 }
 
 func TestOnlyTheEndOfItsStreamClosesAnEarlyAppendsConnection(t *testing.T) {

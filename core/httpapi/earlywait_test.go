@@ -21,14 +21,12 @@ import (
 // earlyFixture is a handler in virtual time, with the stream "s". Connections, clusters and event
 // loops are tested in integration/sim.
 type earlyFixture struct {
-	t        *testing.T
-	store    *httpapitest.Store
-	handler  *Handler
-	attempts atomic.Int32 // appends that the handler has proposed
-	failure  atomic.Pointer[error]
-	requests int // each has a connection of its own
-	// oldLeader leaves the stream's description out of refusals, as release 0.9 does.
-	oldLeader     bool
+	t             *testing.T
+	store         *httpapitest.Store
+	handler       *Handler
+	attempts      atomic.Int32 // appends that the handler has proposed
+	failure       atomic.Pointer[error]
+	requests      int // each has a connection of its own
 	beforeAttempt func()
 	// resent turns a refusal into an unknown outcome, as a node does that has resent the command.
 	resent bool
@@ -46,9 +44,6 @@ func (h *earlyFixture) Append(ctx context.Context, c *stream.Command) (stream.Re
 		h.beforeAttempt()
 	}
 	result, err := h.store.Append(ctx, c)
-	if err != nil && h.oldLeader {
-		result.Info = nil
-	}
 	if err != nil && h.resent {
 		err = store.Unavailable("the outcome is unknown")
 	}

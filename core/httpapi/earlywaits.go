@@ -33,7 +33,6 @@ const (
 type earlyWaits struct {
 	tails     Tails
 	present   store.Reader
-	ids       identities
 	limit     int64 // sum of all charges
 	minCharge int64 // makes limit bound the watches too
 
@@ -63,11 +62,10 @@ type connectionKey struct {
 	address string
 }
 
-func newEarlyWaits(o *Options, ids identities) *earlyWaits {
+func newEarlyWaits(o *Options) *earlyWaits {
 	return &earlyWaits{
 		tails:     o.Tails,
 		present:   o.Present,
-		ids:       ids,
 		limit:     o.InFlight / waitShare,
 		minCharge: o.InFlight / int64(o.LiveReaders),
 		producers: make(map[producerKey][]*waitingAppend),
@@ -104,7 +102,7 @@ func (s *earlyWaits) settle(p proposed, b *body) appendOutcome {
 		refusal: p.first,
 		latest:  p.first,
 	}
-	if !early.bind(s.ids) {
+	if !early.bind() {
 		return p.first
 	}
 	if p.earlier != nil {

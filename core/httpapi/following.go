@@ -46,7 +46,7 @@ func newFollowServer(o *Options) *follow.Server {
 		Queued:    o.Queued,
 		ReadBytes: o.Answers / 4,
 		Explain: func(name stream.Name, err error) follow.Problem {
-			if errors.Is(err, access.ErrHidden) || isUnknownToEarlierNode(name, err, o.Level) {
+			if errors.Is(err, access.ErrHidden) {
 				err = asNotFound(err)
 			}
 			p := problemOf(err)

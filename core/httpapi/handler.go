@@ -23,14 +23,13 @@ import (
 // Handler itself only routes requests. Each kind of request has its own handler type, and New
 // creates those handlers.
 type Handler struct {
-	tracker        *requestTracker
-	readOrigins    readOrigins
-	writeOrigins   writeOrigins
-	auth           authorizer
-	delegation     delegation
-	errs           errorWriter
-	elsewhere      func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
-	featureVersion func() uint64                                  // Options.Level
+	tracker      *requestTracker
+	readOrigins  readOrigins
+	writeOrigins writeOrigins
+	auth         authorizer
+	delegation   delegation
+	errs         errorWriter
+	elsewhere    func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
 
 	reads   *readHandler
 	appends *appender
@@ -60,7 +59,6 @@ func New(opts Options) *Handler {
 		tracker   = newRequestTracker()
 		auth      = authorizer{o.Access}
 		errs      = errorWriter{o.Logger, o.Settings}
-		ids       = identities{o.Level}
 		cursors   = cursors{o.Now}
 		public    = publicURL(o.PublicURL)
 		cachings  = newCachings(&o)
@@ -77,14 +75,13 @@ func New(opts Options) *Handler {
 	)
 	requests.lowMemory, responses.lowMemory, responses.waiting = o.Short, o.Short, quota.NewCounter(o.Waiting)
 	h := &Handler{
-		tracker:        tracker,
-		auth:           auth,
-		delegation:     o.AccessSettings,
-		errs:           errs,
-		elsewhere:      o.Elsewhere,
-		featureVersion: o.Level,
-		readOrigins:    newReadOrigins(o.Origins, o.Credentials),
-		writeOrigins:   newWriteOrigins(o.Origins, o.PublicURL),
+		tracker:      tracker,
+		auth:         auth,
+		delegation:   o.AccessSettings,
+		errs:         errs,
+		elsewhere:    o.Elsewhere,
+		readOrigins:  newReadOrigins(o.Origins, o.Credentials),
+		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
 	}
 	h.reads = &readHandler{
 		auth:      auth,
@@ -96,7 +93,6 @@ func New(opts Options) *Handler {
 		pageBytes: o.PageBytes,
 		cachings:  cachings,
 		advisor:   advisor,
-		ids:       ids,
 		liveSlots: fair.New(int64(o.LiveReaders)),
 		lowMemory: o.Short,
 		polls: &longPoller{
@@ -128,9 +124,8 @@ func New(opts Options) *Handler {
 		writer:     o.Writer,
 		present:    o.Present,
 		bodies:     bodies,
-		waits:      newEarlyWaits(&o, ids),
+		waits:      newEarlyWaits(&o),
 		locator:    locator,
-		ids:        ids,
 		errs:       errs,
 		leadsOpen:  o.LeadsOpen,
 		lookupWait: o.BodyWait,
@@ -142,14 +137,13 @@ func New(opts Options) *Handler {
 		present:   o.Present,
 		settings:  settings,
 		bodies:    bodies,
-		ids:       ids,
 		public:    public,
 		errs:      errs,
 		misplaced: newMisplacedWarner(o.Logger),
 	}
 	h.deletes = &deleter{writer: o.Writer, errs: errs}
 	h.buckets = &bucketHandler{auth: auth, buckets: o.Buckets, writer: o.Writer, bodies: bodies, lists: lists, public: public}
-	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, lists: lists, ids: ids}
+	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, lists: lists}
 	h.follows = &followHandler{
 		auth:       auth,
 		server:     newFollowServer(&o),
@@ -187,7 +181,6 @@ func New(opts Options) *Handler {
 		uncompressed: o.Uncompressed,
 		buffers:      buffers,
 		advisor:      advisor,
-		ids:          ids,
 		errs:         errs,
 	}
 	h.parts = map[string]func(http.ResponseWriter, *http.Request, target) error{

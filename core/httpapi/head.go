@@ -29,7 +29,7 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 		head[hStreamClosed] = yes
 	}
 	setExpiry(head, info.Expiry)
-	h.ids.describeCreation(head, &info)
+	describeCreation(head, &info)
 	describeHistory(head, &info)
 	setSnapshot(head, &info)
 	describeFold(head, &info)

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/stream"
 )
@@ -125,16 +124,4 @@ func TestWritesMatchTheIdentity(t *testing.T) {
 	do(201, http.MethodPut, url, "")
 	do(200, http.MethodPost, url, "[1,2]", append(producer, hStreamClosed, "true")...)
 	write(identity, 412, 412, 412, 412, 412, 412)
-}
-
-func TestNoIdentityIsShownBeforeTheUpgrade(t *testing.T) {
-	do := frozen(t, func(o *Options) { o.Level = func() uint64 { return feature.Identity - 1 } })
-	for _, w := range []*httptest.ResponseRecorder{
-		do(201, http.MethodPut, Root+"s", ""), do(200, http.MethodHead, Root+"s", ""),
-		do(200, http.MethodGet, Root+"__ds/bootstrap/s", ""), do(200, http.MethodGet, Root+"__ds/streams", ""),
-	} {
-		if w.Header()[hIdentity] != nil || strings.Contains(w.Body.String(), "identity") {
-			t.Errorf("%v %s", w.Header(), w.Body)
-		}
-	}
 }

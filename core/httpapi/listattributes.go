@@ -41,7 +41,7 @@ func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, l
 		for i := range batch {
 			info := &batch[i]
 			if len(names) == 0 || names[0] != info.Name {
-				list.add(h.entryOf(info))
+				list.add(describeStream(info))
 				continue
 			}
 			f := &found[0]
@@ -56,7 +56,7 @@ func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, l
 				list.More = true
 				return nil
 			default:
-				d := h.entryOf(f.WithLastWrite(info))
+				d := describeStream(&f.Info)
 				d.Attributes = follow.AttributesOf(&f.Info)
 				list.add(d)
 			}

@@ -84,7 +84,7 @@ func (h *streamLister) addCharged(r *http.Request, list *streamList, info *strea
 	if readable, err := h.auth.mayRead(r, info.Name); !readable {
 		return err
 	}
-	c, d := info.Charge, h.entryOf(info)
+	c, d := info.Charge, describeStream(info)
 	d.chargeDocument = &chargeDocument{Stored: c.Bytes, Metadata: c.MetadataBytes, Expired: c.Expired, ForkCount: c.ForkCount}
 	switch {
 	case c.Deleted:

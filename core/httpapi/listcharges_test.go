@@ -146,7 +146,7 @@ func TestAListingOfDeletedStreamsNamesOnlyReadableOnes(t *testing.T) {
 }
 
 func TestHeadNamesTheSourceOfAFork(t *testing.T) {
-	s := serve(t, func(o *Options) { o.Level = func() uint64 { return 7 } })
+	s := serve(t, nil)
 	s.expect(s.do("PUT", "/docs", ""), http.StatusCreated)
 	long := RootOf("docs") + strings.Repeat("n", 200)
 	for i, row := range []struct{ source, root, want string }{

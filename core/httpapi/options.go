@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ursula/core/awareness"
-	"ursula/core/base/feature"
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
@@ -62,10 +61,6 @@ type Options struct {
 	//
 	// Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
-
-	// Level returns the cluster's feature version, which says what all members support. It must not
-	// block. Default: the newest version that this build supports.
-	Level func() uint64
 
 	// Elsewhere forwards a request to another server. If it is set, the handler serves only reads
 	// of streams itself, and passes all other requests to Elsewhere. The handler also passes on a
@@ -181,9 +176,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Random == nil {
 		o.Random = rand.IntN
-	}
-	if o.Level == nil {
-		o.Level = func() uint64 { return feature.Newest }
 	}
 	if o.Short == nil {
 		o.Short = func() bool { return false }

@@ -28,7 +28,6 @@ type readHandler struct {
 	pageBytes int64
 	cachings  *cachings
 	advisor   *resumeAdvisor
-	ids       identities
 
 	elsewhere func(http.ResponseWriter, *http.Request) error // Handler.forward
 

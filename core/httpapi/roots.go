@@ -1,12 +1,8 @@
 package httpapi
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
-	"ursula/core/base/feature"
-	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -41,41 +37,4 @@ func CutRoot(path string) (root, bucket, below string, found bool) {
 		return "", "", "", false
 	}
 	return path[:len(path)-len(below)], bucket, below, true
-}
-
-const afterUpgrade = "once all nodes of the cluster run a release with feature version %d"
-
-var (
-	errDeepTooEarly    = store.Unavailable(fmt.Sprintf("paths of more than two segments in a bucket work "+afterUpgrade, feature.Applications))
-	errControlTooEarly = store.Unavailable(fmt.Sprintf("subscriptions outside "+Root+" work "+afterUpgrade, feature.Applications))
-)
-
-// checkDepth rejects a deep name (see stream.Name.IsDeep) until all members support it. Older
-// members would route it to the wrong group.
-func checkDepth(name stream.Name, featureVersion func() uint64) error {
-	if name.IsDeep() && featureVersion() < feature.Applications {
-		return errDeepTooEarly
-	}
-	return nil
-}
-
-// isUnknownToEarlierNode reports whether err comes from an older node that routes a deep name to a
-// different group. No such stream can exist while that node is a member.
-func isUnknownToEarlierNode(name stream.Name, err error, featureVersion func() uint64) bool {
-	return errors.Is(err, stream.ErrMoved) && checkDepth(name, featureVersion) != nil
-}
-
-// checkFeatureVersion rejects a URL that needs a higher feature version than the cluster has.
-// Subscription requests are forwarded with their path, and workers may call back any member, so all
-// members must support the request's root.
-func (h *Handler) checkFeatureVersion(t target) error {
-	switch {
-	case h.elsewhere != nil:
-		// A forwarding server may not know the feature version, and forwards reads of streams that
-		// it cannot find.
-		return nil
-	case t.part == reserved && t.root != Root && h.featureVersion() < feature.Applications:
-		return errControlTooEarly
-	}
-	return checkDepth(t.name, h.featureVersion)
 }

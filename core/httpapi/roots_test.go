@@ -6,10 +6,8 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 )
 
@@ -122,11 +120,8 @@ func TestATransactionAtARootReachesNamesThatAShortURLCannot(t *testing.T) {
 	}
 }
 
-func TestDeepPathsAndSubscriptionsWaitForAllMembers(t *testing.T) {
-	var featureVersion atomic.Uint64
-	featureVersion.Store(feature.Applications - 1)
+func TestRootsServeDeepPathsAndSubscriptions(t *testing.T) {
 	s := serve(t, func(o *Options) {
-		o.Level = featureVersion.Load
 		o.Control = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	})
 	s.expect(s.do("PUT", "/docs", ""), http.StatusCreated)
@@ -136,7 +131,7 @@ func TestDeepPathsAndSubscriptionsWaitForAllMembers(t *testing.T) {
 	for _, step := range []struct {
 		method, path string
 		headers      []string
-		later        int
+		want         int
 	}{
 		{"PUT", docsRoot + "a/b/c", nil, http.StatusCreated},
 		{"GET", docsRoot + "a/b/c", nil, http.StatusOK},
@@ -145,12 +140,7 @@ func TestDeepPathsAndSubscriptionsWaitForAllMembers(t *testing.T) {
 		{"GET", docsRoot + "__ds/jwks.json", nil, http.StatusOK},
 		{"GET", AliasRoot + "__ds/jwks.json", nil, http.StatusOK},
 	} {
-		featureVersion.Store(feature.Applications - 1)
-		if r := s.do(step.method, step.path, "", step.headers...); r.status != http.StatusServiceUnavailable || !strings.Contains(r.body, "feature version 4") {
-			t.Errorf("%s %s: %d %s", step.method, step.path, r.status, r.body)
-		}
-		featureVersion.Store(feature.Applications)
-		s.expect(s.do(step.method, step.path, "", step.headers...), step.later)
+		s.expect(s.do(step.method, step.path, "", step.headers...), step.want)
 	}
 }
 

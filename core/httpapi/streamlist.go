@@ -14,7 +14,7 @@ import (
 type streamList struct {
 	Bucket  string           `json:"bucket_id"`
 	Prefix  string           `json:"prefix"`
-	Deleted bool             `json:"deleted,omitempty"` // confirms deleted=true, which 0.7 ignores
+	Deleted bool             `json:"deleted,omitempty"` // confirms deleted=true
 	Count   int              `json:"stream_count"`
 	Streams []streamDocument `json:"streams"`
 	Next    string           `json:"next_cursor,omitempty"`
@@ -49,7 +49,6 @@ type streamLister struct {
 	buckets Buckets
 	present store.Reader
 	lists   listings
-	ids     identities
 }
 
 func (h *streamLister) serve(w http.ResponseWriter, r *http.Request, t target) error {
@@ -91,7 +90,7 @@ func (h *streamLister) servePage(w http.ResponseWriter, r *http.Request, t targe
 			return list, h.addWithAttributes(r.Context(), r, list, found)
 		}
 		for i := range found {
-			list.add(h.entryOf(&found[i]))
+			list.add(describeStream(&found[i]))
 		}
 		return list, nil
 	})
@@ -101,12 +100,6 @@ func (h *streamLister) servePage(w http.ResponseWriter, r *http.Request, t targe
 // reveals all names with a given prefix. So to authorize it, the handler asks the policy about that
 // prefix followed by anySuffix.
 const anySuffix = "**"
-
-func (h *streamLister) entryOf(i *stream.Info) streamDocument {
-	d := describeStream(i)
-	d.Identity = h.ids.of(i)
-	return d
-}
 
 func describeStream(i *stream.Info) streamDocument {
 	d := streamDocument{
@@ -118,6 +111,7 @@ func describeStream(i *stream.Info) streamDocument {
 		Size:        i.Tail - max(i.Base, i.First),
 		Created:     i.Created,
 		Written:     i.Touched,
+		Identity:    i.Identity(),
 		Expires:     i.Expiry.ExpiresAt,
 	}
 	if i.Closed {

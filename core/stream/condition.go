@@ -75,7 +75,7 @@ func AttributesTag(incarnation uint64, attributes string) string {
 // these, r.Next is the stream's tail.
 //
 // ok is false if r does not tell the stream's incarnation, because r.Info is nil and r.Next has the
-// offset format of release 0.1. Only a leader of release 0.2 produces such a result.
+// offset format of release 0.1.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -92,10 +92,8 @@ func (r *Result) Version() (v Version, ok bool) {
 // The Info is added in two cases:
 //   - The incarnation in r.Next is not the current one. That happens for a stream migrated from
 //     release 0.1, and for a fork or a restored stream that has not grown yet.
-//   - The append added no bytes (grew is false). For such an append, the answering node sends an
-//     ETag only if there is an Info. The node cannot rely on r.Next, because the result may come
-//     from a leader of release 0.2, which omits the Info even if the incarnation in r.Next is not
-//     the current one.
+//   - The append added no bytes (grew is false). For such an append, a node of release 0.10
+//     sends an ETag only if there is an Info.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.currentIncarnation() {
 		r.Info = s.infoPointer()

@@ -68,15 +68,6 @@ func Open(ctx context.Context, o Options) (*Reader, error) {
 	return r, nil
 }
 
-// FeatureVersion returns the cluster's feature version as of the newest heartbeat that a read has
-// seen, or 0. It does not block.
-func (r *Reader) FeatureVersion() uint64 {
-	if h := r.heartbeats.newest.Load(); h != nil {
-		return h.FeatureVersion
-	}
-	return 0
-}
-
 // Head implements store.Reader, as of the last checkpoint.
 func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
 	_, info, err := r.find(ctx, name, nil)

@@ -5,12 +5,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 )
 
-func TestTheStoreHasIdentitiesAndTheFeatureVersion(t *testing.T) {
+func TestTheStoreHasIdentities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b := living(t, 10*time.Second)
 		defer stop(t, n)
@@ -21,9 +20,6 @@ func TestTheStoreHasIdentitiesAndTheFeatureVersion(t *testing.T) {
 			if got, err := r.Head(t.Context(), want.Name); err != nil || got.Identity() != want.Identity() || got.Created != want.Created {
 				t.Errorf("%+v, %v, want the identity and the creation time of %+v", got, err, want)
 			}
-		}
-		if r.FeatureVersion() != feature.Newest {
-			t.Errorf("feature version %d, want %d", r.FeatureVersion(), feature.Newest)
 		}
 	})
 }

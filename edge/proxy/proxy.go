@@ -86,7 +86,6 @@ func (p *Proxy) PassIf(w http.ResponseWriter, r *http.Request, fits func(*http.R
 				return ErrTooLong
 			}
 			clear(w.Header()) // the other server has set all that belong there
-			joinLines(response.Header)
 			return nil
 		},
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failure error) {
@@ -100,16 +99,6 @@ func (p *Proxy) PassIf(w http.ResponseWriter, r *http.Request, fits func(*http.R
 	defer cancel()
 	proxy.ServeHTTP(w, r.WithContext(ctx))
 	return err
-}
-
-// joinLines merges repeated header lines. Servers up to release 0.6 send several Vary lines, and
-// some caches read only the last.
-func joinLines(header http.Header) {
-	for name, lines := range header {
-		if len(lines) > 1 && name != "Set-Cookie" { // Set-Cookie is not a list
-			header.Set(name, strings.Join(lines, ", "))
-		}
-	}
 }
 
 // rewrite prepares a request for the next server. It keeps the client's address and scheme as

@@ -33,7 +33,7 @@ func newServer(t *testing.T, breaks int64) *server {
 		for _, name := range []string{"Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"} {
 			w.Header().Set("Got-"+name, r.Header.Get(name))
 		}
-		w.Header()["Vary"] = []string{"Origin", "Accept"}
+		w.Header()["Vary"] = []string{"Origin, Accept"}
 		w.Header()["Set-Cookie"] = []string{"a=1", "b=2"}
 		w.WriteHeader(http.StatusAccepted)
 		_, _ = w.Write(append(body, r.RequestURI...))

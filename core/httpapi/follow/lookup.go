@@ -16,8 +16,7 @@ import (
 // of that many streams need at most 1 MiB.
 //
 // The listings that nodes return omit attributes, so each stream needs its own look-up (a call of
-// Head). Nodes of older releases also return attributes from Head, so this works even while a
-// cluster is only partly upgraded.
+// Head).
 const AttributeBatch = 64
 
 // Found is the result of looking up one stream: its state, or an error.
@@ -29,15 +28,6 @@ type Found struct {
 // Deleted reports whether the stream is known not to exist.
 func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
-}
-
-// WithLastWrite returns f.Info, with the time of the last write (Touched) filled in. Nodes of
-// release 0.3 report that time in listings, but not in look-ups. If f lacks the time, it copies it
-// from listed, the stream's state in an earlier listing, or uses the stream's creation time if that
-// is later.
-func (f *Found) WithLastWrite(listed *stream.Info) *stream.Info {
-	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
-	return &f.Info
 }
 
 // LookUp fetches the state of each named stream with the given function, with up to maxHeads calls

@@ -191,7 +191,7 @@ func (p *prefix) listAttributes(ctx context.Context, after stream.Name, listed [
 			case f.Deleted():
 			case f.Err != nil:
 				return after, f.Err
-			case !p.send(ctx, names[i], f.WithLastWrite(&batch[i])):
+			case !p.send(ctx, names[i], &f.Info):
 				return after, ctx.Err()
 			}
 			after = names[i]
@@ -262,8 +262,7 @@ type state struct {
 	Next        string `json:"next_offset"`
 	Size        uint64 `json:"size"`
 	Created     int64  `json:"created_at_ms"`
-	// Written is absent if a node of release 0.3 answered the look-up.
-	Written int64 `json:"last_write_at_ms,omitempty"`
+	Written     int64  `json:"last_write_at_ms,omitempty"`
 
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
